@@ -223,12 +223,12 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 		return e.answerInstead(&q, nil)
 	}
 	if scheme.detects() {
-		links, sure := e.breakDeadlock(&q)
+		links, sure := e.breakDeadlock(&q, searchAtOnce)
 		if _, waits := e.waiting.Get(q.id); !waits {
 			return e.answerInstead(&q, links)
 		}
 		if !sure {
-			e.doubt(&q)
+			e.doubt(s, &q)
 		}
 	}
 	l, _ := e.findLock(q.path())

@@ -188,6 +188,6 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	}
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
-	e.doubtInside(Outer{s.id, g.owner})
+	e.doubtInside(s, g.owner)
 	return token
 }

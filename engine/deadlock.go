@@ -29,27 +29,42 @@ type Deadlock struct {
 	Length uint32
 }
 
+// search says how many looks a search for a deadlock may take, and what happens if they do not suffice.
+type search uint8
+
+const (
+	// searchAtOnce is for a request that may just have closed a cycle. It takes a glance, and leaves the rest to searchWhole.
+	searchAtOnce search = 1
+	// searchWhole takes a whole portion. Then it refuses the request, whether or not it found a cycle. That breaks
+	// every cycle that the request may be on.
+	searchWhole search = 2
+	// searchAfterRules takes a glance. Then the request keeps waiting unless a cycle was found: it has done nothing.
+	searchAfterRules search = 3
+)
+
+// glances is the number of glances in a portion of looks.
+const glances = 16
+
 // breakDeadlock checks whether a request is on a cycle of requests that wait for each other and
 // could not be served even if all other owners released everything. If so, it refuses one of them:
 // the youngest whose refusal alone breaks every cycle through w. links describes one of these
 // cycles, starting with the victim.
 //
-// An entry examines at most LooksPerEntry requests and locks for all its searches. If the rest of
-// this portion does not suffice, breakDeadlock returns sure = false, and the request must be
-// examined again in the next entry. If a whole portion does not suffice, breakDeadlock refuses w
-// itself, whether or not it found a cycle. That breaks every cycle that w may be on.
-//
-// After a change of rules, every waiting request is examined, each with a fraction of the portion.
-// If that does not suffice, the request keeps waiting unless a cycle was found.
-func (e *Engine) breakDeadlock(w *waiter) (links []Link, sure bool) {
-	stood := w.since.Compare(e.rulesSet) < 0
+// If the search has not decided and got fewer looks than it may take, breakDeadlock returns sure = false. The request must
+// then be examined again in a later entry.
+func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
+	if e.level < LevelShares {
+		if how = searchWhole; w.since.Compare(e.rulesSet) < 0 {
+			how = searchAfterRules
+		}
+	}
 	portion, rest := e.portions.looks, 0
-	if stood {
-		portion /= sharesAfterRules
+	if how != searchWhole {
+		portion /= glances
 		rest = max(0, e.looks-portion)
 	}
 	e.looks -= rest
-	enough := e.looks == portion
+	enough := e.looks == portion && how != searchAtOnce
 	if !e.awaited(w) {
 		e.looks += rest
 		return nil, true
@@ -72,7 +87,7 @@ func (e *Engine) breakDeadlock(w *waiter) (links []Link, sure bool) {
 		}
 		broken.Links, broken.Length = g.spell(way, victim)
 		probe.Reached(probe.EngineBrokeADeadlock)
-	case whole || stood:
+	case whole || how == searchAfterRules:
 		return nil, true
 	}
 	e.loseWait(g.nodes[victim].waiter, EndDeadlock)
@@ -83,9 +98,6 @@ func (e *Engine) breakDeadlock(w *waiter) (links []Link, sure bool) {
 	e.settle()
 	return broken.Links, true
 }
-
-// sharesAfterRules is the number of requests that share an entry's looks after a change of rules.
-const sharesAfterRules = 16
 
 // awaited reports whether any request may wait for w, or for a grant of its owner or of an outer one. Most owners
 // that start to wait block nobody and are on no cycle.
@@ -129,48 +141,6 @@ func (e *Engine) awaitedFor(o Outer) bool {
 // another request may wait for one of them.
 const grantsLookedAt = 64
 
-// doubt records that a request must still be examined for deadlocks.
-func (e *Engine) doubt(w *waiter) {
-	if _, carries := e.carriers.Get(w.id); carries {
-		e.doubted.from(w.id)
-	} else {
-		e.doubted.from(1)
-	}
-}
-
-// settleDoubts searches for deadlocks among the requests that must still be examined, in log order,
-// as far as the entry's portion allows.
-//
-// It examines only requests whose owner, or an outer one, may hold something. Every cycle contains one of them, because
-// the order of the queues alone forms no cycle. Other requests can be on a cycle only between two
-// of these, and refusing them would free nothing.
-func (e *Engine) settleDoubts() {
-	// A request in a graph without stuck requests is on no cycle, as long as nothing changes.
-	since := e.visits
-	for e.doubted.next != 0 {
-		id, w, found := first(&e.carriers, e.doubted.next)
-		if !found {
-			e.doubted.end()
-			return
-		}
-		e.doubted.next = id
-		s, _ := e.sessions.Get(w.session)
-		if w.visit <= since && e.rulesOf(w.path()).Scheme.detects() && e.fit(s, w) {
-			e.graph.stuck = false
-			if _, sure := e.breakDeadlock(w); !sure {
-				return
-			}
-			if e.graph.stuck {
-				since = e.visits
-			}
-		}
-		e.doubted.next = id + 1
-		if !e.look() {
-			return
-		}
-	}
-}
-
 // first returns the first request with an ID of at least from.
 func first(of *cow.Tree[WaiterID, *waiter], from WaiterID) (WaiterID, *waiter, bool) {
 	for id, w := range of.From(from) {
@@ -190,8 +160,8 @@ func (e *Engine) lookAgain(w *waiter) {
 	if _, waits := e.waiting.Get(w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
 		return
 	}
-	if _, sure := e.breakDeadlock(w); !sure {
-		e.doubt(w)
+	if _, sure := e.breakDeadlock(w, searchAtOnce); !sure {
+		e.doubt(s, w)
 	}
 }
 

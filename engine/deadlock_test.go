@@ -48,6 +48,15 @@ func (c *randomOwners) apply(cmd Command) Outcome {
 	return c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Commands: []Command{cmd}}})
 }
 
+// follow applies a tick at the time when the work that is left goes on. It reports whether there was any.
+func (c *randomOwners) follow() bool {
+	due, found := c.e.NextDue()
+	if found {
+		c.e.Apply(Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: due, Commands: []Command{&Tick{Term: 1}}}})
+	}
+	return found
+}
+
 func (c *randomOwners) request(s SessionID) Request {
 	c.next[s]++
 	return Request{
@@ -372,7 +381,7 @@ func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
 		small := portions{looks: 48, moves: 24}
 		c.e.portions = small
 		for step := range 80 {
-			entry := Entry{Index: c.e.Index() + 1, Term: 1}
+			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + searchStep/3}}
 			for range 1 + rng.IntN(4) {
 				entry.Commands = append(entry.Commands, c.draw(rng))
 			}
@@ -385,13 +394,12 @@ func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
 			require.Equal(t, out, same, "seed %d step %d", seed, step)
 			require.NoError(t, c.e.CheckInvariants(), "seed %d step %d", seed, step)
 			require.Equal(t, c.e.Digest(), twin.e.Digest(), "seed %d step %d", seed, step)
-			for due, found := c.e.NextDue(); found && due <= c.e.Time() && rng.IntN(4) > 0; due, found = c.e.NextDue() {
+			for rng.IntN(4) > 0 && c.follow() {
 				putOff++
-				c.apply(&Tick{Term: 1})
 			}
 		}
-		for due, found := c.e.NextDue(); found && due <= c.e.Time(); due, found = c.e.NextDue() {
-			c.apply(&Tick{Term: 1})
+		for entries := 0; c.follow(); entries++ {
+			require.Less(t, entries, 1000, "seed %d", seed)
 		}
 		if seed%2 == 1 { // after a change of rules, a request that waits for many others keeps waiting
 			require.Empty(t, c.twin(c.e.View()).left(), "seed %d", seed)

@@ -10,6 +10,7 @@ const (
 	seedWaiter  = 4
 	seedACL     = 5
 	seedLeft    = 6
+	seedDoubt   = 7
 )
 
 // unsettled is the number of changed records at which Apply updates the sum. It bounds the cost of

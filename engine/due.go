@@ -63,20 +63,23 @@ func (e *Engine) fireDue() {
 	probe.Reached(probe.EngineFiredAllItMay)
 }
 
-// NextDue returns the earliest pending deadline. Work left over from an earlier entry is due now.
+// NextDue returns the earliest pending deadline. Work left over from an earlier entry is due now, or at its next step.
 // NextDue returns false if nothing is pending.
 func (e *Engine) NextDue() (LogTime, bool) {
-	if e.ending.Len() > 0 || e.doubted.next != 0 || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
+	searches := e.doubted.next != 0 || e.doubts.Len() > 0
+	if e.ending.Len() > 0 || searches && e.level < LevelShares || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
 		return e.time, true
 	}
 	key, _, found := e.due.Min()
 	if len(e.fresh) > 0 && (!found || key.at > e.time) {
 		return e.time + 1, true // any later stamp starts the take-over waits
 	}
-	if e.requeued.next != 0 {
-		if at := e.requeueDue(); !found || at < key.at {
-			return at, true
-		}
+	due := key.at
+	if at := e.requeueDue(); e.requeued.next != 0 && (!found || at < due) {
+		due, found = at, true
 	}
-	return key.at, found
+	if at := (e.time/searchStep + 1) * searchStep; searches && (!found || at < due) {
+		due, found = at, true
+	}
+	return due, found
 }

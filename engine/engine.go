@@ -30,6 +30,8 @@ type Engine struct {
 	carriers cow.Tree[WaiterID, *waiter]
 	// inner holds the waiting requests of sessions inside of other owners, by outer owner.
 	inner cow.Tree[innerKey, *waiter]
+	// turns holds the doubts in the order in which they are examined.
+	turns cow.Tree[turnKey, struct{}]
 
 	digest digest
 
@@ -42,7 +44,9 @@ type Engine struct {
 	freeable uint32
 	looks    int
 	moves    int
-	scratch  []byte
+	// looked holds the looks that the requests of each principal have spent.
+	looked  map[string]int
+	scratch []byte
 	// newcomer is the request being examined, and reached holds the records of its places. dirty
 	// holds the paths of locks with a change that settle has not processed. movers holds the
 	// requests that are now stuck at another place.
@@ -83,11 +87,13 @@ func newEngine(st state) *Engine {
 		generation: 1,
 		bySecret:   make(map[[32]byte]SessionID),
 		users:      make(map[string]*user),
+		looked:     make(map[string]int),
 		due:        cow.New[dueKey, dueItem](dueKey.compare),
 		ending:     cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
 		ready:      cow.New[queue.Key, *waiter](queue.Key.Compare),
 		carriers:   cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		inner:      cow.New[innerKey, *waiter](innerKey.compare),
+		turns:      cow.New[turnKey, struct{}](turnKey.compare),
 	}
 }
 
@@ -114,6 +120,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 	}
 	e.events = e.events[:0]
 	e.freeable, e.looks, e.moves = e.limits.FreedPerEntry, e.portions.looks, e.portions.moves
+	clear(e.looked)
 
 	e.beginTakeoverWaits()
 	e.settle()
@@ -127,10 +134,7 @@ func (e *Engine) Apply(entry Entry) Outcome {
 		e.keepShare()
 		e.review()
 	}
-	if e.doubted.next != 0 {
-		e.looks = e.portions.looks
-		e.settleDoubts()
-	}
+	e.searchMore(before)
 	e.keepShare()
 	results := make([]Result, len(entry.Commands))
 	for i, c := range entry.Commands {

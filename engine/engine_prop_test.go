@@ -75,8 +75,11 @@ func neverHappened(happened map[string]int) (missing []string) {
 }
 
 // noDeadlockStands checks that no waiters are deadlocked under rules that detect deadlocks. It
-// examines all waiters at once.
+// examines all waiters at once, unless a search is left for a later entry.
 func noDeadlockStands(t require.TestingT, e *Engine) {
+	if e.doubts.Len() > 0 {
+		return
+	}
 	for _, w := range e.waiting.All() {
 		if s, _ := e.sessions.Get(w.session); e.rulesOf(w.path()).Scheme != Detect || !e.fit(s, w) {
 			continue

@@ -78,7 +78,7 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	l.taken, l.kept, l.of = l.taken+want.Permits, l.kept+want.Permits, want.Of
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
-	e.doubtInside(Outer{s.id, w.owner})
+	e.doubtInside(s, w.owner)
 }
 
 // announce counts a grant at the places in e.reached.

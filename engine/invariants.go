@@ -23,6 +23,7 @@ var invariants = []invariant{
 	{name: "NoOvertaking", lock: noOvertaking},
 	{name: "NoWaiterForgotten", waiter: noWaiterForgotten},
 	{name: "WaitersInTheirQueues", waiter: waitersInTheirQueues},
+	{name: "DoubtsNameWaits", whole: doubtsNameWaits},
 	{name: "NoIdleRecords", lock: noIdleRecords},
 	{name: "ValuesWellFormed", lock: valuesWellFormed},
 	{name: "ValuesCounted", whole: valuesCounted},

@@ -147,6 +147,9 @@ func digestIsTheSum(e *Engine) error {
 	for l, principal := range e.left.All() {
 		sum += fingerprint.Of(seedLeft, appendLeft(buf[:0], l, principal))
 	}
+	for d, r := range e.doubts.All() {
+		sum += fingerprint.Of(seedDoubt, appendDoubt(buf[:0], d, r))
+	}
 	if e.acl != nil {
 		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))
 	}

@@ -87,3 +87,17 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 	}
 	return nil
 }
+
+// doubtsNameWaits: an owner is doubted only while it waits for a request of its principal.
+func doubtsNameWaits(e *Engine) error {
+	for d, r := range e.doubts.All() {
+		w := e.nextWait(d.Outer, 1)
+		if _, hasTurn := e.turns.Get(turnKey{d, r.next}); w == nil || !hasTurn || !r.valid(&e.state) || e.level < LevelShares {
+			return violated("owner %d of session %d is doubted from %+v", d.Owner, d.Session, r)
+		}
+		if s, lives := e.sessions.Get(w.session); !lives || s.principal != d.principal {
+			return violated("waiter %d is doubted for %q", w.id, d.principal)
+		}
+	}
+	return nil
+}

@@ -76,7 +76,8 @@ const (
 	// MovesPerEntry bounds the work that an entry spends on granting and requeueing waiting
 	// requests. Each request costs 4, plus 1 for each of the first locks in whose queues it stands, and more for the rest.
 	MovesPerEntry = 4_096
-	// LooksPerEntry bounds how many requests and locks an entry examines to find deadlocks.
+	// LooksPerEntry bounds how many requests and locks an entry examines to find deadlocks: for the commands of each
+	// principal, and for the searches that earlier entries have left.
 	LooksPerEntry = 16_384
 	// LeadershipsKept is the number of leaderships whose start times the state remembers.
 	LeadershipsKept = 8

@@ -59,17 +59,6 @@ func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
 	return dst
 }
 
-// doubtInside records that the requests of sessions inside of an owner must be examined for deadlocks again, because the
-// owner was granted something: requests that waited for others before may now wait for this grant, and thereby for them.
-func (e *Engine) doubtInside(o Outer) {
-	for k := range e.inner.From(innerKey{Outer: o}) {
-		if k.Outer == o {
-			e.doubted.from(k.waiter) // and everything after it
-		}
-		return
-	}
-}
-
 // unfinished returns the node that has to be served before an owner releases anything, or false if the owner does not
 // wait. The requests of several inner sessions form a group.
 func (g *graph) unfinished(o Outer) (n int32, waits bool) {

@@ -159,6 +159,9 @@ func (w *world) openOne(t *rapid.T) Command {
 	if pick(t, 10, "stranger") == 0 {
 		c.Principal = "q"
 	}
+	for range pick(t, 4, "outers") {
+		c.Outers = append(c.Outers, Outer{w.someSession(t), OwnerID(1 + pick(t, 2, "outer owner"))})
+	}
 	return c
 }
 

@@ -60,7 +60,7 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 		e.locks.Delete(e.generation, path)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
-	e.doubted, e.requeued = round{}, round{}
+	e.doubts, e.doubted, e.requeued = cow.New[doubt, round](doubt.compare), round{}, round{}
 	e.epoch, e.lastToken, e.leadership = epoch, after, Leadership{}
 	return e.View(), nil
 }

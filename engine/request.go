@@ -19,12 +19,28 @@ func (e *Engine) request(c Command) Result {
 	}
 	result := e.forbidden(s, c)
 	if result == nil {
-		result = e.perform(s, c)
+		result = e.performApart(s, c)
 	}
 	if s.state == SessionExpired {
 		return result // no retry is possible: the session has ended
 	}
 	e.keep(s, header.Sequence, fingerprint, result)
+	return result
+}
+
+// performApart performs a request with its principal's own portion of looks. So nobody can spend the looks with which
+// others find elders, wound and break deadlocks.
+func (e *Engine) performApart(s *session, c Command) Result {
+	if e.level < LevelShares {
+		return e.perform(s, c)
+	}
+	common, own := e.looks, e.portions.looks-e.looked[s.principal]
+	e.looks = own
+	result := e.perform(s, c)
+	if e.looks != own {
+		e.looked[s.principal] = e.portions.looks - e.looks
+	}
+	e.looks = common
 	return result
 }
 

@@ -32,7 +32,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if s.err != nil || string(head[:len(snapshotMagic)]) != snapshotMagic {
 		return nil, fmt.Errorf("%w: not a snapshot", ErrCorrupt)
 	}
-	version, newest := head[len(snapshotMagic)], byte(snapshotVersion+withACL+withLevel)
+	version, newest := head[len(snapshotMagic)], byte(snapshotVersion+withACL+withLevel+withDoubts)
 	if version < snapshotVersion || version > newest {
 		return nil, fmt.Errorf("%w: snapshot of version %d, this program knows %d to %d", ErrVersion, version, snapshotVersion, newest)
 	}
@@ -85,6 +85,9 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, waiting, err)
 		}
 	}
+	if has&withDoubts != 0 && !e.restoreDoubts(s) {
+		return nil, fmt.Errorf("%w: doubts", ErrCorrupt)
+	}
 	e.restoreStuck()
 	if err := s.end(); err != nil {
 		return nil, err
@@ -114,6 +117,25 @@ func (st *state) check() error {
 
 func (r round) valid(st *state) bool {
 	return r.next <= st.lastWaiter+1 && (r.again == 0 || r.again < r.next)
+}
+
+func (e *Engine) restoreDoubts(s *snapshotReader) (valid bool) {
+	count := s.bytes(8)
+	if s.err != nil {
+		return false
+	}
+	for range binary.LittleEndian.Uint64(count) {
+		var d doubt
+		var r round
+		if !reader(s.record(seedDoubt)).doubt(&d, &r).done() {
+			return false
+		}
+		if last, _, some := e.doubts.Max(); r.next == 0 || some && last.compare(d) >= 0 {
+			return false
+		}
+		e.setDoubt(d, r)
+	}
+	return e.doubts.Len() > 0
 }
 
 func (e *Engine) restoreSession(data []byte, share uint64) error {

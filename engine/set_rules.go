@@ -58,7 +58,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	}
 	e.requeued.from(1)
 	e.requeue(requeuedAtOnce)
-	e.settleDoubts()
+	e.examineAll()
 	return &Done{Position: e.position()}
 }
 

@@ -156,6 +156,7 @@ type mover struct {
 // serve grants a waiting request.
 func (e *Engine) serve(w *waiter) {
 	s := e.dequeue(w)
+	e.dropDoubts(s, w)
 	if w.convert != 0 {
 		l, _ := e.findLock(w.path())
 		e.swap(s, l, w.convert, w.mode(), w)

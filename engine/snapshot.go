@@ -11,15 +11,18 @@ import (
 )
 
 // A snapshot consists of the magic, the version, the header record, the access control list if one
-// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the digest, and the
-// CRC-32C of everything before it. Each record is preceded by its length.
+// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the doubts if there are any, with
+// their number in 8 bytes before them, the digest, and the CRC-32C of everything before it.
+// Each record is preceded by its length.
 const (
 	snapshotMagic = "LKSN"
 	// snapshotVersion is the lowest version. withACL is added to it if the snapshot has an access control
-	// list, and withLevel if it has a level. So earlier programs can read what they know, and refuse the rest.
+	// list, withLevel if it has a level, and withDoubts if it has doubts. So earlier programs can read what they know,
+	// and refuse the rest.
 	snapshotVersion = 4
 	withACL         = 1
 	withLevel       = 2
+	withDoubts      = 4
 	// maxRecordBytes bounds a record. The largest possible record is a lock with as many holders as
 	// the limits allow.
 	maxRecordBytes = 32 << 20
@@ -42,6 +45,9 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	if v.level != 0 {
 		version += withLevel
 	}
+	if v.doubts.Len() > 0 {
+		version += withDoubts
+	}
 	s.buf = append(s.buf, version)
 	s.record(seedHeader, appendHeader(nil, &v.state))
 	if v.acl != nil {
@@ -63,6 +69,13 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	for _, rec := range v.waiting.All() {
 		scratch = appendWaiter(scratch[:0], rec)
 		s.record(seedWaiter, scratch)
+	}
+	if v.doubts.Len() > 0 {
+		s.buf = binary.LittleEndian.AppendUint64(s.buf, uint64(v.doubts.Len()))
+	}
+	for d, r := range v.doubts.All() {
+		scratch = appendDoubt(scratch[:0], d, r)
+		s.record(seedDoubt, scratch)
 	}
 	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.digest)
 	s.flush()

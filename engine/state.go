@@ -31,8 +31,10 @@ type state struct {
 
 	// deadlocks holds the last deadlocks, oldest first.
 	deadlocks []Deadlock
-	// doubted covers the waiters that must still be examined for deadlocks, and requeued those that
-	// must still be requeued.
+	// doubts holds how far the waits of single owners have been examined for deadlocks.
+	doubts cow.Tree[doubt, round]
+	// After a change of rules, doubted covers the waiters that must still be examined for deadlocks, and requeued
+	// those that must still be requeued.
 	doubted, requeued round
 	lastRevocation    uint64
 
@@ -63,6 +65,7 @@ func newState(epoch uint64, limits Limits) state {
 		locks:    cow.New[string, *lock](strings.Compare),
 		waiting:  cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		rules:    cow.New[string, *rules](strings.Compare),
+		doubts:   cow.New[doubt, round](doubt.compare),
 		left:     cow.New[Left, string](Left.compare),
 	}
 }

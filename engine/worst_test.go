@@ -286,9 +286,11 @@ func (c *loaded) enter(cmd Command) Outcome {
 
 // follows returns the command that the leader proposes if something is due, or nil.
 func (c *loaded) follows() Command {
-	if due, found := c.e.NextDue(); !found || due > c.e.Time() {
+	due, found := c.e.NextDue()
+	if paced := c.e.doubts.Len() > 0 || c.e.doubted.next != 0 || c.e.requeued.next != 0; !found || due > c.e.Time() && !paced {
 		return nil
 	}
+	c.now = max(c.now, due)
 	return &Tick{Term: 1}
 }
 

@@ -80,6 +80,7 @@ func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
 	l.holders = append(remove(l.holders, g), g)
 	x.grants = append(remove(x.grants, g), g)
 	s.deadline(g.until)
+	s.doubt(g)
 	if w != nil {
 		x.outcomes = append(x.outcomes, history.WaitOutcome{
 			Waiter: w.id, Sequence: w.sequence, Token: g.token, Position: g.since,

@@ -22,6 +22,7 @@ func (s *Service) Renew(e history.Epoch) {
 		x.outdate()
 	}
 	s.waits = 0
+	clear(s.doubted)
 	for _, l := range s.locks {
 		l.base, l.queue = s.lastToken, nil
 		s.collect(l)

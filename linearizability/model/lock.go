@@ -1,6 +1,7 @@
 package model
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -232,6 +233,7 @@ func (s *Service) grant(g *grant, w *waiter) {
 	g.session.grants = append(g.session.grants, g)
 	s.grants++
 	s.deadline(g.until)
+	s.doubt(g)
 }
 
 // endGrant ends a grant. If the request asked for a lock delay and the end was not graceful, the
@@ -299,6 +301,7 @@ func (s *Service) dequeue(w *waiter) {
 	s.leaveQueues(w)
 	w.session.waits = remove(w.session.waits, w)
 	s.waits--
+	maps.DeleteFunc(s.doubted, func(o history.Outer, _ *doubted) bool { return len(s.waitingFor(o)) == 0 })
 }
 
 // settle grants what has become possible. It always serves the first waiter by key that can be

@@ -38,6 +38,7 @@ type Service struct {
 	rules     map[string]rules
 	acl       ACL
 	deadlocks []history.Deadlock
+	doubted   map[history.Outer]*doubted
 	// touched holds the locks at which something has ended since the last settle.
 	touched []*lock
 	// nobody holds the persistent grants whose sessions are over.
@@ -56,7 +57,7 @@ type Service struct {
 func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
-		rules:  make(map[string]rules),
+		rules: make(map[string]rules), doubted: make(map[history.Outer]*doubted),
 		nobody: &session{state: history.SessionExpired},
 	}
 }
@@ -67,6 +68,7 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	if e.Index <= s.index {
 		panic(fmt.Sprintf("model: entry %d after %d", e.Index, s.index))
 	}
+	before := s.now
 	s.index, s.term, s.now = e.Index, e.Term, max(s.now, e.Time)
 	s.told, s.freed, s.changes = 0, 0, nil
 	for _, x := range s.sessions {
@@ -76,6 +78,9 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	}
 	s.fireDue()
 	s.freeEnded()
+	if before/searchStep < s.now/searchStep {
+		s.searchInside()
+	}
 	results := make([]history.Result, len(e.Commands))
 	for i := range e.Commands {
 		results[i] = s.execute(&e.Commands[i])

@@ -1,0 +1,146 @@
+package engine
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// teams is a desk of the last level, with sessions of several principals.
+type teams struct{ *desk }
+
+func newTeams(t *testing.T) teams {
+	t.Helper()
+	d := teams{newDesk(t, 1, SetRules{Scheme: Detect})}
+	d.do(&RaiseLevel{Term: 1, Level: LastLevel})
+	return d
+}
+
+// open opens n sessions, and returns the number of the first.
+func (d teams) open(principal string, n int, outers ...Outer) (first int) {
+	first = len(d.sequence)
+	for i := range n {
+		d.do(&OpenSession{SecretHash: [32]byte{31: byte(first + i)}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: principal, Outers: outers})
+		d.sequence = append(d.sequence, 0)
+	}
+	return first
+}
+
+// step applies the entry that continues the searches, also to a replica that was restored just before.
+func (d teams) step(t *testing.T) {
+	t.Helper()
+	due, found := d.e.NextDue()
+	require.True(t, found)
+	require.Greater(t, due, d.e.Time(), "log time paces the searches")
+	d.now = due
+	twin := (&randomOwners{t: t}).twin(d.e.View())
+	tick := Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: due, Commands: []Command{&Tick{Term: 1}}}}
+	require.Equal(t, twin.e.Apply(tick), d.e.Apply(tick))
+	require.Equal(t, twin.e.Digest(), d.e.Digest())
+}
+
+// busy gives a new principal n waits inside of an owner, each of which takes most of a portion to examine, and has them
+// examined again. It returns the session of the outer owner.
+func (d teams) busy(principal string, n int) (outer int) {
+	namespace := "/" + principal
+	d.chain(d.open(principal, 1), namespace, chained)
+	outer = d.open(principal, 1)
+	inner := d.open(principal, 1, Outer{SessionID(outer + 1), 1})
+	for i := range n {
+		d.acquire(inner, OwnerID(i+1), namespace+"/00000", WaitForever)
+	}
+	d.acquire(outer, 1, namespace+"/outer", NoWait)
+	d.acquire(outer, 2, namespace+"/outer", WaitForever)
+	return outer
+}
+
+// circle returns the request that closes a circle of so many owners of a new principal.
+func (d teams) circle(principal string, length int) *Acquire {
+	s, namespace := d.open(principal, 1), "/"+principal
+	d.chain(s, namespace, length)
+	return &Acquire{Request: d.header(s), Owner: OwnerID(length), Path: namespace + "/00000", Mode: Exclusive, Wait: WaitForever}
+}
+
+// A command takes a glance. Later entries find a large deadlock, and refuse a request whose graph exceeds a portion.
+func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
+	d := newTeams(t)
+	require.IsType(t, &Queued{}, d.do(d.circle("a", chained)))
+	assert.LessOrEqual(t, d.e.looked["a"], LooksPerEntry/glances)
+	d.do(&Tick{Term: 1})
+	assert.Empty(t, d.e.deadlocks, "no log time has passed")
+	d.step(t)
+	assert.Len(t, d.e.deadlocks, 1)
+
+	s := d.open("b", 4)
+	d.chain(s+1, "/b", 3*chained)
+	d.acquire(s, 1, "/first", NoWait)
+	d.acquire(s, 2, "/first", WaitForever)
+	large := d.acquire(s, 1, "/b/00000", WaitForever).(*Queued)
+	for d.e.doubts.Len() > 0 {
+		d.step(t)
+	}
+	_, waits := d.e.waiting.Get(large.Waiter)
+	assert.False(t, waits)
+}
+
+// The principals take turns at the searches that are left.
+func TestLongSearchesOfOnePrincipalDelayNoOther(t *testing.T) {
+	for _, other := range []string{"a", "z"} {
+		d := newTeams(t)
+		d.busy("eve", 100)
+		require.IsType(t, &Queued{}, d.do(d.circle(other, chained)))
+		d.step(t)
+		d.step(t)
+		assert.Len(t, d.e.deadlocks, 1, other)
+	}
+}
+
+// Neither the searches that are left, nor the commands of another principal in the same entry, spend a command's looks.
+func TestNobodySpendsTheLooksOfOthers(t *testing.T) {
+	d := newTeams(t)
+	d.busy("eve", 100)
+	inner, victim := len(d.sequence)-1, d.open("victim", 1)
+	d.do(&SetRules{Request: d.header(victim), Path: "/die", Scheme: WaitDie})
+	d.acquire(victim, 1, "/die/a", NoWait)
+	closes := d.circle("other", 2)
+	var commands []Command
+	for i := range 2 * glances {
+		commands = append(commands, &Acquire{Request: d.header(inner), Owner: OwnerID(1000 + i), Path: "/eve/00000", Mode: Exclusive, Wait: WaitForever})
+	}
+	commands = append(commands, &Acquire{Request: d.header(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
+	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchStep, Commands: commands}}).Results
+	for i, want := range []Reason{ReasonDied, ReasonDeadlock} {
+		require.IsType(t, &Refused{}, results[2*glances+i])
+		assert.Equal(t, want, results[2*glances+i].(*Refused).Reason)
+	}
+}
+
+// The graph of a request can outgrow a portion while it waits. Nothing that another principal does refuses it for that.
+func TestNobodyHasTheWaitsOfOthersRefused(t *testing.T) {
+	d := newTeams(t)
+	outer := d.busy("eve", 1)
+	s := d.open("victim", 4)
+	d.acquire(s, 1, "/first", NoWait)
+	d.acquire(s, 2, "/first", WaitForever)
+	d.acquire(s+1, 1, "/victim/00000", NoWait)
+	d.acquire(s, 1, "/victim/00000", WaitForever)
+	d.chain(s+1, "/victim", 3*chained)
+	waiters := d.e.Counts().Waiters
+	for i, c := range []func() Command{
+		func() Command {
+			return &Acquire{Request: d.header(outer), Owner: 1, Path: "/eve/more", Mode: Exclusive}
+		},
+		func() Command { return &SetRules{Request: d.header(outer), Path: "/eve", Policy: Priority} },
+	} {
+		d.do(c())
+		for due, found := d.e.NextDue(); found; due, found = d.e.NextDue() {
+			require.Greater(t, due, d.now, fmt.Sprint("log time paces the work after command ", i))
+			d.now = due
+			d.do(&Tick{Term: 1})
+		}
+		assert.Equal(t, waiters, d.e.Counts().Waiters, "after command %d", i)
+	}
+}
