@@ -65,6 +65,38 @@ func TestHeavyRequestsCountForMore(t *testing.T) {
 	})
 }
 
+// padded returns a request for a session whose frame has about n bytes, each two of which a node has to decode.
+func padded(n int) *lockstepv1.ClientFrame {
+	open := &lockstepv1.OpenSession{Secret: make([]byte, 32)}
+	for range n / 2 {
+		open.Outers = append(open.Outers, new(lockstepv1.OpenSession_Outer))
+	}
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}
+}
+
+// A request costs by its length, even if it is invalid.
+func TestLongRequestsCountForMore(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 50})
+		g := newGuest(t, c, "busy", c.Leader())
+		assert.NotEqual(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, g.ops.Must(padded(60<<10)).GetProblem().GetCode())
+		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, g.ops.Must(padded(60<<10)).GetProblem().GetCode())
+	})
+}
+
+// Long requests arrive with 1 MiB a second, also those that fit into the buffer of their stream, and are refused.
+func TestLongRequestsArriveSlowly(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 1_000_000})
+		g, mono := newGuest(t, c, "busy", c.Leader()), c.Clocks().Mono
+		began, request := mono.Now(), padded(32<<10)
+		for range 96 {
+			g.ops.Must(request)
+		}
+		assert.Greater(t, mono.Since(began), 1900*time.Millisecond, "3 MiB, of which one arrives at once")
+	})
+}
+
 // More streams get a principal that exceeds its quota no more refusals, which would keep the node busy.
 func TestStreamsOfAPrincipalShareItsRefusals(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {

@@ -39,6 +39,8 @@ type Meter interface {
 	// Keep is called before the reader enlarges its buffer by change bytes. If it returns an error, Read
 	// returns that error. After the buffer has shrunk, Keep is called with a negative change.
 	Keep(change int) error
+	// Expect is called with the length of each frame that is larger than an ordinary request, before the rest is read.
+	Expect(length int)
 	// Await is called with true before the reader waits for the rest of a large frame, and with false when
 	// it has the frame.
 	Await(rest bool)
@@ -107,6 +109,9 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 		return nil, false, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, length, f.max)
 	}
 	whole := FrameHeader + int(length)
+	if f.meter != nil && length > ordinaryFrame {
+		f.meter.Expect(int(length))
+	}
 	if f.meter != nil && whole > max(readAhead, f.end-f.start) {
 		f.meter.Await(true)
 		defer f.meter.Await(false)

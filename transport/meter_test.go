@@ -15,8 +15,8 @@ import (
 
 // meter grants a number of bytes.
 type meter struct {
-	free, kept int
-	awaiting   bool
+	free, kept, expected int
+	awaiting             bool
 }
 
 var errFull = errors.New("full")
@@ -28,6 +28,8 @@ func (m *meter) Keep(change int) error {
 	m.free, m.kept = m.free-change, m.kept+change
 	return nil
 }
+
+func (m *meter) Expect(length int) { m.expected += length }
 
 func (m *meter) Await(rest bool) { m.awaiting = rest }
 
@@ -57,6 +59,19 @@ func TestFrameReader_AsksItsMeter(t *testing.T) {
 			assert.False(t, m.awaiting)
 		})
 	}
+}
+
+// The buffer has room for all frames after the first, and the meter still hears of each.
+func TestFrameReader_AnnouncesEachLargeFrame(t *testing.T) {
+	pair := transport.AppendFrame(transport.AppendFrame(nil, make([]byte, 20_000)), make([]byte, 4_700))
+	m := &meter{free: 1 << 20}
+	frames := transport.NewFrameReader(bytes.NewReader(bytes.Repeat(pair, 10)), limit)
+	frames.SetMeter(m)
+	for range 20 {
+		_, err := frames.Read()
+		require.NoError(t, err)
+	}
+	assert.Equal(t, 200_000, m.expected)
 }
 
 // Whatever arrives, the meter knows of all that is kept beyond a small buffer, and gets everything back.

@@ -147,13 +147,22 @@ func (f *frameMeter) Keep(change int) error {
 		f.in.Account.Add(share.Frames, int64(change))
 		return nil
 	}
-	if err := f.in.Account.Take(share.Frames, int64(change)); err != nil {
-		return err
+	return f.in.Account.Take(share.Frames, int64(change))
+}
+
+// heartbeatFrame is the length of the largest bundle of heartbeats. Heartbeats have a bound of their own, and must not wait for
+// large requests.
+const heartbeatFrame = 20 << 10
+
+// Expect implements transport.Meter. Each large frame waits for its turn, also if the buffer has room for it: decoding takes
+// time in proportion to its length, whatever it turns out to be.
+func (f *frameMeter) Expect(length int) {
+	switch {
+	case f.in.Hello.GetKind() != lockstepv1.Hello_KIND_CLIENT: // what another node relays has waited there
+	case f.in.Stream.Purpose() == transport.PurposeHeartbeat && length <= heartbeatFrame:
+	default:
+		f.manager.pause(f.in.Conn.Context(), f.in.Account.Arrive(length, f.manager.deps.Clocks.Mono.Now()))
 	}
-	if f.in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT { // what another node relays has waited there
-		f.manager.pause(f.in.Conn.Context(), f.in.Account.Arrive(change, f.manager.deps.Clocks.Mono.Now()))
-	}
-	return nil
 }
 
 // Await implements transport.Meter. The next Read reports a deadline that could not be set.

@@ -25,6 +25,9 @@ const maxHeartbeats = 1024
 // it.
 const maxBundles = 64
 
+// bytesPerHeartbeat is more than a heartbeat takes in a frame. A longer frame counts for more heartbeats than it has.
+const bytesPerHeartbeat = 20
+
 // heartbeatBytes bounds the unsent data for one client.
 const heartbeatBytes = 1 << 20
 
@@ -62,7 +65,7 @@ func (b *beatStream) read(ctx context.Context, frames *transport.FrameReader) er
 		if err := transport.DecodeMessage(payload, bundle); err != nil {
 			return err
 		}
-		if !b.rest(ctx, len(bundle.GetHeartbeats())) {
+		if !b.rest(ctx, max(len(bundle.GetHeartbeats()), len(payload)/bytesPerHeartbeat)) {
 			return context.Cause(ctx)
 		}
 		if n := len(bundle.GetHeartbeats()); n > maxHeartbeats {

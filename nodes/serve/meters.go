@@ -27,6 +27,8 @@ const (
 	// requestsPerSecond is the quota of a principal that has none, if the cluster has rules. The principal is no
 	// operator. A client with few rights could slow all others down otherwise.
 	requestsPerSecond = 1000
+	// bytesPerRequest is the length of a frame that counts as another request.
+	bytesPerRequest = 1024
 	// bindingsPerSecond is how many sessions a principal may bind in a second if its quota is smaller. After a
 	// change of the leader, clients bind all their sessions again, and those that are late expire.
 	bindingsPerSecond = 10_000
@@ -78,8 +80,9 @@ func (m *meters) dropIdle(now time.Time) {
 }
 
 // hasty refuses a request if the client's principal sends more in a second than its quota allows.
-// Requests that give something back get through for another second, because others may wait for it.
-func (o *opsStream) hasty(f *lockstepv1.ClientFrame) *lockstepv1.Problem {
+// Requests that give something back get through for another second, because others may wait for it. length is that of
+// the request's frame.
+func (o *opsStream) hasty(f *lockstepv1.ClientFrame, length int) *lockstepv1.Problem {
 	quota := o.conn.lookUp(o.server).quota.Requests
 	if quota == 0 {
 		return nil
@@ -96,6 +99,7 @@ func (o *opsStream) hasty(f *lockstepv1.ClientFrame) *lockstepv1.Problem {
 		*lockstepv1.ClientFrame_LeaveSession, *lockstepv1.ClientFrame_RevocationSeen:
 		least, weight = 1-float64(quota), 1 // what it gives back was charged before
 	}
+	weight = max(weight, 1+length/bytesPerRequest) // also for fields that the command does not keep
 	wait := o.server.meters.take(meter, quota, weight, least, o.server.clocks.Mono.Now())
 	if wait == 0 {
 		return nil

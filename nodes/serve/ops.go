@@ -140,7 +140,7 @@ func (o *opsStream) rest() {
 
 // dispatch handles a request on this node or relays it to the leader.
 func (o *opsStream) dispatch(f *lockstepv1.ClientFrame, payload []byte) {
-	q, fine := o.examine(f)
+	q, fine := o.examine(f, len(payload))
 	if !fine {
 		return
 	}
@@ -171,9 +171,9 @@ func (o *opsStream) dispatch(f *lockstepv1.ClientFrame, payload []byte) {
 }
 
 // examine returns how a request is handled, or refuses it.
-func (o *opsStream) examine(f *lockstepv1.ClientFrame) (q wire.Request, fine bool) {
+func (o *opsStream) examine(f *lockstepv1.ClientFrame, length int) (q wire.Request, fine bool) {
 	defer o.survive(f.GetId())
-	if refused := o.hasty(f); refused != nil { // invalid requests count, too
+	if refused := o.hasty(f, length); refused != nil { // invalid requests count, too
 		o.problem(f.GetId(), refused)
 		o.pause = pauseAfterRefusal
 		return q, false

@@ -29,7 +29,7 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Contains(t, answer.GetProblem().GetDetail(), "n1 cannot answer this request because of a bug")
 		assert.Equal(t, id, server.Bugs())
 	}
-	_, fine := o.examine(&lockstepv1.ClientFrame{Id: 1, Body: (*lockstepv1.ClientFrame_Explain)(nil)})
+	_, fine := o.examine(&lockstepv1.ClientFrame{Id: 1, Body: (*lockstepv1.ClientFrame_Explain)(nil)}, 0)
 	assert.False(t, fine)
 	refused(1)
 	for id := uint64(2); id < 4; id++ {
