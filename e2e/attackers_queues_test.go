@@ -20,6 +20,7 @@ import (
 
 // raid is a session that sends requests without waiting for the answers.
 type raid struct {
+	address  string
 	conn     transport.Conn
 	stream   transport.Stream
 	ids      atomic.Uint64
@@ -45,13 +46,13 @@ func (h *hostile) raids(n int, attack func(r *raid) error) error {
 	select {}
 }
 
-// raid opens a session on a connection of its own.
-func (h *hostile) raid(address string) (*raid, error) {
+// raid opens a session on a connection of its own, inside of these owners.
+func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) (*raid, error) {
 	conn, err := h.network.Dial(context.Background(), address)
 	if err != nil {
 		return nil, err
 	}
-	r := &raid{conn: conn, acknowledges: true}
+	r := &raid{address: address, conn: conn, acknowledges: true}
 	if r.stream, err = h.open(conn, transport.PurposeOps); err != nil {
 		return nil, err
 	}
@@ -61,7 +62,7 @@ func (h *hostile) raid(address string) (*raid, error) {
 	_, _ = rand.Read(secret) // never fails
 	for r.session == 0 {
 		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
-			Secret: secret, TtlNs: int64(24 * time.Hour), GraceNs: int64(8 * time.Hour), Label: strings.Repeat("l", 256),
+			Secret: secret, TtlNs: int64(24 * time.Hour), GraceNs: int64(8 * time.Hour), Label: strings.Repeat("l", 256), Outers: outers,
 		}}})
 		if err != nil {
 			return nil, err
@@ -210,34 +211,57 @@ func (h *hostile) listings() error {
 	})
 }
 
-// deadlocks makes chains of owners, each of which waits for the next, and lets others wait for their ends.
+// ask makes an owner wait for a lock.
+func (r *raid) ask(owner uint64, path string) error {
+	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+		Header: r.header(), Owner: owner, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: ever,
+	}}})
+}
+
+// link returns the path of a lock of the session's chain.
+func (r *raid) link(i int) string { return fmt.Sprintf("/hostile/%d/%04d", r.session, i) }
+
+// chain makes a chain of owners, each of which waits for the next. It returns the last one. It stays within the quota of
+// requests, because a refused request would break the chain.
+func (r *raid) chain() (last uint64, err error) {
+	const length, first = 1500, 1 << 32
+	for i := 0; i < length && err == nil; i++ {
+		if err = r.ask(first+uint64(i), r.link(i)); i > 0 && err == nil {
+			err = r.ask(first+uint64(i-1), r.link(i))
+		}
+		time.Sleep(7 * time.Millisecond)
+	}
+	return first + length - 1, err
+}
+
+// deadlocks closes a chain again and again.
 func (h *hostile) deadlocks() error {
-	return h.raids(2, func(r *raid) error {
-		lock := func(i int) string { return fmt.Sprintf("/hostile/%d/%04d", r.session, i) }
-		const length = 2000
-		for i := range length {
-			if err := r.acquire(0, lock(i)); err != nil {
-				return err
-			}
+	return h.raids(1, func(r *raid) error {
+		last, err := r.chain()
+		for h.begin(); err == nil; { // the last owner is refused each time
+			err = r.ask(last, r.link(0))
 		}
-		r.await()
-		first := r.sequence - length + 1
-		ask := func(owner uint64, path string) error {
-			return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-				Header: r.header(), Owner: owner, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, WaitNs: ever,
-			}}})
+		return err
+	})
+}
+
+// nested lets many requests inside of an owner wait for a chain, and has that owner granted one lock after the other. Each
+// grant is a reason to examine them all again.
+func (h *hostile) nested() error {
+	return h.raids(1, func(r *raid) error {
+		if _, err := r.chain(); err != nil {
+			return err
 		}
-		for i := range uint64(length - 1) {
-			if err := ask(first+i, lock(int(i)+1)); err != nil {
-				return err
-			}
+		inner, err := h.raid(r.address, &lockstepv1.OpenSession_Outer{Session: r.session, Owner: 1})
+		for i := 0; i < 500 && err == nil; i++ {
+			err = inner.ask(uint64(i+1), r.link(0))
+			time.Sleep(4 * time.Millisecond)
 		}
 		h.begin()
-		for { // the last owner closes the circle, and is refused each time
-			if err := ask(first+length-1, lock(0)); err != nil {
-				return err
-			}
+		for i := 0; err == nil; i++ {
+			err = r.ask(1, fmt.Sprintf("/hostile/%d/outer/%d", r.session, i))
 		}
+		return err
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -56,6 +57,8 @@ var attacks = []attack{
 	{name: "queues and unread answers", rights: "acquire", run: (*hostile).queues},
 	{name: "large listings", rights: "acquire", run: (*hostile).listings, prepares: true},
 	{name: "searches for deadlocks", rights: "acquire", run: (*hostile).deadlocks, prepares: true},
+	{name: "searches in nested sessions", rights: "acquire", run: (*hostile).nested, prepares: true},
+	{name: "long requests", run: (*hostile).long},
 	{name: "changes of rules", rights: "admin", run: (*hostile).rules},
 	{name: "locks and values left behind", rights: "admin", run: (*hostile).leftBehind},
 	{name: "watches", rights: "acquire", run: (*hostile).watches},
@@ -168,6 +171,17 @@ func (h *hostile) floods() error {
 			go h.flood(address, listing, true /* reads */)
 			go h.flood(address, listing, false /* reads */)
 			go h.flood(address, nil, false /* reads */)
+		}
+	}
+	select {}
+}
+
+// long sends invalid requests that take long to decode.
+func (h *hostile) long() error {
+	open := &lockstepv1.OpenSession{Outers: slices.Repeat([]*lockstepv1.OpenSession_Outer{{}}, 30_000)}
+	for _, address := range h.nodes {
+		for range 5 {
+			go h.flood(address, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: open}}, true /* reads */)
 		}
 	}
 	select {}

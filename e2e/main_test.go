@@ -6,6 +6,8 @@ package e2e
 
 import (
 	"os"
+	"os/signal"
+	"syscall"
 	"testing"
 
 	"lockstep/e2e/harness"
@@ -18,6 +20,11 @@ func TestMain(m *testing.M) {
 	}
 	for _, name := range []string{"CI_JOB_URL", "GITHUB_RUN_ID", "BUILD_URL"} { // or messages would have the address of this job
 		_ = os.Unsetenv(name)
+	}
+	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		if signal.Ignored(s) { // as after nohup; commands would inherit that
+			signal.Notify(make(chan os.Signal, 1), s)
+		}
 	}
 	code := m.Run()
 	harness.RemoveBinaries()
