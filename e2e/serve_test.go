@@ -91,9 +91,11 @@ func TestNodeRefusesToStart(t *testing.T) {
 		assert.Contains(t, out, "chmod 600")
 	})
 	t.Run("too little space", func(t *testing.T) {
-		code, out := serve(t, "--config", config, "--disk-min-free", "1048576GiB")
-		assert.Equal(t, 73, code, out)
-		assert.Contains(t, out, "make room")
+		for _, check := range []string{"--check=true", "--check=false"} {
+			code, out := serve(t, "--config", config, "--disk-min-free", "1048576GiB", check)
+			assert.Equal(t, 73, code, out)
+			assert.Contains(t, out, "make room")
+		}
 	})
 	t.Run("check explains", func(t *testing.T) {
 		code, out := serve(t, "--config", config, "--raft-heartbeat-timeout", "600ms", "--raft-leader-lease", "600ms", "--check")
@@ -120,6 +122,12 @@ func TestNodeRefusesToStart(t *testing.T) {
 		code, out := serve(t, "--config", config, "--backup-directory", filepath.Join(t.TempDir(), "none"), "--check")
 		assert.Equal(t, 78, code, out)
 		assert.Contains(t, out, "create it")
+	})
+	t.Run("check names all problems", func(t *testing.T) {
+		none := filepath.Join(t.TempDir(), "none")
+		code, out := serve(t, "--config", config, "--tls-ca", none, "--admin-token", none, "--backup-directory", none, "--disk-min-free", "1048576GiB", "--check")
+		assert.Equal(t, 78, code, out)
+		assert.Regexp(t, "tls.ca: .*\nadmin.token: .*\nbackup.directory: .*\ndata: .*make room", out)
 	})
 	t.Run("data directory in use", func(t *testing.T) {
 		first := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"serve", "--config", config}})

@@ -36,10 +36,8 @@ func adminConfig(s *settings.Settings, identity *identity, logger *slog.Logger) 
 	if err != nil {
 		return cfg, nil, err
 	}
-	if s.Admin.Token != "" {
-		if err := adminserver.CheckToken(s.Admin.Token); err != nil {
-			logger.Error("nobody can use the token of the admin HTTP server until its file is corrected", "reason", err)
-		}
+	if err := checkToken(s); err != nil {
+		logger.Error("nobody can use the token of the admin HTTP server until its file is corrected", "reason", err)
 	}
 	if s.Admin.TLS() {
 		cfg.TLS = adminserver.TLS(identity.Current, own)
@@ -49,6 +47,17 @@ func adminConfig(s *settings.Settings, identity *identity, logger *slog.Logger) 
 	return cfg, own, nil
 }
 
+// checkToken returns an error if the settings name a token that this process cannot use.
+func checkToken(s *settings.Settings) error {
+	if s.Admin.Token == "" {
+		return nil
+	}
+	if err := adminserver.CheckToken(s.Admin.Token); err != nil {
+		return coded(exits.Config, "admin.token: %w", withRemedy(err, ""))
+	}
+	return nil
+}
+
 // adminPair reads the own certificate of the admin HTTP server. It returns nil if there is none.
 func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
 	if s.Admin.Certificate == "" {
@@ -56,7 +65,7 @@ func adminPair(s *settings.Settings) (*adminserver.Pair, error) {
 	}
 	own, err := adminserver.LoadPair(s.Admin.Certificate, s.Admin.Key)
 	if err != nil {
-		return nil, coded(exits.Config, "admin.certificate and admin.key: %w", err)
+		return nil, coded(exits.Config, "admin.certificate and admin.key: %w", withRemedy(err, ""))
 	}
 	return own, nil
 }

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/lockstepd/adminserver"
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/nodes/disk"
 )
 
 // check prints the effective configuration, after trying everything that the node needs for it. Root may do more than
@@ -34,10 +35,7 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 		return err
 	}
 	credentials, err := credentials(&loaded.Settings)
-	if err != nil {
-		return err
-	}
-	if err := usable(&loaded.Settings); err != nil {
+	if err := errors.Join(err, usable(&loaded.Settings)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate of %s is valid until %s.\n",
@@ -45,33 +43,19 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 	return err
 }
 
-// usable returns an error if this process may not use a file, a directory or a port that the settings name.
+// usable returns an error for each file, directory and port of the settings that this process may not use.
 func usable(s *settings.Settings) error {
+	var problems []error
 	if s.Admin.Listen != "" {
-		if _, err := adminPair(s); err != nil {
-			return err
-		}
+		_, err := adminPair(s)
+		problems = append(problems, err, checkToken(s)) // the node would start nevertheless, and refuse the token
 	}
-	if s.Admin.Listen != "" && s.Admin.Token != "" { // the node would start nevertheless, and refuse the token
-		if err := adminserver.CheckToken(s.Admin.Token); err != nil {
-			return coded(exits.Config, "admin.token: %w", err)
-		}
-	}
-	if err := writable("data", s.Data); err != nil {
-		return err
-	}
-	if s.Audit.Size > 0 {
-		if err := writable("audit.directory", s.AuditDirectory()); err != nil {
-			return err
-		}
+	problems = append(problems, writable("data", s.Data))
+	if s.Audit.Size > 0 && s.Audit.Directory != "" { // otherwise it is a part of the data
+		problems = append(problems, writable("audit.directory", s.Audit.Directory))
 	}
 	if s.Backup.Directory != "" { // the node would start nevertheless, and write no backups
-		if _, err := os.ReadDir(s.Backup.Directory); err != nil {
-			return coded(exits.Config, "backup.directory: %w: create it, and give it to the user of the node, %s", err, userName(os.Geteuid()))
-		}
-		if err := writable("backup.directory", s.Backup.Directory); err != nil {
-			return err
-		}
+		problems = append(problems, backupDirectory(s.Backup.Directory))
 	}
 	udp, tcp := *s, *s // one of them may be in use, and the other one forbidden
 	udp.Admin.Listen, tcp.Listen = "", "127.0.0.1:0"
@@ -80,14 +64,39 @@ func usable(s *settings.Settings) error {
 		if err == nil {
 			ports.Close()
 		} else if codeOf(err) != exits.Busy { // the node runs already, or the configuration is for another machine
-			return err
+			problems = append(problems, err)
 		}
+	}
+	return errors.Join(append(problems, roomToStart(s))...)
+}
+
+// backupDirectory is like writable, but the node does not create this directory: its disk may not be mounted.
+func backupDirectory(directory string) error {
+	_, err := os.ReadDir(directory)
+	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
+		return coded(exits.Config, "backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
+	}
+	return writable("backup.directory", directory)
+}
+
+// roomToStart returns an error if the disk of the data has less free space than the node needs to start.
+func roomToStart(s *settings.Settings) error {
+	var space unix.Statfs_t
+	if unix.Statfs(existing(s.Data), &space) != nil {
+		return nil //nolint:nilerr // the check of the directory says why
+	}
+	if free := space.Bavail * uint64(space.Bsize); free < uint64(s.Disk.MinFree) {
+		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: make room, or lower disk.min-free",
+			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
 	}
 	return nil
 }
 
 // writable returns an error if this process cannot change the directory and everything in it, or create it.
 func writable(key, directory string) error {
+	if temporary(directory) {
+		return coded(exits.Config, "%s: %s is in a folder for temporary files, which the service loses when it or its machine stops: choose another directory", key, directory)
+	}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && path != directory {
 			return nil // a node that runs has removed it
@@ -101,17 +110,26 @@ func writable(key, directory string) error {
 		return mayWrite(path, entry.IsDir())
 	})
 	advice := "chown -R"
-	for parent := directory; errors.Is(err, fs.ErrNotExist) && parent != filepath.Dir(parent); {
-		advice = "install -d -m 700 -o"
-		parent = filepath.Dir(parent)
-		err = mayWrite(parent, true)
+	if errors.Is(err, fs.ErrNotExist) {
+		advice, err = "install -d -m 700 -o", mayWrite(existing(directory), true)
 	}
 	if err == nil {
 		return nil
 	}
 	name := userName(os.Geteuid())
-	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; give it to this user (%s %s %s), or choose another directory",
-		key, name, directory, err, advice, name, directory)
+	remedy := cmp.Or(outOfReach(directory, err), fmt.Sprintf("give it to this user (%s %s %s), or choose another directory", advice, name, directory))
+	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
+}
+
+// existing returns the path or, if this process finds nothing there, the nearest folder above it that it finds.
+func existing(path string) string {
+	for path != filepath.Dir(path) {
+		if _, err := os.Stat(path); err == nil {
+			break
+		}
+		path = filepath.Dir(path)
+	}
+	return path
 }
 
 func mayWrite(path string, directory bool) error {
@@ -128,11 +146,8 @@ func mayWrite(path string, directory bool) error {
 // becomeOwner makes root the owner of the data, as whom the node runs. Data that does not exist yet will belong to the
 // owner of the folder in which it is created.
 func becomeOwner(data string) error {
+	data = existing(data)
 	info, err := os.Stat(data)
-	for errors.Is(err, fs.ErrNotExist) && data != filepath.Dir(data) {
-		data = filepath.Dir(data)
-		info, err = os.Stat(data)
-	}
 	if err != nil || os.Geteuid() != 0 {
 		return nil //nolint:nilerr // the check of the directory says why
 	}

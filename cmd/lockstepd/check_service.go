@@ -21,6 +21,9 @@ import (
 // serviceUnit is the unit of the packages.
 const serviceUnit = "lockstepd.service"
 
+// asServiceVariable is set in the environment of a check that runs with the settings of the service.
+const asServiceVariable = "LOCKSTEPD_CHECK_AS_SERVICE"
+
 // firstOfSystemd is the first exit code with which systemd says that it could not start a process as its unit demands.
 const firstOfSystemd = 200
 
@@ -49,7 +52,7 @@ func asService(loaded *settings.Loaded) []string {
 // transient returns the command that runs the check with the settings of a unit and of the files that add to it. It returns
 // nil if the unit does not use the file, or runs as root: then nothing is different for the service.
 func transient(unit, file string) []string {
-	command := []string{"systemd-run", "--quiet", "--wait", "--pipe", "--collect", "--property=RuntimeDirectoryPreserve=yes"}
+	command := []string{"systemd-run", "--quiet", "--wait", "--pipe", "--collect", "--property=RuntimeDirectoryPreserve=yes", "--setenv=" + asServiceVariable + "=1"}
 	var start []string
 	section, user := "", ""
 	for line := range strings.Lines(unit) {
@@ -88,5 +91,5 @@ func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 	}
 	why, asked := strings.CutPrefix(strings.TrimSpace(said.String()), "lockstepd: ")
 	return asked, coded(exits.Code(run.ProcessState.ExitCode()),
-		"%s\nThis is what the service would meet. It sees nothing of /home, /root and /tmp, and cannot write to /etc and /usr: `systemctl cat %s`", why, serviceUnit)
+		"%s\nThis is what the service would meet. `systemctl cat %s` shows its settings.", why, serviceUnit)
 }

@@ -37,7 +37,7 @@ func credentials(s *settings.Settings) (*certs.Credentials, error) {
 
 func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
 	if files, err = s.TLS.Read(); err != nil {
-		return files, coded(exits.Config, "%w (to issue a certificate: `lockstepd certs node %s`)", err, s.Node)
+		return files, coded(exits.Config, "%w", withRemedy(err, "to issue a certificate: `lockstepd certs node "+s.Node+"`"))
 	}
 	return files, nil
 }

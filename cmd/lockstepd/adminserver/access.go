@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
 	"slices"
@@ -49,9 +48,6 @@ func CheckToken(path string) error {
 
 func readToken(path string) (string, error) {
 	f, err := os.Open(path)
-	if errors.Is(err, fs.ErrPermission) {
-		return "", fmt.Errorf("%w: %w: give it to the group of the node's user, and run chmod 640 %s", ErrToken, err, path)
-	}
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrToken, err)
 	}

@@ -1,0 +1,68 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// temporary reports whether this process checks for the service, and the path is in a folder that systemd empties.
+func temporary(path string) bool {
+	return os.Getenv(asServiceVariable) != "" && within(path, "/tmp", "/var/tmp", "/run", "/dev/shm")
+}
+
+// within reports whether a path is at or below one of the folders, or leads there through symbolic links.
+func within(path string, folders ...string) bool {
+	target, _ := filepath.EvalSymlinks(existing(path)) // "" is in no folder
+	return slices.ContainsFunc(folders, func(folder string) bool {
+		return strings.HasPrefix(path+"/", folder+"/") || strings.HasPrefix(target+"/", folder+"/")
+	})
+}
+
+// outOfReach says what to do if a path has failed with err, and another owner would not help. Otherwise it returns "".
+func outOfReach(path string, err error) string {
+	above := existing(filepath.Dir(path))
+	closed := errors.Is(unix.Access(above, unix.X_OK), fs.ErrPermission)
+	switch {
+	case errors.Is(err, syscall.EROFS):
+		return "choose another place: no owner can write there, and the service cannot write to /etc and /usr"
+	case errors.Is(err, fs.ErrNotExist) && temporary(path):
+		return "choose another place: the service has its own /tmp and /var/tmp, and /run does not outlast a restart of the machine"
+	case closed && os.Getenv(asServiceVariable) != "" && within(above, "/home", "/root"):
+		return "choose another place: the service sees nothing of /home and /root"
+	case closed:
+		return fmt.Sprintf("let the user %s enter %s (chmod o+x %s), or choose another place", userName(os.Geteuid()), above, above)
+	}
+	return ""
+}
+
+// withRemedy adds what to do to the error of a secret file that this process cannot open. To other errors it adds otherwise.
+func withRemedy(err error, otherwise string) error {
+	remedy := otherwise
+	if file, ok := errors.AsType[*fs.PathError](err); ok {
+		if errors.Is(err, fs.ErrPermission) {
+			group := strconv.Itoa(os.Getegid())
+			if g, err := user.LookupGroupId(group); err == nil {
+				group = g.Name
+			}
+			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %s", group, file.Path, file.Path)
+		}
+		remedy = cmp.Or(outOfReach(file.Path, err), remedy)
+	}
+	if remedy == "" {
+		return err
+	}
+	return fmt.Errorf("%w; %s", err, remedy)
+}
