@@ -151,6 +151,9 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 func run(t *testing.T, s *Schedule, d time.Duration) (last *lockstepv1.ScheduledBackups) {
 	t.Helper()
 	s.Logger, s.Report = slog.New(slog.DiscardHandler), func(state *lockstepv1.ScheduledBackups) { last = state }
+	if s.Epoch == nil {
+		s.Epoch = func() uint64 { return 0 }
+	}
 	ctx, stop := context.WithTimeout(t.Context(), d)
 	defer stop()
 	s.Run(ctx)
@@ -203,4 +206,38 @@ func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 		assert.Contains(t, last.GetProblem(), "make room")
 	})
 	assert.Empty(t, names(t, dir))
+}
+
+func TestNewEpochIsSavedAtOnce(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		var epoch uint64
+		var serves time.Time
+		var broken error
+		s := &Schedule{Directory: dir, Series: "x", Every: 6 * time.Hour, Keep: 9}
+		s.Epoch = func() uint64 {
+			if time.Now().Before(serves) {
+				return 0
+			}
+			return epoch
+		}
+		s.Source = func(w io.Writer) (backup.Header, error) {
+			h := backup.Header{Cluster: "orders", Epoch: epoch, Saved: time.Now().UTC()}
+			return h, errors.Join(broken, backup.Write(w, h, engine.New(engine.DefaultConfig(epoch)).View()))
+		}
+		for _, c := range []struct {
+			name  string
+			epoch uint64
+			files int
+		}{{"a new cluster", 1, 1}, {"a restart", 1, 1}, {"a restore", 7, 2}, {"an empty cluster that was formed by mistake", 1, 2}} {
+			epoch, serves = c.epoch, time.Now().Add(10*time.Second)
+			last := run(t, s, 15*time.Second)
+			require.Len(t, names(t, dir), c.files, c.name)
+			assert.Equal(t, filepath.Join(dir, names(t, dir)[c.files-1]), last.GetLastFile(), c.name)
+		}
+		epoch, broken = 8, errBroken
+		last := run(t, s, 90*time.Second)
+		assert.Empty(t, last.GetLastFile(), "this epoch has no backup")
+		assert.EqualValues(t, 2, last.GetFailures(), "it tries again after a minute")
+	})
 }

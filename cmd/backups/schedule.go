@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -15,6 +16,9 @@ import (
 
 // retryAfter is the pause after a failed backup, unless backups are more frequent.
 const retryAfter = time.Minute
+
+// lookEvery is how often a schedule asks for the epoch.
+const lookEvery = time.Second
 
 // Schedule writes backups regularly.
 type Schedule struct {
@@ -28,29 +32,30 @@ type Schedule struct {
 	// Source writes a backup. Report gets the state after each attempt, and must not change it.
 	Source func(io.Writer) (backup.Header, error)
 	Report func(*lockstepv1.ScheduledBackups)
+	// Epoch returns the epoch of the node's state, or 0 while the node cannot serve.
+	Epoch  func() uint64
 	Logger *slog.Logger
 }
 
 // Run writes backups until ctx ends. After a restart it continues the rhythm of the files that exist. A
-// failed attempt is repeated, and changes no earlier backup.
+// failed attempt is repeated, and changes no earlier backup. The first backup of an epoch is written at once.
 func (s *Schedule) Run(ctx context.Context) {
 	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, EveryNs: int64(s.Every)}
-	wait := s.first(state)
+	wait, epoch := s.first(state)
 	s.Report(state)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
+	for s.await(ctx, wait, epoch) {
 		next := &lockstepv1.ScheduledBackups{
 			Directory: s.Directory, EveryNs: int64(s.Every), Failures: state.GetFailures(),
 			LastUnixNs: state.GetLastUnixNs(), LastFile: state.GetLastFile(), LastBytes: state.GetLastBytes(),
+		}
+		if now := s.Epoch(); now > epoch { // the last one lacks what a restore or a recovery has changed
+			epoch, next.LastUnixNs, next.LastFile, next.LastBytes = now, 0, "", 0
 		}
 		wait = s.Every
 		began := time.Now()
 		saved, err := s.once(began)
 		if saved.File != "" {
+			epoch = max(epoch, saved.Backup.Epoch)
 			next.LastUnixNs, next.LastFile, next.LastBytes = saved.Backup.Saved.UnixNano(), saved.File, uint64(saved.Bytes)
 			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(began))
 		}
@@ -65,19 +70,51 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 }
 
-// first returns when the first backup is due. It fills in the last one.
-func (s *Schedule) first(state *lockstepv1.ScheduledBackups) time.Duration {
+// await returns true after wait, or as soon as the node serves in a later epoch. It returns false if ctx ends first.
+// An earlier epoch does not count: nodes that have lost their disks may form an empty cluster by mistake, and its backup
+// must not hurry to become the newest.
+func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch uint64) bool {
+	for due := time.After(wait); ; {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-due:
+			return true
+		case <-time.After(lookEvery):
+			if s.Epoch() > epoch {
+				return true
+			}
+		}
+	}
+}
+
+// first returns when the first backup is due, and the epoch of the last one. It fills in the last one.
+func (s *Schedule) first(state *lockstepv1.ScheduledBackups) (wait time.Duration, epoch uint64) {
 	files, at, err := List(s.Directory, s.Series)
 	if err != nil { // say so at the start, when somebody looks
 		state.Problem = err.Error()
 		s.Logger.Error("the directory for backups cannot be used", "error", err)
 	}
 	if len(files) == 0 {
-		return min(retryAfter, s.Every) // until the node takes part in its cluster
+		return min(retryAfter, s.Every), 0 // until the node takes part in its cluster
 	}
 	last := len(files) - 1
 	state.LastFile, state.LastUnixNs = files[last], at[last].UnixNano()
-	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every)
+	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every), epochOf(files[last])
+}
+
+// epochOf returns the epoch of a backup, or 0 if the file is of no use.
+func epochOf(file string) uint64 {
+	f, err := os.Open(file)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	h, err := backup.Check(f)
+	if err != nil {
+		return 0
+	}
+	return h.Epoch
 }
 
 func (s *Schedule) once(now time.Time) (Saved, error) {

@@ -123,6 +123,12 @@ func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metric
 	return &backups.Schedule{
 		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node, Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree),
 		Source: node.Backup, Logger: logger,
+		Epoch: func() uint64 {
+			if node.Ready() != nil {
+				return 0
+			}
+			return node.Status().GetEpoch()
+		},
 		Report: func(state *lockstepv1.ScheduledBackups) {
 			node.ReportBackups(state)
 			measured.Backups(state)
