@@ -66,6 +66,10 @@ type Log struct {
 	stopOnce  sync.Once
 	written   sync.WaitGroup
 
+	// thinned counts the refusals that the collector has left out. counting keeps it in step with the collector's count.
+	counting sync.Mutex
+	thinned  uint64
+
 	// These belong to the writing goroutine.
 	translator audit.Translator
 	// lines holds waiting records, and next is the position of the latest. last is that of the last record in the
@@ -190,8 +194,23 @@ func (l *Log) complain(err error) {
 	}
 }
 
-// Lost implements audit.Log.
-func (l *Log) Lost() uint64 { return l.LeftOut() + l.unwritten.Load() }
+// Note implements audit.Log.
+func (l *Log) Note(r audit.Record) {
+	l.counting.Lock()
+	defer l.counting.Unlock()
+	before := l.LeftOut()
+	l.Collector.Note(r)
+	if (r.Action == audit.Refused || r.Action == audit.ConnectionRefused) && l.LeftOut() > before {
+		l.thinned++
+	}
+}
+
+// Lost implements audit.Log. Refusals that came too fast are no loss: anybody can cause them, and the log counts them.
+func (l *Log) Lost() uint64 {
+	l.counting.Lock()
+	defer l.counting.Unlock()
+	return l.LeftOut() - l.thinned + l.unwritten.Load()
+}
 
 // Search implements audit.Log. It always finds out something, or says that it has not begun: it never takes a busy log for
 // an empty one.

@@ -329,3 +329,20 @@ func TestSearchesAreLimited(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, found.More())
 }
+
+// Anybody can cause refusals. They must not raise the warning that the log has lost records.
+func TestThinnedRefusalsAreNoLoss(t *testing.T) {
+	l := opened(t, config(t))
+	require.NoError(t, l.Close()) // nobody takes the records from now on
+	for range 1000 {
+		l.Note(audit.Record{Action: audit.Refused, Principal: "mallory"})
+		l.Note(audit.Record{Action: audit.ConnectionRefused})
+	}
+	thinned := l.LeftOut()
+	require.NotZero(t, thinned)
+	assert.Zero(t, l.Lost())
+
+	note(l, 0, audit.MaxPending)
+	assert.NotZero(t, l.Lost())
+	assert.Equal(t, l.LeftOut()-thinned, l.Lost())
+}
