@@ -98,7 +98,11 @@ func TestSystemdUnit(t *testing.T) {
 }
 
 func TestExampleOfTheDebianPackage(t *testing.T) {
-	validate(t, packaged(t, "debian/node.yaml"))
+	example := packaged(t, "debian/node.yaml")
+	validate(t, example)
+	all := validate(t, regexp.MustCompile(`(?m)^#(\w|  )`).ReplaceAllString(example, "$1"))
+	assert.NotEmpty(t, all.Backup.Directory)
+	assert.NotEmpty(t, all.Admin.Token)
 }
 
 func TestContainerImage(t *testing.T) {

@@ -21,3 +21,15 @@ tls:
   ca: ca.pem
   certificate: node.pem
   key: node-key.pem
+
+# Backups. Create the folder first: install -d -o lockstep -m 700 /var/backups/lockstep
+#backup:
+#  directory: /var/backups/lockstep
+#  every: 6h
+#  keep: 28
+
+# Metrics for a Prometheus on another machine. Create the token with `openssl rand -hex 32`. Like the key,
+# it belongs to root and the group lockstep, with mode 640.
+#admin:
+#  listen: 0.0.0.0:7421
+#  token: /etc/lockstep/admin-token
