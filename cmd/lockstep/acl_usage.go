@@ -107,13 +107,21 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 	return cmd
 }
 
-// remove removes what was left behind, and records what could not be removed.
+// remove removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
+// cannot be cleared, and some rules cannot change while their namespace has locks.
 func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) error {
+	for _, kind := range []client.LeftKind{client.LeftLock, client.LeftValue, client.LeftRules} {
+		removeKind(ctx, admin, all, kind)
+	}
+	return context.Cause(ctx)
+}
+
+func removeKind(ctx context.Context, admin *client.Admin, all []render.LeftThing, kind client.LeftKind) {
 	turns := make(chan struct{}, freedAtOnce)
 	var done sync.WaitGroup
 	for i := range all {
 		x := &all[i]
-		if x.Kind == client.LeftLockDelay {
+		if x.Kind != kind {
 			continue
 		}
 		turns <- struct{}{}
@@ -127,5 +135,4 @@ func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) er
 		})
 	}
 	done.Wait()
-	return context.Cause(ctx)
 }
