@@ -18,7 +18,7 @@ import (
 	"lockstep/internal/locate"
 )
 
-// statusPatience bounds how long status waits for the answer of one node.
+// statusPatience bounds how long status waits for the list of members, and top for the answer of one node.
 const statusPatience = 4 * time.Second
 
 // errNoNode is returned only by status. Its hint differs because the hints of other commands
@@ -31,7 +31,8 @@ func (a *app) statusCommand() *cobra.Command {
 		SuggestFor: []string{"nodes", "leader", "health"},
 		Short:      "Show every node, the leader, and whether there is a quorum",
 		Long: `Asks every node of the cluster for its status. LAG is how many log entries a node is behind the
-most advanced one. The exit code is 69 if no leader has a quorum.
+most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
+has four fifths of --timeout to answer.
 
 With --wait, the command returns when every member takes part and is up to date: after a start or a
 restore, and between two restarts. The exit code is 69 if that takes too long.
@@ -51,23 +52,25 @@ too far apart for their timeouts.`,
 		if *wait < 0 {
 			return usage("lockstep status: --wait %v is negative", *wait)
 		}
+		patience := a.timeout - a.timeout/5 // the rest is for questions that follow from the answers
 		if *wait > 0 {
-			a.timeout = max(a.timeout, *wait+2*statusPatience) // the last look takes time, too
+			a.timeout = max(a.timeout, *wait+statusPatience+patience) // the last look takes time, too
 		}
 		err := a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var cluster render.Cluster
 			var missing []string
 			if *wait > 0 {
 				var err error
-				if cluster, missing, err = settled(ctx, c, *wait); err != nil {
+				if cluster, missing, err = settled(ctx, c, *wait, patience); err != nil {
 					return err
 				}
 			} else {
-				cluster = render.NewCluster(ask(ctx, c))
+				cluster = render.NewCluster(askWithin(ctx, c, patience))
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(signalError)) {
 				return cause // the nodes had no time to answer
 			}
+			explainMoves(ctx, c, cluster)
 			a.explainSilence(cluster.Nodes)
 			cluster.Warnings = slices.Concat(cluster.Troubles(), cluster.Expiries(time.Now()), a.expiry(time.Now()))
 			if err := render.WriteStatus(a.stdout, *format, cluster); err != nil {
@@ -89,6 +92,20 @@ too far apart for their timeouts.`,
 	return cmd
 }
 
+// explainMoves says which silent nodes run nevertheless. A node that has moved connects to the leader from its new address.
+func explainMoves(ctx context.Context, c *client.Client, cluster render.Cluster) {
+	if !cluster.Quorum || !slices.ContainsFunc(cluster.Nodes, func(n render.Node) bool { return n.Silent }) {
+		return
+	}
+	members, _ := listed(ctx, c) // the status is right without this hint
+	for i, n := range cluster.Nodes {
+		if m, _ := memberOf(members, n.Node); n.Silent && m.Connected {
+			cluster.Nodes[i].Problem += fmt.Sprintf("; but it is connected to the leader: if it has moved, run `lockstep members set-address %s ADDRESS`, "+
+				"and otherwise check the network between here and %s", n.Node, n.Address)
+		}
+	}
+}
+
 // explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has given them up.
 func (a *app) explainSilence(nodes []render.Node) {
 	found, err := locate.Find(a.request())
@@ -104,13 +121,18 @@ func (a *app) explainSilence(nodes []render.Node) {
 
 // ask requests the status of all nodes.
 func ask(ctx context.Context, c *client.Client) []render.Node {
+	return askWithin(ctx, c, statusPatience)
+}
+
+// askWithin is like ask, and waits for each node for the given time.
+func askWithin(ctx context.Context, c *client.Client, patience time.Duration) []render.Node {
 	members := c.Members()
 	if len(members) == 0 { // the node that answers knows no members
 		if status, err := c.Status(ctx, ""); err == nil {
 			return []render.Node{{Node: status.Node, Status: &status}}
 		}
 	}
-	nodes := askAll(ctx, c, members)
+	nodes := askAll(ctx, c, members, patience)
 	// The members may be the initial list of a node that has lost its disk. The node with the
 	// highest position has the current list.
 	newest := new(client.Status)
@@ -125,7 +147,7 @@ func ask(ctx context.Context, c *client.Client) []render.Node {
 	in := func(m client.Member) bool {
 		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
 	}
-	nodes = append(nodes, askAll(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in))...)
+	nodes = append(nodes, askAll(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in), patience)...)
 	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
 		return n.Status == nil && !slices.ContainsFunc(newest.Members, func(m client.Member) bool { return n.Node == m.Node })
 	})
@@ -134,20 +156,21 @@ func ask(ctx context.Context, c *client.Client) []render.Node {
 }
 
 // askAll requests the status of the given members concurrently.
-func askAll(ctx context.Context, c *client.Client, members []client.Member) []render.Node {
+func askAll(ctx context.Context, c *client.Client, members []client.Member, patience time.Duration) []render.Node {
 	nodes := make([]render.Node, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		nodes[i] = render.Node{Node: m.Node, Address: m.Address}
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, statusPatience)
+			ctx, cancel := context.WithTimeout(ctx, patience)
 			defer cancel()
 			status, err := c.Status(ctx, m.Address)
+			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted)
 			switch {
 			case err == nil:
 				nodes[i] = answered(m, &status)
 			case ctx.Err() != nil:
-				nodes[i].Problem = fmt.Sprintf("no answer within %v", statusPatience)
+				nodes[i].Problem = fmt.Sprintf("no answer within %v", patience)
 			default:
 				nodes[i].Problem = plain(err)
 			}

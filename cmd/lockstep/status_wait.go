@@ -16,8 +16,8 @@ var errBehind = errors.New("not all members take part and are up to date")
 
 // settled waits until every member takes part and has everything that the cluster had at first, but for no
 // longer than the given time. It returns the last status, and the members that are missing. The error says why the nodes refuse
-// this client.
-func settled(ctx context.Context, c *client.Client, within time.Duration) (cluster render.Cluster, missing []string, err error) {
+// this client. Each node has patience to answer.
+func settled(ctx context.Context, c *client.Client, within, patience time.Duration) (cluster render.Cluster, missing []string, err error) {
 	var goal client.Position
 	for deadline := time.Now().Add(within); ; {
 		members, err := listed(ctx, c)
@@ -26,7 +26,7 @@ func settled(ctx context.Context, c *client.Client, within time.Duration) (clust
 		}
 		missing = absent(members)
 		if len(missing) == 0 { // otherwise a lost node would delay every look
-			cluster = render.NewCluster(askAll(ctx, c, nodesOf(members)))
+			cluster = render.NewCluster(askAll(ctx, c, nodesOf(members), patience))
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}
@@ -35,7 +35,7 @@ func settled(ctx context.Context, c *client.Client, within time.Duration) (clust
 			}
 		}
 		if time.Now().After(deadline) {
-			return render.NewCluster(ask(ctx, c)), missing, nil
+			return render.NewCluster(askWithin(ctx, c, patience)), missing, nil
 		}
 		select {
 		case <-ctx.Done():

@@ -19,6 +19,8 @@ type Node struct {
 	Status  *client.Status `json:"status,omitempty"`
 	// Problem is why the node does not answer or does not participate in the cluster.
 	Problem string `json:"problem,omitempty"`
+	// Silent is set if nothing answers at the node's address, not even with a refusal.
+	Silent bool `json:"-"`
 	// Lag is how many log entries the node is behind the most advanced node.
 	Lag uint64 `json:"lag"`
 	// Replica is set if the node has no vote, as far as the most advanced node knows.
@@ -161,7 +163,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
 			counted(leader.Waiters, "waiter"), leader.LastToken)
 	case c.Cluster == "":
-		return say(w, "No node answers. Start the cluster, or point to it with --endpoints or --data.\n")
+		return say(w, "No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n--endpoints or --data.\n")
 	case c.ClusterID == "":
 		return say(w, "Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
 	case 2*answering > voters && c.tooFar() != "":
@@ -183,6 +185,8 @@ func backupState(node string, b *client.ScheduledBackups, now time.Time) string 
 	last := "none yet"
 	if b.Last != nil {
 		last = span(now.Sub(*b.Last)) + " ago"
+	} else if b.Problem != "" { // the node may be unable to read the directory
+		last = "none that the node knows of"
 	}
 	if b.Problem != "" {
 		return fmt.Sprintf("%s CANNOT WRITE BACKUPS to %s: %s. The last one: %s.", node, b.Directory, quote.Text(b.Problem), last)

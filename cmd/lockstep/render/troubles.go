@@ -11,6 +11,8 @@ import (
 const (
 	// lowDisk is the free space in bytes below which status warns, like the alert LockstepDiskFull.
 	lowDisk = 1_000_000_000
+	// minFree is the default of disk.min-free. A status does not say what a node has set.
+	minFree = 256 << 20
 	// farParts: nodes are too far apart for their timeouts if a message and its answer take longer than this part of the
 	// heartbeat timeout.
 	farParts = 2
@@ -26,7 +28,11 @@ func (c *Cluster) Troubles() []string {
 			continue
 		}
 		if free := n.Status.DiskFree; free > 0 && free < lowDisk {
-			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; a node stops when it cannot write, so make room", n.Node, Size(int64(free))))
+			then := "a node stops when it cannot write, and does not start with less than disk.min-free (%s by default), so make room"
+			if free < minFree {
+				then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; make room before you stop it"
+			}
+			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; "+then, n.Node, Size(int64(free)), Size(minFree)))
 		}
 		if lost := n.Status.AuditLost; lost > 0 {
 			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or its disk did not take them; its own log says which", n.Node, counted(lost, "record")))

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/client"
+	"lockstep/cmd/lockstepd/settings"
 )
 
 func TestStatusWarnsInTime(t *testing.T) {
@@ -15,13 +16,16 @@ func TestStatusWarnsInTime(t *testing.T) {
 		change(s)
 		return Node{Node: name, Status: s}
 	}
+	limit := uint64(settings.Default().Disk.MinFree)
 	fine := node("n1", func(*client.Status) {})
 	for name, c := range map[string]struct {
 		change func(*client.Status)
 		want   string
 	}{
-		"disk":  {func(s *client.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
-		"audit": {func(s *client.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
+		"disk":              {func(s *client.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
+		"disk at the limit": {func(s *client.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)"},
+		"disk below it":     {func(s *client.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
+		"audit":             {func(s *client.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
 			func(s *client.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
 			"n2 and n9 are too far apart for their timeouts: a message and its answer take 800ms, and raft.heartbeat-timeout is 750ms; set raft.heartbeat-timeout and raft.election-timeout to 4s",
@@ -36,4 +40,9 @@ func TestStatusWarnsInTime(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestUnreadableBackupsAreNotCalledNone(t *testing.T) {
+	assert.Contains(t, backupState("n1", &client.ScheduledBackups{}, noon), "none yet")
+	assert.NotContains(t, backupState("n1", &client.ScheduledBackups{Problem: "permission denied"}, noon), "none yet")
 }
