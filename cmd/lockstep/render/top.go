@@ -239,14 +239,18 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 	if t.Partial {
 		note = ", among those that were read"
 	}
-	for _, part := range []struct {
+	parts := []struct {
 		title string
 		table *table
 	}{
 		{"Locks by " + locksBy + note, locks},
 		{"Sessions by " + sessionsBy + note, sessions},
 		{"Principals by " + principalsBy, principals},
-	} {
+	}
+	if by == ByRequests { // a screen cuts off what comes last
+		parts = append(parts[1:], parts[0])
+	}
+	for _, part := range parts {
 		if len(part.table.rows) == 0 {
 			continue
 		}

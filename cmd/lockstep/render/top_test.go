@@ -1,6 +1,7 @@
 package render
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,17 @@ func TestTopOrders(t *testing.T) {
 		require.NoError(t, order.Set(string(order.Next())))
 	}
 	assert.Equal(t, ByQueue, order)
+}
+
+func TestTopBeginsWithWhatItIsSortedBy(t *testing.T) {
+	for order, want := range map[TopOrder]string{
+		ByQueue:    "(?s)Locks by .*Sessions by .*Principals by ",
+		ByRequests: "(?s)Sessions by .*Principals by .*Locks by ",
+	} {
+		var b strings.Builder
+		require.NoError(t, WriteTop(&b, Table, busy(), order))
+		assert.Regexp(t, want, b.String())
+	}
 }
 
 func TestClip(t *testing.T) {
