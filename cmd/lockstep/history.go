@@ -37,6 +37,7 @@ granted a lock, who released or lost it, and which operator took it away and why
 long the lock was held. "released" does not mean that the command has succeeded: it may have been
 killed. Without PREFIX it also shows expired sessions, changes of the cluster's members, and
 refused connections. WHY begins with the node that relayed the request, if it matters: "through n2".
+A line "new epoch" marks a restore or a recovery. Grants from before it may have no end.
 
 Every node keeps an audit log. The node that answers asks all others, so nothing is missing if a
 node was down. No quorum is needed. If the log does not go back far enough, or has a gap, the
@@ -90,7 +91,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 		if err != nil && (h == nil || len(h.Records) == 0) {
 			return err
 		}
-		return errors.Join(a.writeHistory(*format, h, render.HistoryView{Prefix: q.Prefix, Since: q.Since, Zone: time.Local}), err)
+		return errors.Join(a.writeHistory(*format, h, render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Epoch(), Zone: time.Local}), err)
 	}
 	return cmd
 }

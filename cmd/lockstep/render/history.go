@@ -17,6 +17,8 @@ type HistoryView struct {
 	// Prefix is the requested prefix, and Since the earliest requested time, or zero.
 	Prefix string
 	Since  time.Time
+	// Epoch is the cluster's present epoch, or 0.
+	Epoch uint64
 	// Zone is the time zone of the table.
 	Zone *time.Location
 }
@@ -29,14 +31,24 @@ func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error
 	if len(h.Records) == 0 {
 		return nothing("The audit log has no such record%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
 	}
-	several := slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return r.Path != h.Records[0].Path })
-	head := []string{"WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY"}
-	if !several {
-		head = slices.Delete(head, 2, 3)
+	// Rows without a path read as rows about the prefix.
+	paths := slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix })
+	row := func(cells ...string) []string {
+		if paths {
+			return cells
+		}
+		return slices.Delete(cells, 2, 3)
 	}
-	t := newTable(head...)
+	t := newTable(row("WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")...)
+	epoch := v.Epoch
 	for i := range h.Records {
 		r := &h.Records[i]
+		if r.Node == "" { // a node also writes records of its own before it has learned the epoch
+			if r.Epoch < epoch {
+				t.add(row("", "new epoch", "", "", "", "", "", "the cluster was restored or recovered: grants below this line may have no end")...)
+			}
+			epoch = r.Epoch
+		}
 		held, token := "", ""
 		if r.HeldMS > 0 {
 			held = span(time.Duration(r.HeldMS) * time.Millisecond)
@@ -48,11 +60,7 @@ func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error
 		if r.By != "" { // the principal is the one who lost the lock
 			what += ", held by"
 		}
-		cells := []string{r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(r.Client, r.Host), held, token, why(r)}
-		if !several {
-			cells = slices.Delete(cells, 2, 3)
-		}
-		t.add(cells...)
+		t.add(row(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(r.Client, r.Host), held, token, why(r))...)
 	}
 	if err := t.write(w); err != nil {
 		return err
@@ -148,12 +156,12 @@ func TakenAway(path string, by *client.Revoker) string {
 
 // taken says who took a lock away from whom.
 func taken(r *client.HistoryRecord, now time.Time) string {
-	from, did := cmp.Or(r.Client, r.Principal, "a holder that had gone"), "took it away from %s"
+	from, did := cmp.Or(r.Client, r.Principal, "a holder that had gone"), "took %[4]s away from %[3]s"
 	if r.Action == "revoking" {
-		did = "asked %s to release it"
+		did = "asked %[3]s to release %[4]s"
 	}
 	by := client.Revoker{Principal: r.By, Label: r.ByClient}
-	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from)
+	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from, r.Path)
 	if r.Reason != "" {
 		words += ": " + r.Reason
 	}

@@ -1,10 +1,12 @@
 package render
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
 )
@@ -36,11 +38,11 @@ var (
 )
 
 func TestExplainNamesOperators(t *testing.T) {
-	assert.Equal(t, `2m ago, alice (alice@laptop[12] release) took it away from ci@build-7[4711] make: it is stuck \x1b[2J`,
+	assert.Equal(t, `2m ago, alice (alice@laptop[12] release) took /deploy away from ci@build-7[4711] make: it is stuck \x1b[2J`,
 		taken(&past.Records[0], noon.Add(2*time.Minute)))
 	asked := past.Records[0]
 	asked.Action, asked.Reason = "revoking", ""
-	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release it", taken(&asked, noon.Add(2*time.Minute)))
+	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release /deploy", taken(&asked, noon.Add(2*time.Minute)))
 }
 
 // Whoever asks whether somebody took a lock away must not read "no" if a node has not been asked.
@@ -50,4 +52,27 @@ func TestNothingFoundIsNotNothing(t *testing.T) {
 	assert.Contains(t, Unknown(&client.History{Nodes: past.Nodes}), "n3: it did not answer")
 	assert.NotEmpty(t, Unknown(&client.History{Nodes: past.Nodes[:2], More: true}))
 	assert.Empty(t, Unknown(past), "a record that was found is an answer")
+}
+
+func historyTable(t *testing.T, v HistoryView, records ...client.HistoryRecord) string {
+	t.Helper()
+	var b strings.Builder
+	v.Zone = time.UTC
+	require.NoError(t, WriteHistory(&b, Table, &client.History{Records: records}, v))
+	return b.String()
+}
+
+func TestHistoryNamesLocksBelowThePrefix(t *testing.T) {
+	r := client.HistoryRecord{Action: "granted", Path: "/deploy/prod"}
+	assert.Contains(t, historyTable(t, HistoryView{Prefix: "/deploy"}, r, r), "/deploy/prod")
+	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/deploy/prod"}, r, r), "PATH")
+	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, client.HistoryRecord{Action: "rights-set"}), "PATH")
+}
+
+func TestHistoryMarksRestores(t *testing.T) {
+	before, after := client.HistoryRecord{Action: "granted", Epoch: 1}, client.HistoryRecord{Action: "released", Epoch: 7}
+	assert.Regexp(t, "WHY\n.*released.*\n.*new epoch.*\n.*granted.*\n.*granted.*\n$", historyTable(t, HistoryView{Epoch: 7}, after, before, before))
+	assert.Regexp(t, "WHY\n.*new epoch.*\n.*granted", historyTable(t, HistoryView{Epoch: 7}, before), "nothing has happened since")
+	before.Node = "n2"
+	assert.NotContains(t, historyTable(t, HistoryView{Epoch: 7}, after, before), "new epoch")
 }
