@@ -23,8 +23,8 @@ func (a *app) explainCommand() *cobra.Command {
 order in which they will be served, what blocks each of them, and what you can do about it.
 Holders of this lock, of locks above and below it, lock delays and earlier requests can
 block a request. For each holder it says since when it has the lock, when it was last heard of,
-and what happens if you free the lock. If operators took the lock away during the last day, it
-also says who and why.` + staleHelp,
+and what happens if you free the lock. If operators took the lock, or one below it, away during
+the last day, it also says who and why.` + staleHelp,
 		Example: `  lockstep explain /deploy
   lockstep explain /deploy -o json | jq -r '.waiters[].because[]'`,
 		Args:              exactly("PATH"),
@@ -34,23 +34,31 @@ also says who and why.` + staleHelp,
 	cmd.Flags().IntVar(&most, "waiters", 10, "how many waiting requests to explain, at most 100")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			x, err := c.Explain(ctx, args[0], most, read.options()...)
+			explained, err := a.explain(ctx, c, args[0], most, read.options())
 			if err != nil {
 				return err
 			}
-			near, whole, err := around(ctx, c, x, read.options())
-			if err != nil {
-				return err
-			}
-			if !whole {
-				say(a.stderr, "not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", args[0], mostLooked, args[0])
-			}
-			explained := render.Explain(x, x.Read, near...)
-			explained.Taken, explained.Unknown = takenAway(ctx, c, args[0])
+			explained.Taken, explained.Unknown = takenAway(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
 			return render.WriteExplained(a.stdout, *read.format, explained)
 		})
 	}
 	return cmd
+}
+
+// explain describes a lock, its first waiters, and the locks around it.
+func (a *app) explain(ctx context.Context, c *client.Client, path string, waiters int, options []client.ReadOption) (render.Explained, error) {
+	x, err := c.Explain(ctx, path, waiters, options...)
+	if err != nil {
+		return render.Explained{}, err
+	}
+	near, whole, err := around(ctx, c, x, options)
+	if err != nil {
+		return render.Explained{}, err
+	}
+	if !whole {
+		say(a.stderr, "not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, mostLooked, path)
+	}
+	return render.Explain(x, x.Read, near...), nil
 }
 
 const (
@@ -69,22 +77,31 @@ const (
 	mostLooked = 2000
 )
 
-// around returns the held locks above and below that are in the way of an exclusive request, and adds their sessions to x.
+// around returns the locks above and below that are in the way of an exclusive request: those that are held, and after them
+// those that are closed or waited for. It adds the sessions of the holders to x.
 // whole is false if there are so many locks below that it has not looked at all.
 func around(ctx context.Context, c *client.Client, x *client.Explanation, options []client.ReadOption) (all []client.LockInfo, whole bool, err error) {
 	if !x.Rules.Hierarchy {
 		return nil, true, nil
 	}
 	path := x.Lock.Path
+	var others []client.LockInfo
+	add := func(l client.LockInfo) {
+		if len(l.Holders) > 0 {
+			all = append(all, l)
+		} else if len(l.LockDelays) > 0 || l.Waiters > 0 {
+			others = append(others, l)
+		}
+	}
 	for above := parent(path); above != ""; above = parent(above) {
 		l, err := lockAt(ctx, c, above, options)
 		if err != nil {
 			return nil, false, err
 		}
-		if l != nil && slices.ContainsFunc(l.Holders, func(h client.GrantInfo) bool {
-			return h.Mode != client.ModeIntentShared && h.Mode != client.ModeIntentExclusive
-		}) {
-			all = append(all, *l)
+		if l != nil {
+			l.Holders = slices.DeleteFunc(l.Holders, func(h client.GrantInfo) bool { return intends(h.Mode) })
+			l.LockDelays = slices.DeleteFunc(l.LockDelays, func(d client.LockDelayInfo) bool { return intends(d.Mode) })
+			add(*l)
 		}
 	}
 	whole = true
@@ -93,8 +110,8 @@ func around(ctx context.Context, c *client.Client, x *client.Explanation, option
 		if err != nil {
 			return nil, false, err
 		}
-		if l.Path != path && len(l.Holders) > 0 {
-			all = append(all, l)
+		if l.Path != path {
+			add(l)
 		}
 		if len(all) == mostAround {
 			break
@@ -111,7 +128,12 @@ func around(ctx context.Context, c *client.Client, x *client.Explanation, option
 		}
 		x.Sessions = append(x.Sessions, y.Sessions...)
 	}
-	return all, whole, nil
+	return append(all, others...), whole, nil
+}
+
+// intends reports whether a mode leaves the locks below to others.
+func intends(m client.Mode) bool {
+	return m == client.ModeIntentShared || m == client.ModeIntentExclusive
 }
 
 // parent returns the path above, or "".
@@ -129,11 +151,12 @@ func lockAt(ctx context.Context, c *client.Client, path string, options []client
 }
 
 // takenAway returns who took the lock away lately, as far as the audit logs know, and why they may not know it.
-func takenAway(ctx context.Context, c *client.Client, path string) (taken []client.HistoryRecord, unknown string) {
+// Unless exact is set, the locks below count, too.
+func takenAway(ctx context.Context, c *client.Client, path string, exact bool) (taken []client.HistoryRecord, unknown string) {
 	ctx, cancel := context.WithTimeout(ctx, historyPatience)
 	defer cancel()
 	h, err := c.Admin().History(ctx, client.HistoryQuery{
-		Prefix: path, Exact: true, Actions: []string{"revoking", "revoked", "broken"}, Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
+		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"}, Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
 		return nil, plain(err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,11 @@ appears as part of the name of this command.
 --now ends the grant without asking. Until the holder learns of it, it may go on writing, and
 only resources that check its token (LOCKSTEP_TOKEN) are protected. Use it in emergencies.
 
-Exit codes: 0 all these grants have ended, 75 at least one has not.`,
+Locks above and below PATH stay with their holders. If nobody holds PATH itself, the command names
+them.
+
+Exit codes: 0 all these grants have ended; 75 at least one has not, or only locks above or below
+PATH are held.`,
 		Example: `  lockstep release @deploy.lock
   lockstep release /deploy --force --reason "the deployment is stuck"
   lockstep release /deploy --force --token 42     # only the holder with this token
@@ -82,6 +87,11 @@ Exit codes: 0 all these grants have ended, 75 at least one has not.`,
 			if err != nil {
 				return err
 			}
+			if len(released) == 0 {
+				if err := a.heldAround(ctx, c, args[0], *format); err != nil {
+					return err
+				}
+			}
 			if err := render.WriteReleased(a.stdout, *format, released, args[0]); err != nil {
 				return err
 			}
@@ -95,6 +105,22 @@ Exit codes: 0 all these grants have ended, 75 at least one has not.`,
 		})
 	}
 	return cmd
+}
+
+// heldAround names the held locks above and below a lock without a holder. It returns an error if there are any, because the
+// lock is not free.
+func (a *app) heldAround(ctx context.Context, c *client.Client, path string, format render.Format) error {
+	x, err := a.explain(ctx, c, path, 1, nil)
+	if err != nil || len(x.Holders) == 0 {
+		return err
+	}
+	if format != render.Table {
+		if err := render.WriteReleased(a.stdout, format, nil, path); err != nil {
+			return err
+		}
+	}
+	say(a.stderr, "nothing was released")
+	return cmp.Or(render.WriteExplained(a.stderr, render.Table, x), error(codeError(exitNotAcquired)))
 }
 
 // release revokes the grants and waits until they have ended.

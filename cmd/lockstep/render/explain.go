@@ -19,7 +19,7 @@ type Explained struct {
 	Waiters []WaiterInWords `json:"waiters"`
 	// Do lists what an operator can do.
 	Do []Advice `json:"do"`
-	// Taken lists when operators have lately taken the lock away, the latest first.
+	// Taken lists when operators have lately taken the lock or one below it away, the latest first.
 	Taken []client.HistoryRecord `json:"taken_away,omitempty"`
 	// Unknown is why there may be more of them.
 	Unknown string `json:"taken_away_unknown,omitempty"`
@@ -98,7 +98,7 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 		say(&b, "\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Taken) > 0 {
-		b.WriteString("\nOperators have taken it away lately:\n")
+		b.WriteString("\nTaken away by operators lately:\n")
 		for i := range x.Taken {
 			say(&b, "   - %s\n", taken(&x.Taken[i], time.Now()))
 		}

@@ -3,6 +3,7 @@ package render
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -155,7 +156,9 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			assert.Equal(t, []string{c.because}, x.Waiters[0].Because)
 			var commands []string
 			for _, a := range x.Do {
-				commands = append(commands, a.Command)
+				command, reasoned := strings.CutSuffix(a.Command, ` --reason "..."`)
+				assert.Equal(t, strings.HasPrefix(command, "lockstep release"), reasoned, a.Command)
+				commands = append(commands, command)
 				assert.NotEmpty(t, a.Does)
 			}
 			assert.Equal(t, c.do, commands)
@@ -205,7 +208,7 @@ func TestExplainSaysWhetherALockMayBeFreed(t *testing.T) {
 			assert.Contains(t, x.Holders[0].Says, "/deploy/prod (exclusive): build@host, principal ci")
 			assert.Contains(t, x.Holders[0].Says, c.says)
 			require.Len(t, x.Do, 1)
-			assert.Equal(t, "lockstep release /deploy/prod "+c.do, x.Do[0].Command)
+			assert.Equal(t, "lockstep release /deploy/prod "+c.do+` --reason "..."`, x.Do[0].Command)
 		})
 	}
 }

@@ -64,19 +64,55 @@ func (t *teller) state() string {
 	} else if t.Lock.Waiters > 1 {
 		waiting = fmt.Sprintf("%d requests are waiting", t.Lock.Waiters)
 	}
+	if near := t.near(isAwaited); len(near) > 0 {
+		also := "and"
+		if t.Lock.Waiters == 0 {
+			also = "but"
+		}
+		waiting += fmt.Sprintf(" for it, %s requests wait for %s", also, near[0].Path)
+		if more := len(near) - 1; more > 0 {
+			waiting += fmt.Sprintf(" and %d more above or below it", more)
+		}
+	}
 	return strings.Join(append(parts, waiting), "; ")
+}
+
+func isHeld(l *client.LockInfo) bool    { return len(l.Holders) > 0 }
+func isClosed(l *client.LockInfo) bool  { return len(l.LockDelays) > 0 }
+func isAwaited(l *client.LockInfo) bool { return l.Waiters > 0 }
+
+// near returns the locks above and below that are in a certain state.
+func (t *teller) near(is func(*client.LockInfo) bool) []client.LockInfo {
+	return slices.DeleteFunc(slices.Clone(t.around), func(l client.LockInfo) bool { return !is(&l) })
+}
+
+// subject begins a sentence about one or more locks, up to its verb.
+func subject(locks []client.LockInfo) string {
+	if more := len(locks) - 1; more > 0 {
+		return fmt.Sprintf("%s and %d more above or below it are", locks[0].Path, more)
+	}
+	return locks[0].Path + " is"
 }
 
 // notFree names the locks around a lock without a holder that keep others from taking it.
 func (t *teller) notFree() string {
-	if len(t.around) == 0 {
+	var why []string
+	if held := t.near(isHeld); len(held) > 0 {
+		why = append(why, subject(held)+" held")
+	}
+	if closed := t.near(isClosed); len(closed) > 0 {
+		var end client.LogTime
+		for _, l := range closed {
+			for _, d := range l.LockDelays {
+				end = max(end, d.Until)
+			}
+		}
+		why = append(why, subject(closed)+" closed by a lock delay that ends "+until(end, t.Lock.Now))
+	}
+	if len(why) == 0 {
 		return ""
 	}
-	held := t.around[0].Path + " is"
-	if more := len(t.around) - 1; more > 0 {
-		held = fmt.Sprintf("%s and %d more above or below it are", t.around[0].Path, more)
-	}
-	return ", but nobody can take it exclusively, because " + held + " held"
+	return ", but nobody can take it exclusively, because " + strings.Join(why, ", and ")
 }
 
 // order describes the order in which requests are served.
@@ -204,18 +240,18 @@ func (t *teller) advice() []Advice {
 		}
 	}
 	free := func(path string, g *client.GrantInfo) {
+		does, now := "ask "+t.who(g.Session)+" to release it", ""
 		switch {
 		case g.Session == 0:
-			add("clear it, after checking what its holder left behind", "lockstep release %s --force --token %v", quote.Arg(path), g.Token)
+			does = "clear it, after checking what its holder left behind"
 		case g.Revocation != 0:
-			add("in an emergency: end the grant at once; then only fencing protects your data", "lockstep release %s --force --now --token %v", quote.Arg(path), g.Token)
+			does, now = "in an emergency: end the grant at once; then only fencing protects your data", " --now"
 		case t.sessions[g.Session].Left:
-			add("free it, if the pipeline that took it has ended", "lockstep release %s --force --now --token %v", quote.Arg(path), g.Token)
+			does, now = "free it, if the pipeline that took it has ended", " --now"
 		case gone(new(t.sessions[g.Session])):
-			add("free it now, after making sure that its program has ended", "lockstep release %s --force --now --token %v", quote.Arg(path), g.Token)
-		default:
-			add("ask "+t.who(g.Session)+" to release it", "lockstep release %s --force --token %v", quote.Arg(path), g.Token)
+			does, now = "free it now, after making sure that its program has ended", " --now"
 		}
+		add(does, `lockstep release %s --force%s --token %v --reason "..."`, quote.Arg(path), now, g.Token)
 	}
 	circle := false
 	for i := range t.Waiters {
@@ -232,6 +268,9 @@ func (t *teller) advice() []Advice {
 	}
 	for _, g := range t.grants() {
 		free(g.Path, g)
+	}
+	if near := t.near(isAwaited); len(near) > 0 {
+		add("see who waits for that lock, and why", "lockstep explain %s", quote.Arg(near[0].Path))
 	}
 	if circle && t.Rules.Deadlocks == client.DeadlocksTimeout {
 		add("detect deadlocks, and refuse one request of each", "lockstep policy %s --deadlocks detect", quote.Arg(namespace(t.path)))

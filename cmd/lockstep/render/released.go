@@ -46,7 +46,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 		}
 	}
 	if asked {
-		return say(w, "If the holder is gone, as after a pipeline that did not release its lock, do not ask it: lockstep release %s --force --now\n", quote.Arg(path))
+		return say(w, "If the holder is gone, as after a pipeline that did not release its lock, do not ask it: lockstep release %s --force --now --reason \"...\"\n", quote.Arg(path))
 	}
 	return nil
 }
