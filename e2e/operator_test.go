@@ -1,0 +1,128 @@
+//go:build unix
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// ends runs the command line, which must end with the code, and returns its output.
+func ends(t *testing.T, c *harness.Cluster, want int, args ...string) string {
+	t.Helper()
+	code, out := c.Run(t, args...)
+	require.Equal(t, want, code, out)
+	return out
+}
+
+// tells runs the command line until its output has the text.
+func tells(t *testing.T, c *harness.Cluster, text string, args ...string) (out string) {
+	t.Helper()
+	harness.Eventually(t, fmt.Sprintf("%v to say %q", args, text), func() bool {
+		_, out = c.Run(t, args...)
+		return strings.Contains(out, text)
+	})
+	return out
+}
+
+// An operator asks about a lock, and the cause is at a lock above or below it.
+func TestOperatorIsToldOfLocksAround(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	t.Run("release", func(t *testing.T) {
+		ends(t, c, 0, "acquire", "/a/b")
+		for _, path := range []string{"/a", "/a/b/c"} {
+			assert.Contains(t, ends(t, c, 75, "release", path, "--force"), "lockstep release /a/b --force")
+		}
+		assert.Contains(t, ends(t, c, 75, "release", "/a", "--force", "-o", "json"), `"released": []`)
+		assert.Contains(t, ends(t, c, 0, "release", "/a/other", "--force"), "Nobody holds /a/other.")
+	})
+	t.Run("earlier releases", func(t *testing.T) {
+		ends(t, c, 0, "acquire", "/deploy/prod")
+		ends(t, c, 0, "release", "/deploy/prod", "--force", "--now", "--reason", "stuck")
+		tells(t, c, "took /deploy/prod away", "explain", "/deploy")
+	})
+	t.Run("waiters", func(t *testing.T) {
+		ends(t, c, 0, "acquire", "/w/x")
+		c.CLI(t, "lock", "/w", "--", "true")
+		assert.Contains(t, tells(t, c, "no request is waiting for it, but requests wait for /w.", "explain", "/w/x"), "lockstep explain /w ")
+	})
+	t.Run("lock delay", func(t *testing.T) {
+		holder := c.CLI(t, "lock", "/ex/below", "--ttl", "3s", "--delay", "10m", "--", "sh", "-c", "echo working; exec sleep 60")
+		holder.Line(t, "working")
+		holder.Kill(t)
+		for _, path := range []string{"/ex", "/ex/below/further"} {
+			tells(t, c, "because /ex/below is closed by a lock delay that ends in ", "explain", path)
+		}
+	})
+}
+
+func TestAllThatIsLeftIsFreedInOneRun(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	ends(t, c, 0, "policy", "/team", "--hierarchy", "off")
+	session, err := c.Client(t).NewSession(t.Context(), client.WithTTL(time.Minute))
+	require.NoError(t, err)
+	for i := range 100 { // more than are freed at once
+		grant, err := session.Lock(fmt.Sprint("/team/", i), client.WithPersistence()).Acquire(t.Context())
+		require.NoError(t, err)
+		_, err = grant.SetValue(t.Context(), []byte("left"))
+		require.NoError(t, err)
+	}
+	require.NoError(t, session.End(t.Context()))
+	tells(t, c, "left-locked", "history", "/team/99")
+	ends(t, c, 0, "acl", "left", "operator", "--free")
+	assert.NotContains(t, ends(t, c, 0, "acl", "left"), "/team")
+}
+
+func TestStatusOfASilentNode(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{})
+	moved := c.Followers(c.WaitLeader(t))[0]
+	moved.Kill(t)
+	t.Run("waits in proportion to the timeout", func(t *testing.T) {
+		tells(t, c, moved.Name+": no answer within 2s\n", "status", "--timeout", "2500ms")
+	})
+	t.Run("says that it may have moved", func(t *testing.T) {
+		file := filepath.Join(c.Data, moved.Name, "node.yaml")
+		config, err := os.ReadFile(file)
+		require.NoError(t, err)
+		changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+harness.FreeUDP(t)+"\n", 1)
+		require.NoError(t, os.WriteFile(file, []byte(changed), 0o600))
+		moved.Start(t)
+		tells(t, c, "lockstep members set-address "+moved.Name+" ADDRESS", "status")
+	})
+}
+
+func TestRestoreShowsInBackupsAndHistory(t *testing.T) {
+	dir := t.TempDir()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--backup-directory", dir, "--backup-every", "6h"}})
+	n, data := c.Nodes[0], filepath.Join(c.Data, "n1", "data")
+	written := func(want int) {
+		t.Helper()
+		harness.Eventually(t, fmt.Sprint(want, " backups"), func() bool {
+			files, err := filepath.Glob(filepath.Join(dir, "dev-n1-*.backup"))
+			return err == nil && len(files) == want
+		})
+	}
+	written(1)
+	ends(t, c, 0, "acquire", "/deploy")
+	tells(t, c, "granted", "history", "/deploy")
+	n.Kill(t)
+	kept := filepath.Join(c.Data, "audit")
+	require.NoError(t, os.Rename(filepath.Join(data, "audit"), kept))
+	c.Wipe(t, n)
+	require.NoError(t, os.MkdirAll(data, 0o700))
+	require.NoError(t, os.Rename(kept, filepath.Join(data, "audit")))
+	ends(t, c, 0, "snapshot", "restore", dir, "--node-config", filepath.Join(c.Data, "n1", "node.yaml"))
+	n.Start(t)
+	written(2)
+	assert.Regexp(t, "new epoch.*\n.*granted", tells(t, c, "granted", "history", "/deploy"))
+}
