@@ -107,7 +107,10 @@ func block(t *testing.T, page, heading, language string) string {
 func TestPackageStepsAreDocumented(t *testing.T) {
 	text, err := os.ReadFile("../docs/operations.md")
 	require.NoError(t, err)
-	for _, heading := range []string{"## A production cluster", "### With the Debian package", "## Backups", "### Access to the metrics"} {
+	for _, heading := range []string{
+		"## A production cluster", "### With the Debian package", "## Backups", "### Access to the metrics",
+		"## Client machines", "### Jobs of other users", "### Prometheus and Grafana",
+	} {
 		assert.Contains(t, block(t, string(text), heading, "sh"), "lockstep", heading)
 	}
 }
@@ -161,23 +164,54 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		assert.Contains(t, metrics, "\nlockstep_ready 1\n")
 	})
 
+	t.Run("Prometheus", func(t *testing.T) {
+		// This machine has no network. It gets what the package of Prometheus creates, and curl reads the files in its place.
+		m.run(t, "id prometheus || useradd --system --user-group prometheus; mkdir -p /etc/prometheus; apt() { :; }; systemctl() { :; }\n"+
+			block(t, page, "### Prometheus and Grafana", "sh"))
+		metrics := m.run(t, `cd /etc/prometheus; as() { setpriv --reuid prometheus --regid prometheus --init-groups "$@"; }
+			option() { as sed -n "s/^ *$1 \([^ ]*\).*/\1/p" prometheus.yml; }
+			as grep --quiet LockstepNodeDown "$(as sed -n '/^rule_files:/{n;s/ *- //p}' prometheus.yml)"
+			as curl --silent --show-error --fail --cacert "$(option ca_file:)" --connect-to ::127.0.0.1:7421 \
+				--header "Authorization: Bearer $(as cat "$(option credentials_file:)")" "https://$(option server_name:)/metrics"`)
+		assert.Contains(t, metrics, "\nlockstep_ready 1\n")
+	})
+
+	t.Run("clients on the machine of a node", func(t *testing.T) {
+		m.run(t, `ssh() { shift; "$@"; }; scp() { cp "${@/#root@backup1:/}"; }`+"\n"+block(t, page, "## Client machines", "sh"))
+		m.run(t, "groupadd --force jobs; useradd --groups jobs nightly\n"+block(t, page, "### Jobs of other users", "sh"))
+		m.run(t, "systemctl restart lockstepd; lockstep status --wait 1m")
+		m.run(t, "cd /; HOME=/nonexistent setpriv --reuid nightly --regid nightly --init-groups lockstep lock /nightly -- true")
+		m.run(t, "for key in node-key.pem admin-token; do setpriv --reuid nightly --regid nightly --init-groups test ! -r /etc/lockstep/$key; done")
+	})
+
 	// Root could use all of this. The service cannot, and the check says so.
 	for name, c := range map[string]struct{ prepare, option, says string }{
 		"folder of root":         {"install -d -m 700 /srv/mine", "audit: {directory: /srv/mine}", "audit.directory: the user lockstep cannot write to /srv/mine"},
-		"folder in a home":       {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "backup.directory: "},
-		"folder below /etc":      {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "read-only file system"},
-		"token of root":          {"openssl rand -hex 32 > token; install -m 600 token /etc/lockstep/roots", "admin: {token: roots}", "admin.token: unusable token"},
+		"backups of root":        {"install -d -m 700 /srv/roots", "backup: {directory: /srv/roots}", "chown -R lockstep /srv/roots"},
+		"folder in a closed one": {"install -d -m 700 /srv/closed; install -d -o lockstep /srv/closed/a", "data: /srv/closed/a", "chmod o+x /srv/closed)"},
+		"folder in a home":       {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "sees nothing of /home"},
+		"folder below /etc":      {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "cannot write to /etc and /usr"},
+		"temporary audit log":    {"true", "audit: {directory: /var/tmp/audit}", "audit.directory: /var/tmp/audit is in a folder for temporary files"},
+		"temporary data":         {"true", "data: /tmp/data", "data: /tmp/data is in a folder for temporary files"},
+		"temporary backups":      {"install -d -o lockstep /run/backups", "backup: {directory: /run/backups}", "temporary files"},
+		"link to temporary ones": {"ln -s /var/tmp /srv/link", "audit: {directory: /srv/link/audit}", "temporary files"},
+		"token of root":          {"openssl rand -hex 32 > token; install -m 600 token /etc/lockstep/roots", "admin: {token: roots}", "chgrp lockstep /etc/lockstep/roots"},
+		"key of root":            {"install -m 640 n1/node-key.pem /etc/lockstep/k", "tls: {ca: ca.pem, certificate: node.pem, key: k}", "chgrp lockstep /etc/lockstep/k"},
 		"port of the system":     {"true", `admin: {listen: "127.0.0.1:80"}`, "admin.listen: cannot listen on 127.0.0.1:80"},
 		"data that root created": {"install -d -o lockstep /srv/data; install -d -m 700 /srv/data/log", "data: /srv/data", "data: the user lockstep cannot write to /srv/data"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			key, _, _ := strings.Cut(c.option, ":")
 			require.NoError(t, os.WriteFile(filepath.Join(lab, "option"), []byte(c.option+"\n"), 0o600))
-			m.run(t, c.prepare+"; grep -v ^"+key+": plain.yaml | cat - option > /etc/lockstep/node.yaml")
+			m.run(t, c.prepare+"; sed '/^"+key+":/,/^$/d' plain.yaml | cat - option > /etc/lockstep/node.yaml")
 			out, err := m.try("lockstepd serve --config /etc/lockstep/node.yaml --check")
 			require.Error(t, err, out)
 			assert.Contains(t, out, c.says)
 			assert.Contains(t, out, "This is what the service would meet.")
+			for _, remedy := range []string{"sees nothing of /home", "cannot write to /etc and /usr"} {
+				assert.Equal(t, c.says == remedy, strings.Contains(out, remedy), out)
+			}
+			assert.Equal(t, strings.Contains(c.prepare, "-m 700") && !strings.Contains(c.says, "chmod"), strings.Contains(out, "chown"), out)
 		})
 	}
 }
