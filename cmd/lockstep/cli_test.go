@@ -97,6 +97,10 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 			assert.Contains(t, errs.String(), c.want)
 			assert.True(t, strings.HasPrefix(errs.String(), "lockstep"), errs.String())
 			assert.NotContains(t, errs.String(), ": lockstep: ", "package names mean nothing to users of the command")
+			if strings.HasPrefix(c.args, "convert") {
+				assert.Equal(t, "(exit 64)\n", out.String())
+				return
+			}
 			assert.Empty(t, out.String())
 		})
 	}

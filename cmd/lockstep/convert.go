@@ -25,8 +25,9 @@ An upgrade may have to wait for other holders; it is served before all new reque
 shared holders both ask for X, the second is refused with exit code 75: it must release its
 lock and acquire it again.
 
-The conversion also changes the grant's token. Pass the output to eval to update the variables.`,
-		Example: `  lockstep lock /report --shared -- sh -c './check && eval "$(lockstep convert X)" && ./update "$LOCKSTEP_TOKEN"'`,
+The conversion also changes the grant's token. Pass the output to eval to update the variables.
+After a failure the output is a statement that fails, such as "(exit 75)".`,
+		Example: `  lockstep lock /report --shared -- sh -c './check && new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			return exactly([]string{"MODE", "PATH"}[:max(1, min(len(args), 2))]...)(cmd, args)
 		},
@@ -69,7 +70,8 @@ func (a *app) validateCommand() *cobra.Command {
 		Short: "Check with the service that the lock is still held, from within its command",
 		Long: `Call this from a command run by "lockstep lock". It asks the service, with a linearizable read,
 whether the grant is still held; for several locks, whether all are. If not, the exit code
-is 76. Pass the output to eval to update the variables.`,
+is 76. Pass the output to eval to update the variables. After a failure the output is a
+statement that fails, such as "(exit 76)".`,
 		Example: `  lockstep lock /deploy -- sh -c './prepare && lockstep validate && ./switch-over'`,
 		Args:    exactly(),
 	}

@@ -16,6 +16,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
+	"lockstep/cmd/quote"
 	"lockstep/internal/configfile"
 )
 
@@ -105,7 +106,10 @@ lost. Here nothing does, so check with "lockstep renew" before each step that ne
 and let resources check the token.
 
 Everybody who has the handle and this client's certificate can release the lock. Keep the handle
-in a file or in ` + handleVariable + `, and out of command lines and logs.`,
+in a file or in ` + handleVariable + `, and out of command lines and logs.
+
+--env quotes a value if a shell needs that. After a failure it prints a statement that fails,
+such as "(exit 75)", so that eval fails, too.`,
 		Example: `  lockstep acquire /deploy --ttl 30m --file deploy.lock
   lockstep renew @deploy.lock && ./deploy-next-part
   lockstep release @deploy.lock
@@ -202,13 +206,13 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 	var text strings.Builder
 	switch {
 	case env:
-		fmt.Fprintf(&text, "%s=%s\n", handleVariable, got.Handle)
+		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quote.Arg(got.Handle))
 		for i, l := range got.Locks {
 			behind := ""
 			if i > 0 {
 				behind = fmt.Sprintf("_%d", i+1)
 			}
-			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n", behind, l.Path, behind, l.Token, behind, l.Floor)
+			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n", behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
 		}
 	case format != render.Table:
 		return render.Value(a.stdout, format, got)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -17,6 +18,7 @@ import (
 
 	"lockstep"
 	"lockstep/client"
+	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/manual"
 	"lockstep/cmd/span"
 	"lockstep/cmd/suggest"
@@ -50,7 +52,7 @@ func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) 
 	root.SetArgs(args)
 	ctx, stop := interruptible(context.Background())
 	defer stop()
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	// If a signal interrupted the command, report the signal and not the error that it caused.
 	var own codeError
 	var died signalError
@@ -58,7 +60,23 @@ func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) 
 		err = sig
 	}
 	_ = errors.As(err, &died)
-	return report(stderr, err), died.signal
+	code = report(stderr, err)
+	if code != exitOK && printsShellCode(cmd, args) && !onTerminal(stdout) {
+		fmt.Fprintf(stdout, "(exit %d)\n", code) // eval succeeds if it gets nothing, and the script would go on
+	}
+	return code, died.signal
+}
+
+// printsShellCode reports whether the output of a command is meant for eval. It also reads the arguments, because a wrong
+// flag hides those behind it.
+func printsShellCode(cmd *cobra.Command, args []string) bool {
+	switch cmd.Name() {
+	case "convert", "validate":
+		return cmd.Flag("output").Value.String() == string(render.Table)
+	case "acquire":
+		return cmd.Flag("env").Value.String() == "true" || slices.Contains(args, "--env")
+	}
+	return false
 }
 
 // interruptible returns a context that ends at the first SIGINT, SIGQUIT, SIGTERM or SIGHUP, with a

@@ -1,0 +1,62 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/e2e/harness"
+)
+
+// TestJobs tests what scripts rely on. Each subtest has a namespace of its own.
+func TestJobs(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	for _, part := range []struct {
+		name string
+		run  func(*testing.T, *harness.Cluster)
+	}{
+		{"eval fails with its command", evalFails},
+	} {
+		t.Run(part.name, func(t *testing.T) {
+			t.Parallel()
+			part.run(t, c)
+		})
+	}
+}
+
+// job starts a script in a folder of its own.
+func job(t *testing.T, c *harness.Cluster, script string) *harness.Process {
+	t.Helper()
+	path := filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")
+	return harness.Start(t, harness.Command{Path: "/bin/sh", Args: []string{"-c", script}, Dir: t.TempDir(), Env: []string{"LOCKSTEP_DATA=" + c.Data, "PATH=" + path}})
+}
+
+// jobEnds runs a script, and checks its exit code and a part of its output.
+func jobEnds(t *testing.T, c *harness.Cluster, script string, code int, says string) {
+	t.Helper()
+	p := job(t, c, script)
+	assert.Equal(t, code, p.Wait(t), "%s\n%s", script, p.Output())
+	assert.Contains(t, p.Output(), says, script)
+}
+
+// holds takes locks until the test sends a line.
+func holds(t *testing.T, c *harness.Cluster, args string) *harness.Process {
+	t.Helper()
+	p := job(t, c, "exec lockstep lock "+args+" -- sh -c 'echo holding; read go'")
+	p.Line(t, "holding")
+	return p
+}
+
+func evalFails(t *testing.T, c *harness.Cluster) {
+	holds(t, c, "/eval/a --shared")
+	jobEnds(t, c, `lockstep lock /eval/a --shared -- sh -c 'eval "$(lockstep convert X --try)"'`, 75, "")
+	jobEnds(t, c, `eval "$(lockstep convert X --typo)"`, 64, "")
+	jobEnds(t, c, `eval "$(lockstep validate)"`, 64, "")
+	jobEnds(t, c, `eval "$(lockstep acquire /eval/a --try --env)"`, 75, "")
+	jobEnds(t, c, `eval "$(lockstep acquire --typo /eval/a --env)"`, 64, "")
+	jobEnds(t, c, `eval "$(lockstep acquire '/eval/b;exit 9' --env)"; echo "<$LOCKSTEP_PATH>"`, 0, "</eval/b;exit 9>")
+}
