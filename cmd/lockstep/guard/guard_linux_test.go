@@ -314,3 +314,16 @@ func TestCommandThatEndedInTimeIsNotOverdue(t *testing.T) {
 	assert.Equal(t, 7, status.Code())
 	assert.False(t, status.Overdue)
 }
+
+// The parent dies of the request to stop. Its child has a session of its own, and goes on.
+func TestProcessThatWasToldToStopIsNoDaemon(t *testing.T) {
+	for name, tell := range map[string]func(*Process, syscall.Signal){"by lockstep": (*Process).Signal, "by its caller": (*Process).Relay} {
+		t.Run(name, func(t *testing.T) {
+			p, out := shell(t, long, `setsid sh -c 'trap "" TERM; echo $$; exec sleep 60' & wait`)
+			survivor := child(t, out)
+			tell(p, syscall.SIGTERM)
+			end(t, p)
+			gone(t, survivor)
+		})
+	}
+}

@@ -279,8 +279,9 @@ func (g *guarding) hear(sig syscall.Signal) {
 
 // send sends a signal to the command.
 func (g *guarding) send(sig syscall.Signal) {
-	g.command.signal(sig)
+	told := g.command.signal(sig)
 	if stops(sig) {
+		g.command.keep(told...) // one whose parent dies of the signal would pass for a daemon
 		g.ask(sig)
 	}
 }

@@ -155,8 +155,15 @@ func (p *Process) Renew(until time.Time) {
 // Ended delivers how the command ended, after all its processes have.
 func (p *Process) Ended() <-chan Status { return p.ended }
 
-// Signal sends sig to every process of the command.
-func (p *Process) Signal(sig syscall.Signal) { _ = order{signal: sig}.send(p.orders) }
+// Signal sends sig to every process of the command. One that is told to stop cannot become a daemon any more.
+func (p *Process) Signal(sig syscall.Signal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if stops(sig) && !p.over {
+		p.command.keep(p.command.members()...)
+	}
+	_ = order{signal: sig}.send(p.orders)
+}
 
 // Relay passes a signal that this process has received to the command, unless the command has received
 // it, too: a terminal and a service manager send signals to all processes.

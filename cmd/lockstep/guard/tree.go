@@ -17,7 +17,8 @@ type process struct {
 
 // commandOf returns the processes that belong to the command: its first process, all descendants, and
 // those whose parents have ended. Daemons do not belong to it: a daemon is a process that has begun a
-// session of its own and whose parent has ended. The kept ones do nevertheless, with their descendants.
+// session of its own and whose parent has ended. The kept ones do nevertheless, with their descendants and the
+// sessions that they have begun.
 //
 // adopter is the process to which the kernel gives children whose parent has ended, and session the
 // session in which the command started.
@@ -29,7 +30,7 @@ func commandOf(table []process, adopter, first, session int, kept ...int) []int 
 	var found []int
 	var add func(p process, belongs bool)
 	add = func(p process, belongs bool) {
-		belongs = belongs || slices.Contains(kept, p.pid)
+		belongs = belongs || slices.Contains(kept, p.pid) || slices.Contains(kept, p.session)
 		if belongs && !p.over {
 			found = append(found, p.pid)
 		}
@@ -49,13 +50,15 @@ type tree struct {
 	// group is set if the system has no process table. The command then has a process group of its
 	// own, and only that group is reached.
 	group bool
-	// kept are processes that rely on the locks of the command, so they end with it.
+	// kept are processes that end with the command: they rely on its locks, or were told to stop.
 	kept []int
 }
 
-// keep adds a process to kept, and drops those that have ended.
-func (t *tree) keep(pid int) {
-	t.kept = append(slices.DeleteFunc(t.kept, func(pid int) bool { return syscall.Kill(pid, 0) == syscall.ESRCH }), pid)
+// keep adds processes to kept, and drops those that have ended.
+func (t *tree) keep(pids ...int) {
+	t.kept = append(slices.DeleteFunc(t.kept, func(pid int) bool {
+		return slices.Contains(pids, pid) || syscall.Kill(pid, 0) == syscall.ESRCH
+	}), pids...)
 }
 
 // members returns the process IDs of the command.
@@ -90,11 +93,13 @@ func (t tree) has(pid int) bool {
 	return slices.Contains(t.members(), pid)
 }
 
-// signal sends sig to each process of the command.
-func (t tree) signal(sig syscall.Signal) {
-	for _, pid := range t.members() {
+// signal sends sig to each process of the command, and returns them.
+func (t tree) signal(sig syscall.Signal) []int {
+	members := t.members()
+	for _, pid := range members {
 		_ = syscall.Kill(pid, sig) // it may have ended
 	}
+	return members
 }
 
 // beyond reports whether one of the command's processes cannot be signalled, because it belongs to another

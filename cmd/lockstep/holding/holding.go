@@ -259,8 +259,8 @@ func (r *runner) yield() {
 // tellToStop says why the command has to stop, and asks it to.
 func (r *runner) tellToStop(why string, args ...any) {
 	r.cfg.Say(why, args...)
+	r.process.Signal(syscall.SIGTERM) // first, because the command may have little time
 	if r.process.Beyond() {
 		r.cfg.Say("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
 	}
-	r.process.Signal(syscall.SIGTERM)
 }
