@@ -223,8 +223,8 @@ func (r *runner) outcome(status guard.Status) Outcome {
 func (r *runner) look() time.Duration {
 	// Call HeldUntil first: validity may end between the two calls, but never returns.
 	until := r.validity.HeldUntil()
-	if !r.yields.IsZero() && r.yields.Before(until) {
-		until = r.yields
+	if end := r.yields.Add(r.plan.kill); !r.yields.IsZero() && end.Before(until) { // the plan kills that long before the end
+		until = end
 	}
 	act, next := r.plan.decide(r.validity.Held(), time.Until(until), r.warned)
 	switch act {

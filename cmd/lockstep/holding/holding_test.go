@@ -203,8 +203,12 @@ func TestRevokedCommandIsToldToStopThenKilled(t *testing.T) {
 			revoked := make(chan struct{})
 			r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Ending: func() string { return "time is up" }, Say: t.Logf, Revoked: revoked, Yield: c.yield}, c.script)
 			r.ready(t)
+			began := time.Now()
 			close(revoked)
 			assert.Equal(t, c.want, <-r.outcome)
+			if c.want.Signal == syscall.SIGKILL {
+				assert.GreaterOrEqual(t, (<-r.ended).Sub(began), c.yield, "it was killed too early")
+			}
 		})
 	}
 }
