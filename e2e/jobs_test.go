@@ -3,8 +3,10 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -20,6 +22,7 @@ func TestJobs(t *testing.T) {
 		run  func(*testing.T, *harness.Cluster)
 	}{
 		{"eval fails with its command", evalFails},
+		{"only a failed command leaves a lock", onlyAFailedCommandLeavesALock},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -59,4 +62,27 @@ func evalFails(t *testing.T, c *harness.Cluster) {
 	jobEnds(t, c, `eval "$(lockstep acquire /eval/a --try --env)"`, 75, "")
 	jobEnds(t, c, `eval "$(lockstep acquire --typo /eval/a --env)"`, 64, "")
 	jobEnds(t, c, `eval "$(lockstep acquire '/eval/b;exit 9' --env)"; echo "<$LOCKSTEP_PATH>"`, 0, "</eval/b;exit 9>")
+}
+
+// queues starts lockstep, and returns when its request is in a queue at or below the prefix.
+func queues(t *testing.T, c *harness.Cluster, prefix, args string) *harness.Process {
+	t.Helper()
+	p := job(t, c, "exec lockstep lock "+args)
+	harness.Eventually(t, "a waiting request", func() bool {
+		_, out := c.Run(t, "waiters", prefix)
+		return contains(out, fmt.Sprintf("[%d]", p.Pid()))
+	})
+	return p
+}
+
+func onlyAFailedCommandLeavesALock(t *testing.T, c *harness.Cluster) {
+	held := holds(t, c, "/left")
+	older := queues(t, c, "/left", "/left --latest --persistent -- false")
+	older.Signal(t, syscall.SIGSTOP) // so that it gets the lock before it sees the newer one
+	newer := queues(t, c, "/left", "/left --latest --persistent --wait 20s -- true")
+	held.Send("")
+	held.Wait(t)
+	older.Signal(t, syscall.SIGCONT)
+	assert.Equal(t, 75, older.Wait(t), older.Output())
+	assert.Zero(t, newer.Wait(t), newer.Output())
 }

@@ -241,8 +241,12 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 	}
 	a.remind(time.Now())
 	var refused error // by which no lock was acquired
-	settling := false
+	var all *client.Grants
+	settling, failed := false, false // failed: the command has run, and not succeeded
 	defer func() {
+		if f.persistent && all != nil {
+			a.keepOrRelease(ctx, c, all, failed)
+		}
 		if refused != nil {
 			a.withdraw(session, refused)
 			return
@@ -267,7 +271,7 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 		case <-ctx.Done():
 		}
 	})
-	all, err := a.acquire(ctx, c, session, locks, f, yield)
+	all, err = a.acquire(ctx, c, session, locks, f, yield)
 	if refused = err; err != nil {
 		return a.conflicted(err, f)
 	}
@@ -289,7 +293,7 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 		say(a.stderr, "the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	defer controls.Close()
-	began := time.Now()
+	began, started := time.Now(), false
 	window := session.TTL() - session.Grace()
 	if f.hold > 0 {
 		window = min(window, f.hold)
@@ -302,15 +306,14 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 		all,
 		holding.Config{
 			Window: window, Ending: func() string { return ending(session, all) }, Revoked: revoked, Yield: f.yield,
-			Say: func(format string, args ...any) { say(a.stderr, format, args...) }, Started: controls.Admit,
+			Say:     func(format string, args ...any) { say(a.stderr, format, args...) },
+			Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
 		})
 	ended.Store(true)
+	failed = started && (outcome.Lost || outcome.Code != 0)
 	var interrupted error
 	if left := f.minHold - time.Since(began); left > 0 && err == nil && !outcome.Lost {
 		interrupted = a.holdOn(ctx, all, left, revoked)
-	}
-	if f.persistent {
-		a.keepOrRelease(ctx, c, all, outcome)
 	}
 	select {
 	case <-revoked: // the next holder is waiting
@@ -365,7 +368,7 @@ func (a *app) holdOn(ctx context.Context, all *client.Grants, left time.Duration
 	return nil
 }
 
-// acquire acquires the locks with the options that the flags set.
+// acquire acquires the locks with the options that the flags set. Grants that come with an error have to be given back.
 func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Session, locks []client.LockRequest, f lockFlags, options ...client.LockOption) (*client.Grants, error) {
 	if f.persistent {
 		options = append(options, client.WithPersistence())
@@ -403,7 +406,7 @@ func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Ses
 	got, err := lock.Acquire(watched, request...)
 	if err == nil && f.latest {
 		if newer := w.replaced(ctx); newer != nil { // the caller ends the session
-			return nil, fmt.Errorf("giving %s back: %w", strings.Join(w.paths, ", "), newer)
+			return got, fmt.Errorf("giving %s back: %w", strings.Join(w.paths, ", "), newer)
 		}
 	}
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/holding"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/quote"
 )
@@ -29,10 +28,10 @@ func ending(session *client.Session, all *client.Grants) string {
 	return "the service does not answer"
 }
 
-// keepOrRelease releases persistent locks if their command succeeded. Otherwise it leaves them, and
+// keepOrRelease releases persistent locks unless their command has run and failed. Then it leaves them, and
 // they stay locked after the session has ended.
-func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.Grants, outcome holding.Outcome) {
-	if outcome.Lost || outcome.Code != 0 {
+func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.Grants, failed bool) {
+	if failed {
 		for _, g := range all.All() {
 			say(a.stderr, "the command failed, so %s stays locked; check what it left behind, then clear the lock: lockstep release %s --force", g.Path(), quote.Arg(g.Path()))
 		}
@@ -45,7 +44,7 @@ func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.G
 	}
 	if err := a.clear(ctx, c, all); err != nil { // the session may have ended while this process had no processor time
 		for _, g := range all.All() {
-			say(a.stderr, "the command succeeded, but %s may stay locked: %s; to free it: lockstep release %s --force", g.Path(), plain(err), quote.Arg(g.Path()))
+			say(a.stderr, "no command has failed, but %s may stay locked: %s; to free it: lockstep release %s --force", g.Path(), plain(err), quote.Arg(g.Path()))
 		}
 	}
 }
