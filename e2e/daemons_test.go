@@ -65,7 +65,8 @@ func runsAtOnceUnderItsLock(t *testing.T, c *harness.Cluster) {
 		{"a stronger mode", []string{"/cli/re", "--shared"}, []string{"/cli/re"}, 64},
 		{"one of two", []string{"/cli/re"}, []string{"/cli/re", "/cli/other"}, 7},
 		{"none", []string{"/cli/re"}, []string{"/cli/other"}, 7},
-		{"permits", []string{"/cli/re", "--permits", "2/3"}, []string{"/cli/re", "--permits", "1/3"}, 7},
+		{"permits", []string{"/cli/re", "--permits", "2/3"}, []string{"/cli/re", "--permits", "2/3"}, 7},
+		{"a part of the permits", []string{"/cli/re", "--permits", "2/3"}, []string{"/cli/re", "--permits", "1/3"}, 64},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			args := append(append([]string{"lock"}, x.outer...), "--", lockstep, "lock", "/cli/between", "--", lockstep, "lock", "--reentrant")

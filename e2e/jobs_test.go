@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -23,6 +24,8 @@ func TestJobs(t *testing.T) {
 	}{
 		{"eval fails with its command", evalFails},
 		{"only a failed command leaves a lock", onlyAFailedCommandLeavesALock},
+		{"reentrant describes the named locks", reentrantVariables},
+		{"reentrant ends with the lock that it uses", reentrantEnds},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -85,4 +88,31 @@ func onlyAFailedCommandLeavesALock(t *testing.T, c *harness.Cluster) {
 	older.Signal(t, syscall.SIGCONT)
 	assert.Equal(t, 75, older.Wait(t), older.Output())
 	assert.Zero(t, newer.Wait(t), newer.Output())
+}
+
+func reentrantVariables(t *testing.T, c *harness.Cluster) {
+	holds(t, c, "1of3:/named/phones")
+	jobEnds(t, c, `lockstep lock 1of2:/named/licences 1of3:/named/phones -- lockstep lock /named/b -- lockstep lock 1of3:/named/phones --reentrant -- sh -c 'echo "$LOCKSTEP_PATH $LOCKSTEP_PERMIT <$LOCKSTEP_PATH_2>"'`,
+		0, "/named/phones 2 <>")
+	jobEnds(t, c, `lockstep lock /named/a -- sh -c 'outer=$LOCKSTEP_TOKEN lockstep lock /named/a /named/b --reentrant -- sh -c "$0"' 'eval "$(lockstep validate)" && [ $outer = $LOCKSTEP_TOKEN ] && echo $LOCKSTEP_PATH $LOCKSTEP_PATH_2'`,
+		0, "/named/a /named/b")
+	jobEnds(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64, "/named/a is not one of the locks")
+	for _, flags := range []string{"--hold 1m", "--persistent", "--permits 1/3"} {
+		jobEnds(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
+	}
+}
+
+// A daemon takes a lock of its own, and runs a job with --reentrant. The job lives on only if it uses no lock further out.
+func reentrantEnds(t *testing.T, c *harness.Cluster) {
+	for uses, want := range map[string]string{"outer": "ended", "own": "lives"} {
+		jobEnds(t, c, strings.NewReplacer("NS", "/ends-"+uses, "USES", uses).Replace(`
+mkfifo begun go said
+echo 'exec 3<>go 4>said; echo >begun; read x <&3; echo lives >&4' >job
+exec 5<>go
+cat said >heard &
+lockstep lock NS/outer -- sh -c 'setsid lockstep lock NS/own -- lockstep lock NS/USES --reentrant -- sh job & read x <begun'
+echo >&5
+wait
+grep lives heard || echo ended`), 0, want)
+	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,6 +55,10 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		q := socket.Request{Do: socket.Convert, Mode: args[0]}
 		if len(args) > 1 {
 			q.Path = args[1]
+		} else if named := namedPaths(); len(named) == 1 { // after --reentrant, the process that answers may hold another lock
+			q.Path = named[0]
+		} else if len(named) > 1 {
+			return usage("lockstep convert: this command holds several locks: name the PATH of one, such as %s", named[0])
 		}
 		if bound := int64(wait); try || waits {
 			q.Wait = &bound
@@ -77,7 +82,7 @@ statement that fails, such as "(exit 76)".`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.control(cmd.Context(), socket.Request{Do: socket.Validate}, *format)
+		return a.control(cmd.Context(), socket.Request{Do: socket.Validate, Paths: namedPaths()}, *format)
 	}
 	return cmd
 }
@@ -92,7 +97,13 @@ func (a *app) control(ctx context.Context, q socket.Request, format render.Forma
 		return render.Value(a.stdout, format, answer)
 	}
 	words := make([]string, 0, 1+len(answer.And))
+	named := namedPaths()
 	for i, now := range append([]socket.HeldLock{answer.HeldLock}, answer.And...) {
+		if len(named) > 0 { // after --reentrant, the command has other locks than the process that answers
+			if i = slices.Index(named, now.Path); i < 0 {
+				continue
+			}
+		}
 		behind := socket.Behind(i)
 		words = append(words, fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", behind, now.Token, behind, now.Floor, behind, now.Mode))
 	}

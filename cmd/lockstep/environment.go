@@ -13,9 +13,12 @@ import (
 	"lockstep/cmd/lockstep/socket"
 )
 
-// lockVariable matches the variables that describe held locks: those of grantVariables, and
+// lockVariable matches the variables that describe held locks: those of lockVariables, the socket, the session, and
 // LOCKSTEP_MODE, which scripts set from the output of "lockstep convert".
 var lockVariable = regexp.MustCompile(`^LOCKSTEP_(CONTROL|SESSION|(PATH|TOKEN|FLOOR|PERMIT|MODE)(_[0-9]+)?)=`)
+
+// sessionVariable names the session of the innermost lockstep process that holds locks.
+const sessionVariable = "LOCKSTEP_SESSION"
 
 // quicVariable is what package transport/quic sets in this process, for quic-go alone.
 const quicVariable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
@@ -35,20 +38,39 @@ func environment(ofLocks ...string) []string {
 // isOwn reports whether this process has set the variable for itself.
 func isOwn(v string) bool { return !quicGiven && strings.HasPrefix(v, quicVariable+"=") }
 
-// grantVariables returns the variables that describe the grants to the command, without the
-// session's secret. The variables of the first lock have plain names; those of the others end in a
-// number.
-func grantVariables(held []*client.Grant, controls *socket.Server) []string {
-	variables := []string{
-		socket.Variable + "=" + controls.Path(),
-		"LOCKSTEP_SESSION=" + strconv.FormatUint(uint64(held[0].Session().ID()), 10),
+// heldLocks returns the grants and the numbers of their permits, by path.
+func heldLocks(all *client.Grants, numbers map[string]string) map[string]socket.HeldLock {
+	held := map[string]socket.HeldLock{}
+	for _, g := range all.All() {
+		now := g.State()
+		held[g.Path()] = socket.HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Numbers: numbers[g.Path()]}
 	}
-	for i, g := range held {
-		now, behind := g.State(), socket.Behind(i)
+	return held
+}
+
+// lockVariables returns the variables that describe the named locks, in their order. The variables of the first lock have
+// plain names; those of the others end in a number.
+func lockVariables(locks []client.LockRequest, held map[string]socket.HeldLock) (variables []string) {
+	for i, l := range locks {
+		now, behind := held[l.Path], socket.Behind(i)
 		variables = append(variables,
-			"LOCKSTEP_PATH"+behind+"="+g.Path(), "LOCKSTEP_TOKEN"+behind+"="+now.Token.String(), "LOCKSTEP_FLOOR"+behind+"="+now.Floor.String())
+			"LOCKSTEP_PATH"+behind+"="+l.Path, "LOCKSTEP_TOKEN"+behind+"="+now.Token.String(), "LOCKSTEP_FLOOR"+behind+"="+now.Floor.String())
+		if now.Numbers != "" {
+			variables = append(variables, "LOCKSTEP_PERMIT"+behind+"="+now.Numbers)
+		}
 	}
 	return variables
+}
+
+// namedPaths returns the paths that lockVariables has given to this process.
+func namedPaths() (paths []string) {
+	for {
+		path := os.Getenv("LOCKSTEP_PATH" + socket.Behind(len(paths)))
+		if path == "" {
+			return paths
+		}
+		paths = append(paths, path)
+	}
 }
 
 // inherited returns the token of the lock at path if this process runs under that lock, else 0. It

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -90,7 +92,9 @@ These variables describe only the locks of this "lockstep lock". When you nest o
 lock" in another, the inner CMD does not get the variables of the outer locks. They do not prove
 that a process runs under a lock, because a daemon that CMD starts keeps them for ever. With
 --reentrant, CMD runs at once if this process belongs to a command that holds the lock. If it does
-not, or if that command lacks some of the locks, lockstep waits for those.
+not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
+variables describe the locks that you named. lockstep refuses to use the lock of an outer command
+with --hold, --min-hold, --delay or --persistent, or if LOCKSTEP_PERMIT would be wrong.
 
 CMD runs as if lockstep were not there: in the same process group, on the same terminal, with
 the same open files. Ctrl-C reaches it directly; a signal that only lockstep receives is passed
@@ -137,16 +141,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			if err != nil {
 				return err
 			}
-			command := args[cmd.ArgsLenAtDash():]
-			if f.reentrant {
-				if locks, err = a.missing(cmd.Context(), locks, f); err != nil {
-					return err
-				}
-				if len(locks) == 0 {
-					return become(command)
-				}
-			}
-			return a.lock(cmd.Context(), locks, command, f)
+			return a.lock(cmd.Context(), locks, args[cmd.ArgsLenAtDash():], f)
 		},
 	}
 	cmd.SetFlagErrorFunc(unknownFlag)
@@ -217,13 +212,24 @@ func (f lockFlags) impatient(ctx context.Context) (context.Context, context.Canc
 	return context.WithCancel(ctx)
 }
 
-func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []string, f lockFlags) error {
+// lock runs the command under the asked locks. It takes those that it cannot borrow from an outer command.
+func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []string, f lockFlags) error {
 	if err := f.check(); err != nil {
 		return err
 	}
 	executable, err := holding.Look(command[0])
 	if err != nil {
 		return err
+	}
+	var borrowed map[string]socket.HeldLock
+	if f.reentrant {
+		if borrowed, err = a.borrow(ctx, asked, f); err != nil {
+			return err
+		}
+	}
+	locks := slices.DeleteFunc(slices.Clone(asked), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
+	if len(locks) == 0 {
+		return holding.Become(executable, command, borrowedEnvironment(asked, borrowed))
 	}
 	defer outlivePipes()()
 	connecting, connected := f.impatient(ctx)
@@ -279,7 +285,7 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 	for i, w := range locks {
 		held[i] = all.At(w.Path)
 	}
-	numbers, err := permitVariables(ctx, c, session, locks, f, yield)
+	numbers, err := permitNumbers(ctx, c, session, locks, f, yield)
 	if refused = err; err != nil {
 		return err
 	}
@@ -293,6 +299,10 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 		say(a.stderr, "the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	defer controls.Close()
+	controls.Number(numbers)
+	state := heldLocks(all, numbers)
+	maps.Copy(state, borrowed)
+	variables := append(lockVariables(asked, state), socket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, session.ID()))
 	began, started := time.Now(), false
 	window := session.TTL() - session.Grace()
 	if f.hold > 0 {
@@ -300,7 +310,7 @@ func (a *app) lock(ctx context.Context, locks []client.LockRequest, command []st
 	}
 	outcome, err := holding.Run(
 		holding.Command{
-			Path: executable, Args: command, Env: environment(append(grantVariables(held, controls), numbers...)...),
+			Path: executable, Args: command, Env: environment(variables...),
 			Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, Scratch: controls.Folder(),
 		},
 		all,

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/socket"
 )
 
 const (
@@ -18,30 +17,34 @@ const (
 	numberAgain = 20 * time.Millisecond
 )
 
-// permitVariables takes a number for each permit that the session holds, and returns the variables that tell the command.
+// hasNumbers reports whether the permits of a request get numbers. Very many are no devices, but megabytes.
+func hasNumbers(l client.LockRequest) bool {
+	return l.Permits > 0 && l.Permits <= client.MaxLocksAtOnce
+}
+
+// permitNumbers takes a number for each permit that the session holds, and returns them by path.
 // The service counts permits and does not tell them apart, so a number is a lock of its own. The options are those of the
 // locks themselves: a device stays taken as long as the permit for it. Persistent permits have no numbers: whoever frees one
 // by hand would have to free its number, too.
-func permitVariables(ctx context.Context, c *client.Client, session *client.Session, locks []client.LockRequest, f lockFlags, options ...client.LockOption) ([]string, error) {
+func permitNumbers(ctx context.Context, c *client.Client, session *client.Session, locks []client.LockRequest, f lockFlags, options ...client.LockOption) (map[string]string, error) {
 	if f.persistent {
 		return nil, nil
 	}
 	if f.delay > 0 {
 		options = append(options, client.WithLockDelay(f.delay))
 	}
-	var variables []string
-	for i, l := range locks {
-		l = f.completed(l)
-		if l.Permits == 0 || l.Permits > client.MaxLocksAtOnce { // so many are no devices, but megabytes
+	byPath := map[string]string{}
+	for _, l := range locks {
+		if l = f.completed(l); !hasNumbers(l) {
 			continue
 		}
 		numbers, err := takeNumbers(ctx, c, session, l, options)
 		if err != nil {
 			return nil, fmt.Errorf("take a number for a permit of %s: %w", l.Path, err)
 		}
-		variables = append(variables, "LOCKSTEP_PERMIT"+socket.Behind(i)+"="+strings.Join(numbers, " "))
+		byPath[l.Path] = strings.Join(numbers, " ")
 	}
-	return variables, nil
+	return byPath, nil
 }
 
 // takeNumbers takes the lowest free numbers. There are enough for all who hold permits, so it fails only if somebody has

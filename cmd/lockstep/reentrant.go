@@ -3,51 +3,68 @@ package main
 import (
 	"context"
 	"os"
-	"slices"
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/holding"
 	"lockstep/cmd/lockstep/socket"
 )
 
-// missing returns those of the locks that no command holds to which this process belongs. The environment does not prove
-// that: daemons keep it. So the lockstep processes that hold the locks say whether this one belongs to their commands.
-func (a *app) missing(ctx context.Context, locks []client.LockRequest, f lockFlags) (rest []client.LockRequest, err error) {
-	if err := f.check(); err != nil {
-		return nil, err
-	}
-	asking, cancel := context.WithTimeout(ctx, askPatience)
-	defer cancel()
-	now, err := socket.Ask(asking, socket.Request{Do: socket.Above})
+// borrow returns, by path, those of the locks that a command holds to which this process belongs. The environment does not
+// prove that: daemons keep it. So the lockstep processes that hold the locks say whether this one belongs to their commands.
+func (a *app) borrow(ctx context.Context, locks []client.LockRequest, f lockFlags) (map[string]socket.HeldLock, error) {
+	now, err := askAbove(ctx, socket.Request{})
 	if err != nil {
-		return locks, nil // it belongs to no such command
+		return nil, nil //nolint:nilerr // it belongs to no such command
 	}
+	borrowed, outers := map[string]socket.HeldLock{}, 0
 	err = a.with(ctx, func(ctx context.Context, c *client.Client) error {
-		var held []socket.HeldLock
-		for _, level := range now.Above {
-			if of := level.Session[:strings.LastIndexByte(level.Session, ':')+1]; strings.HasPrefix(named(c, 0), of) { // of this cluster
-				held = append(held, level.Locks...)
-			}
-		}
 		for _, wanted := range locks {
-			covered, err := covers(ctx, c, held, f.completed(wanted))
-			if err != nil {
-				return err
-			}
-			if !covered {
-				rest = append(rest, wanted)
+			for i, level := range now.Above {
+				if of := level.Session[:strings.LastIndexByte(level.Session, ':')+1]; !strings.HasPrefix(named(c, 0), of) {
+					continue // of another cluster
+				}
+				held, err := covering(ctx, c, level.Locks, f.completed(wanted))
+				if err == nil && held != nil {
+					err = f.mayBorrow(*held, f.completed(wanted))
+				}
+				if err != nil {
+					return err
+				}
+				if held != nil {
+					borrowed[wanted.Path], outers = *held, max(outers, i)
+					break
+				}
 			}
 		}
 		return nil
 	})
-	if len(rest) < len(locks) && err == nil {
-		// It may run on as a daemon, and must not outlive the locks on which it relies.
-		if _, err := socket.Ask(asking, socket.Request{Do: socket.Above, Stays: true}); err != nil {
-			return locks, nil // it has become one already
-		}
+	if err != nil || len(borrowed) == 0 {
+		return nil, err
 	}
-	return rest, err
+	// It may run on as a daemon, and must not outlive the locks on which it relies.
+	if now, err = askAbove(ctx, socket.Request{Stays: true, Outers: outers}); err != nil || len(now.Above) <= outers {
+		return nil, nil //nolint:nilerr // it has become one already
+	}
+	return borrowed, nil
+}
+
+// askAbove asks for the locks that this process runs under.
+func askAbove(ctx context.Context, q socket.Request) (socket.Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	defer cancel()
+	q.Do = socket.Above
+	return socket.Ask(ctx, q)
+}
+
+// mayBorrow refuses a lock of an outer command that cannot do what the flags promise.
+func (f lockFlags) mayBorrow(held socket.HeldLock, wanted client.LockRequest) error {
+	switch {
+	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0:
+		return usage("lockstep lock: an outer command holds %s, and decides how it ends: give --hold, --min-hold, --delay and --persistent to that command", held.Path)
+	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
+		return usage("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
+	}
+	return nil
 }
 
 // completed returns the request with the mode or the permits that the flags set for it.
@@ -69,32 +86,33 @@ func (f lockFlags) completed(r client.LockRequest) client.LockRequest {
 	return r
 }
 
-// covers reports whether one of the held locks has all the rights of the wanted one. It may lie above it.
-func covers(ctx context.Context, c *client.Client, held []socket.HeldLock, wanted client.LockRequest) (bool, error) {
+// covering returns a held lock that has all the rights of the wanted one, or nil. It may lie above the wanted one.
+func covering(ctx context.Context, c *client.Client, held []socket.HeldLock, wanted client.LockRequest) (*socket.HeldLock, error) {
 	for _, h := range held {
 		mode, err := client.ParseMode(h.Mode)
 		switch {
 		case h.Path == wanted.Path && wanted.Permits > 0 && h.Permits >= wanted.Permits:
-			return true, nil
+			return &h, nil
 		case h.Path == wanted.Path && err == nil && (mode == client.ModeExclusive || mode.Covers(wanted.Mode)):
-			return true, nil
+			return &h, nil
 		case !strings.HasPrefix(wanted.Path, h.Path+"/") || err != nil:
 		case mode == client.ModeExclusive || mode == client.ModeShared && client.ModeShared.Covers(wanted.Mode):
 			x, err := c.Explain(ctx, h.Path, 1)
 			if err != nil || x.Rules.Hierarchy {
-				return err == nil, err
+				return &h, err
 			}
 		}
 	}
-	return false, nil
+	return nil, nil
 }
 
-// become replaces this process by the command.
-func become(command []string) error {
-	executable, err := holding.Look(command[0])
-	if err != nil {
-		return err
+// borrowedEnvironment returns the environment of a command that runs under borrowed locks alone.
+func borrowedEnvironment(locks []client.LockRequest, borrowed map[string]socket.HeldLock) []string {
+	variables := lockVariables(locks, borrowed)
+	for _, name := range []string{socket.Variable, sessionVariable} {
+		if value, set := os.LookupEnv(name); set {
+			variables = append(variables, name+"="+value)
+		}
 	}
-	env := slices.DeleteFunc(os.Environ(), isOwn)
-	return holding.Become(executable, command, env)
+	return environment(variables...)
 }

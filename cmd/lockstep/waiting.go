@@ -328,9 +328,7 @@ func (a *app) tellHolder(ctx context.Context, c *client.Client, paths []string, 
 // above returns the sessions whose locks this process runs under: those of the "lockstep lock" commands that it belongs
 // to, and that of the handle in the environment.
 func above(c *client.Client) (sessions []client.SessionID) {
-	ctx, cancel := context.WithTimeout(context.Background(), askPatience)
-	defer cancel()
-	now, _ := socket.Ask(ctx, socket.Request{Do: socket.Above}) // without an answer, this process runs under none
+	now, _ := askAbove(context.Background(), socket.Request{}) // without an answer, this process runs under none
 	for _, level := range now.Above {
 		id, err := strconv.ParseUint(level.Session[strings.LastIndexByte(level.Session, ':')+1:], 10, 64)
 		if session := client.SessionID(id); err == nil && level.Session == named(c, session) {

@@ -42,6 +42,10 @@ type Request struct {
 	PID int `json:"pid,omitempty"`
 	// Stays: the process that asks relies on the locks, so it has to end with the command.
 	Stays bool `json:"stays,omitempty"`
+	// Outers is how many of the lockstep processes further out Stays also concerns.
+	Outers int `json:"outers,omitempty"`
+	// Paths names the locks that the command has asked for. Validate goes on outwards for those that are held there.
+	Paths []string `json:"paths,omitempty"`
 }
 
 // Level is a lockstep process that a command runs under.
@@ -59,6 +63,8 @@ type HeldLock struct {
 	Mode  string       `json:"mode"`
 	// Permits is the number of permits held of a counting lock.
 	Permits uint32 `json:"permits,omitempty"`
+	// Numbers has the numbers of the permits, as LOCKSTEP_PERMIT does.
+	Numbers string `json:"numbers,omitempty"`
 }
 
 // Behind returns the suffix of the variable names for the i-th lock of a command, counted from 0:

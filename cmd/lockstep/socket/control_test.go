@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"os"
 	"testing"
@@ -187,4 +188,15 @@ func TestWithoutALock(t *testing.T) {
 	assert.NoFileExists(t, s.Path())
 	_, err = os.Stat(s.Path())
 	require.Error(t, err)
+}
+
+// After --reentrant, a command may rely on a lock of a lockstep process further out.
+func TestValidateAsksFurtherOut(t *testing.T) {
+	inner := serve(t, &grant{path: "/inner"})
+	serve(t, &grant{path: "/outer", fails: &client.Error{Err: client.ErrLost}}) // the variable names this one
+	for path, want := range map[string]bool{"/inner": false, "/outer": true} {
+		a, err := say(t, inner, fmt.Appendf(nil, `{"do":"validate","pid":%d,"paths":[%q]}`+"\n", os.Getpid(), path))
+		require.NoError(t, err)
+		assert.Equal(t, want, a.Error != "", path)
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,8 @@ type Server struct {
 	// session names the session of the grants, which are in the order of the command line.
 	session string
 	grants  []Grant
+	// numbers has those of the permits, by path.
+	numbers map[string]string
 	// admitted is closed when has is known, which reports whether a process belongs to the command.
 	admitted chan struct{}
 	has      func(pid int, stays bool) bool
@@ -88,6 +91,13 @@ func (s *Server) Admit(has func(pid int, stays bool) bool) {
 	if s != nil {
 		s.has = has
 		close(s.admitted)
+	}
+}
+
+// Number says which numbers the permits at each path have. Call it before Admit. It does nothing for a nil Server.
+func (s *Server) Number(numbers map[string]string) {
+	if s != nil {
+		s.numbers = numbers
 	}
 }
 
@@ -170,12 +180,10 @@ func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer 
 	case Convert:
 		err = s.convert(ctx, q)
 	case Validate:
-		for _, g := range s.grants {
-			err = errors.Join(err, g.Validate(ctx))
-		}
+		err = s.validate(ctx, q)
 	case Show:
 	case Above:
-		return s.above(ctx)
+		return s.above(ctx, q)
 	default:
 		err = fmt.Errorf("%w: unknown operation %q", client.ErrInvalid, q.Do)
 	}
@@ -189,29 +197,43 @@ func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer 
 func (s *Server) held() Answer {
 	all := make([]HeldLock, len(s.grants))
 	for i, g := range s.grants {
-		all[i] = heldLock(g, g.State())
+		all[i] = s.heldLock(g, g.State())
 	}
 	return Answer{HeldLock: all[0], And: all[1:]}
 }
 
-func heldLock(g Grant, now client.GrantState) HeldLock {
-	return HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits}
+func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
+	return HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, Numbers: s.numbers[g.Path()]}
 }
 
 // above returns the locks that this process still holds, and those of the ones that it runs under itself.
-func (s *Server) above(ctx context.Context) Answer {
+func (s *Server) above(ctx context.Context, q Request) Answer {
 	level := Level{Session: s.session}
 	for _, g := range s.grants {
 		if now := g.State(); !now.HeldUntil.IsZero() {
-			level.Locks = append(level.Locks, heldLock(g, now))
+			level.Locks = append(level.Locks, s.heldLock(g, now))
 		}
 	}
 	now := s.held()
 	now.Above = []Level{level}
-	if outer, err := Ask(ctx, Request{Do: Above}); err == nil { // otherwise it runs under none
+	if outer, err := Ask(ctx, Request{Do: Above, Stays: q.Stays && q.Outers > 0, Outers: q.Outers - 1}); err == nil { // otherwise it runs under none
 		now.Above = append(now.Above, outer.Above...)
 	}
 	return now
+}
+
+// validate checks the grants, and those further out if the command relies on them.
+func (s *Server) validate(ctx context.Context, q Request) (err error) {
+	for _, g := range s.grants {
+		err = errors.Join(err, g.Validate(ctx))
+		q.Paths = slices.DeleteFunc(q.Paths, func(path string) bool { return path == g.Path() })
+	}
+	if err == nil && len(q.Paths) > 0 {
+		if _, outer := Ask(ctx, q); !errors.Is(outer, ErrNoLock) && !errors.Is(outer, ErrOtherUser) {
+			return outer
+		}
+	}
+	return err
 }
 
 // named returns the grant that a request refers to.
@@ -227,7 +249,7 @@ func (s *Server) named(path string) (Grant, error) {
 	if path == "" {
 		return nil, fmt.Errorf("%w: this command holds several locks: name the PATH of one, such as %s", client.ErrInvalid, s.grants[0].Path())
 	}
-	return nil, fmt.Errorf("%w: %s is not one of the locks that this command runs under", client.ErrInvalid, path)
+	return nil, fmt.Errorf("%w: %s is not one of the locks of the innermost `lockstep lock` that holds any", client.ErrInvalid, path)
 }
 
 func (s *Server) convert(ctx context.Context, q Request) error {
