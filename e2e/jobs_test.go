@@ -26,6 +26,7 @@ func TestJobs(t *testing.T) {
 		{"only a failed command leaves a lock", onlyAFailedCommandLeavesALock},
 		{"reentrant describes the named locks", reentrantVariables},
 		{"reentrant ends with the lock that it uses", reentrantEnds},
+		{"skip speaks in a CI system", skipSpeaksInCI},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -115,4 +116,9 @@ echo >&5
 wait
 grep lives heard || echo ended`), 0, want)
 	}
+}
+
+func skipSpeaksInCI(t *testing.T, c *harness.Cluster) {
+	holds(t, c, "/speaks")
+	job(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").Line(t, "lockstep: waiting for /speaks")
 }

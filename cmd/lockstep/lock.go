@@ -150,7 +150,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
 	flags.DurationVar(&f.wait, "wait", 0, "give up after waiting this long (default: wait forever)")
 	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
-	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: for cron jobs")
+	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: for cron jobs (on a terminal and in a CI system, it says what it waits for)")
 	flags.IntVar(&f.conflictCode, "conflict-exit-code", exitNotAcquired, "exit code if others hold the lock, now with --try or until --wait ends")
 	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, waits for the lock: only the latest deployment runs")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
@@ -410,7 +410,7 @@ func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Ses
 	if f.waitSet {
 		request = append(request, client.WithWait(f.wait))
 	}
-	w := &patience{app: a, client: c, session: session, paths: lock.Paths(), quiet: f.skip, rare: f.proclaim != nil, latest: f.latest}
+	w := &patience{app: a, client: c, session: session, paths: lock.Paths(), quiet: f.skip && !a.attended(), latest: f.latest}
 	watched, stop := w.watched(ctx, f.wait)
 	defer stop()
 	got, err := lock.Acquire(watched, request...)

@@ -58,8 +58,8 @@ type patience struct {
 	session *client.Session
 	// paths names the locks in the order in which the service lists them.
 	paths []string
-	// quiet: print nothing while waiting. rare: print ever more rarely, because a standby of an election waits for months.
-	quiet, rare bool
+	// quiet: print nothing while waiting.
+	quiet bool
 	// latest: give up for a newer request.
 	latest bool
 	giveUp context.CancelCauseFunc
@@ -161,10 +161,7 @@ func (w *patience) ask(ctx context.Context) {
 
 // report says what the request waits for, soon and then more rarely.
 func (w *patience) report(ctx context.Context) {
-	for pause, next := sayWaiting, sayAgain; ; pause, next = next, 2*next {
-		if !w.rare {
-			next = min(next, sayAtLeast)
-		}
+	for pause, next := sayWaiting, sayAgain; ; pause, next = next, min(2*next, sayAtLeast) {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
@@ -182,6 +179,11 @@ func (w *patience) report(ctx context.Context) {
 		}
 		say(w.app.stderr, "waiting for %s%s", strings.Join(w.paths, ", "), why)
 	}
+}
+
+// attended reports whether a person or a CI system reads the messages as they come. Cron would mail them.
+func (a *app) attended() bool {
+	return onTerminal(a.stderr) || os.Getenv("CI") != "" || pipeline(os.Getenv) != ""
 }
 
 // sayWhile prints a message after a pause and then from time to time, until the returned function is called.
