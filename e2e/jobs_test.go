@@ -27,6 +27,8 @@ func TestJobs(t *testing.T) {
 		{"reentrant describes the named locks", reentrantVariables},
 		{"reentrant ends with the lock that it uses", reentrantEnds},
 		{"skip speaks in a CI system", skipSpeaksInCI},
+		{"a permit gets its number", permitGetsItsNumber},
+		{"a number outlasts its broken permit", numberOutlastsItsPermit},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -121,4 +123,24 @@ grep lives heard || echo ended`), 0, want)
 func skipSpeaksInCI(t *testing.T, c *harness.Cluster) {
 	holds(t, c, "/speaks")
 	job(t, c, "CI=true exec lockstep lock /speaks --skip --wait 30m -- true").Line(t, "lockstep: waiting for /speaks")
+}
+
+func permitGetsItsNumber(t *testing.T, c *harness.Cluster) {
+	const phone = `1of1:/lab/phones -- sh -c 'echo "phone $LOCKSTEP_PERMIT"'`
+	held := holds(t, c, "1of1:/lab/phones")
+	next := queues(t, c, "/lab", phone)
+	above := queues(t, c, "/lab", "/lab -- true")
+	held.Send("")
+	assert.Zero(t, next.Wait(t), next.Output())
+	assert.Zero(t, above.Wait(t), above.Output())
+	jobEnds(t, c, "lockstep policy /sorted --deadlocks ordered && lockstep lock 1of2:/sorted/a /sorted/z -- printenv LOCKSTEP_PERMIT", 0, "\n1")
+}
+
+func numberOutlastsItsPermit(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, `eval "$(lockstep acquire 1of1:/orphan --env)"; echo "phone $LOCKSTEP_PERMIT"`, 0, "phone 1")
+	jobEnds(t, c, "lockstep release /orphan --force --now", 0, "")
+	next := job(t, c, "exec lockstep lock 1of1:/orphan -- true")
+	next.Line(t, "lockstep: waiting for the number of a permit")
+	jobEnds(t, c, "lockstep release /orphan/permit/1 --force --now", 0, "")
+	assert.Zero(t, next.Wait(t), next.Output())
 }

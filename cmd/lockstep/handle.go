@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,6 +89,8 @@ type acquiredLock struct {
 	Mode  string       `json:"mode" yaml:"mode"`
 	Token client.Token `json:"token" yaml:"token"`
 	Floor client.Token `json:"floor" yaml:"floor"`
+	// Numbers has the numbers of the permits, as LOCKSTEP_PERMIT does.
+	Numbers string `json:"numbers,omitempty" yaml:"numbers,omitempty"`
 }
 
 func (a *app) acquireCommand() *cobra.Command {
@@ -133,9 +136,9 @@ such as "(exit 75)", so that eval fails, too.`,
 	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, waits for the lock: only the latest deployment runs")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
 	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
-	flags.BoolVar(&env, "env", false, "print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN and LOCKSTEP_FLOOR")
+	flags.BoolVar(&env, "env", false, "print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f.waitSet, f.yield = cmd.Flags().Changed("wait"), defaultYield
+		f.waitSet, f.yield, f.began = cmd.Flags().Changed("wait"), defaultYield, time.Now()
 		locks, err := a.lockRequests(cmd.CommandPath(), args)
 		if err == nil {
 			err = f.check()
@@ -147,7 +150,7 @@ such as "(exit 75)", so that eval fails, too.`,
 			return usage("%s: --file: %v", cmd.CommandPath(), err)
 		}
 		defer outlivePipes()()
-		got, h, err := a.acquireHandle(cmd.Context(), locks, f)
+		got, h, err := a.acquireHandle(cmd.Context(), locks, f, env || *format != render.Table /* numbered */)
 		if err != nil {
 			return err
 		}
@@ -175,8 +178,9 @@ func writeSecret(name, text string) error {
 	return configfile.Write(name, []byte(text), 0o600)
 }
 
-// acquireHandle acquires the locks and leaves their session to whoever has the handle.
-func (a *app) acquireHandle(ctx context.Context, locks []client.LockRequest, f lockFlags) (got acquired, h handle, err error) {
+// acquireHandle acquires the locks and leaves their session to whoever has the handle. Permits get numbers if the output
+// shows them.
+func (a *app) acquireHandle(ctx context.Context, locks []client.LockRequest, f lockFlags, numbered bool) (got acquired, h handle, err error) {
 	connecting, connected := f.impatient(ctx)
 	defer connected()
 	err = a.with(connecting, func(_ context.Context, c *client.Client) error {
@@ -185,6 +189,10 @@ func (a *app) acquireHandle(ctx context.Context, locks []client.LockRequest, f l
 			return err
 		}
 		all, err := a.acquire(ctx, c, session, locks, f)
+		var numbers map[string]string
+		if err == nil && numbered {
+			numbers, err = a.permitNumbers(ctx, c, all, locks, f)
+		}
 		if err != nil {
 			a.withdraw(session, err)
 			return err
@@ -194,7 +202,7 @@ func (a *app) acquireHandle(ctx context.Context, locks []client.LockRequest, f l
 			g := all.At(l.Path)
 			now := g.State()
 			h.Paths = append(h.Paths, l.Path)
-			got.Locks = append(got.Locks, acquiredLock{l.Path, now.Mode.String(), now.Token, now.Floor})
+			got.Locks = append(got.Locks, acquiredLock{l.Path, now.Mode.String(), now.Token, now.Floor, numbers[l.Path]})
 		}
 		got.Handle, got.TTL = h.String(), h.TTL.String()
 		return session.Leave(ctx)
@@ -213,6 +221,9 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 				behind = fmt.Sprintf("_%d", i+1)
 			}
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n", behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
+			if l.Numbers != "" {
+				fmt.Fprintf(&text, "LOCKSTEP_PERMIT%s=%s\n", behind, quote.Arg(l.Numbers))
+			}
 		}
 	case format != render.Table:
 		return render.Value(a.stdout, format, got)
@@ -274,7 +285,8 @@ func (a *app) withHandle(ctx context.Context, h handle, do func(context.Context,
 		if err != nil {
 			return err
 		}
-		if len(session.Grants()) < len(h.Paths) {
+		held := slices.DeleteFunc(session.Grants(), func(g *client.Grant) bool { return !slices.Contains(h.Paths, g.Path()) }) // without numbers
+		if len(held) < len(h.Paths) {
 			say(a.stderr, "%s: at least one of the locks was taken away", strings.Join(h.Paths, ", "))
 			a.end(session)
 			return codeError(exitLost)

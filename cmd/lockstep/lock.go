@@ -61,6 +61,8 @@ type lockFlags struct {
 	// minHold is how long the lock is held at least, even if CMD ends earlier.
 	minHold          time.Duration
 	waitSet, holdSet bool
+	// began is when --wait began.
+	began time.Time
 	// proclaim is the value of the lock while CMD runs; nil leaves the value unchanged.
 	proclaim []byte
 }
@@ -86,7 +88,8 @@ fencing protects the resource from a CMD that was frozen.
 
 With --permits 1/3, LOCKSTEP_PERMIT is 1, 2 or 3, and no two commands have the same number at a
 time: it can name one of three devices. With 2/3, it has two numbers. Each number is a lock below
-PATH/permit. A command with more than 64 permits gets no numbers.
+PATH/permit. A command with more than 64 permits gets no numbers, nor does one with --persistent.
+So write ${LOCKSTEP_PERMIT:?} in scripts.
 
 These variables describe only the locks of this "lockstep lock". When you nest one "lockstep
 lock" in another, the inner CMD does not get the variables of the outer locks. They do not prove
@@ -136,7 +139,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 		},
 		ValidArgsFunction: a.completePaths(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.waitSet, f.holdSet = cmd.Flags().Changed("wait"), cmd.Flags().Changed("hold")
+			f.waitSet, f.holdSet, f.began = cmd.Flags().Changed("wait"), cmd.Flags().Changed("hold"), time.Now()
 			locks, err := a.lockRequests(cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
 			if err != nil {
 				return err
@@ -285,7 +288,7 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 	for i, w := range locks {
 		held[i] = all.At(w.Path)
 	}
-	numbers, err := permitNumbers(ctx, c, session, locks, f, yield)
+	numbers, err := a.permitNumbers(ctx, c, all, locks, f, yield)
 	if refused = err; err != nil {
 		return err
 	}

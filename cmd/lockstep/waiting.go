@@ -181,6 +181,17 @@ func (w *patience) report(ctx context.Context) {
 	}
 }
 
+// holdingOn returns a context for a wait between the grant and the start of the command. It ends with the locks. If the
+// request had a limit, it ends with that, but lasts at least endPatience.
+func holdingOn(ctx context.Context, all *client.Grants, f lockFlags) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	context.AfterFunc(all.Context(), cancel)
+	if f.try || f.skip || f.waitSet {
+		time.AfterFunc(max(f.wait-time.Since(f.began), endPatience), cancel)
+	}
+	return ctx, cancel
+}
+
 // attended reports whether a person or a CI system reads the messages as they come. Cron would mail them.
 func (a *app) attended() bool {
 	return onTerminal(a.stderr) || os.Getenv("CI") != "" || pipeline(os.Getenv) != ""
