@@ -29,6 +29,7 @@ func TestJobs(t *testing.T) {
 		{"skip speaks in a CI system", skipSpeaksInCI},
 		{"a permit gets its number", permitGetsItsNumber},
 		{"a number outlasts its broken permit", numberOutlastsItsPermit},
+		{"a lock that nobody uses is no conflict", idleIsNoConflict},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -143,4 +144,25 @@ func numberOutlastsItsPermit(t *testing.T, c *harness.Cluster) {
 	next.Line(t, "lockstep: waiting for the number of a permit")
 	jobEnds(t, c, "lockstep release /orphan/permit/1 --force --now", 0, "")
 	assert.Zero(t, next.Wait(t), next.Output())
+}
+
+func idleIsNoConflict(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, "lockstep lock /idle/a/x --persistent -- false", 1, "")
+	const failed = "lockstep release /idle/a/x --force"
+	for _, path := range []string{"/idle/a", "/idle/a/x/y"} {
+		jobEnds(t, c, "lockstep lock "+path+" --wait 100ms --conflict-exit-code 0 -- true", 75, failed)
+	}
+	queues(t, c, "/idle", "/idle/a/x /idle/free -- true")
+	queues(t, c, "/idle", "/idle/free /idle/further -- true")
+	jobEnds(t, c, "lockstep lock /idle/further --skip -- true", 75, failed)
+
+	holds(t, c, "/idle/d/x --delay 1m")
+	jobEnds(t, c, "lockstep release /idle/d/x --force --now", 0, "")
+	for _, path := range []string{"/idle/d", "/idle/d/x/y"} {
+		jobEnds(t, c, "lockstep lock "+path+" --skip -- true", 75, "/idle/d/x has no holder")
+	}
+
+	holds(t, c, "/idle/used")
+	queues(t, c, "/idle", "/idle/used /idle/next -- true")
+	jobEnds(t, c, "lockstep lock /idle/next --skip -- false", 0, "")
 }

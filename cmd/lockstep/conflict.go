@@ -3,9 +3,14 @@ package main
 import (
 	"context"
 	"errors"
+	"path"
+	"slices"
 
 	"lockstep/client"
 )
+
+// maxNearby bounds how many locks inUse looks at.
+const maxNearby = 256
 
 // conflict is the error of a request that failed only because others hold the locks now, or wait for them.
 type conflict struct{ error }
@@ -19,7 +24,10 @@ func (a *app) refused(ctx context.Context, c *client.Client, paths []string, err
 		a.tellHolder(ctx, c, paths, err)
 		return err
 	}
-	used := inUse(ctx, c, paths, err)
+	used, idle := inUse(ctx, c, paths, err)
+	if idle != "" {
+		paths = []string{idle}
+	}
 	if used && f.skip {
 		return conflict{err}
 	}
@@ -43,19 +51,75 @@ func isTaken(err error) bool {
 }
 
 // inUse reports whether somebody uses the locks. A lock that a failed command has left locked is not in use, nor is one
-// that a lock delay closes: nobody does the work, and the caller has to know.
-func inUse(ctx context.Context, c *client.Client, paths []string, err error) bool {
+// that a lock delay closes: nobody does the work, and the caller has to know. Such a lock may also lie above or below, or
+// block a request that goes first. idle is its path. If the service does not tell, the locks do not count as used.
+func inUse(ctx context.Context, c *client.Client, paths []string, err error) (used bool, idle string) {
 	var e *client.Error
 	if errors.As(err, &e) && e.Holder != nil {
-		return e.Holder.Session != 0
+		return e.Holder.Session != 0, ""
 	}
-	for _, path := range paths {
-		x, err := c.Explain(ctx, path, 1)
-		if err == nil && (len(x.Lock.Holders) == 0 && len(x.Lock.LockDelays) > 0 || len(x.Lock.Holders) > 0 && x.Lock.Holders[0].Session == 0) {
-			return false
+	near, err := nearby(ctx, c, paths)
+	if err != nil {
+		return false, ""
+	}
+	for i := 0; i < len(near); i++ { // near grows
+		x, err := c.Explain(ctx, near[i], client.MaxExplained)
+		if errors.Is(err, client.ReasonForbidden) { // what a principal may not read does not exist for it
+			continue
+		}
+		if err != nil {
+			return false, ""
+		}
+		if isIdle(x.Lock) {
+			return false, near[i]
+		}
+		for _, w := range x.Waiters {
+			for _, b := range w.Blockers {
+				at := b.Path
+				if b.Ahead != nil {
+					at = b.Ahead.Path
+				}
+				if (b.Holder == nil || b.Holder.Session == 0) && !slices.Contains(near, at) && len(near) < maxNearby {
+					near = append(near, at)
+				}
+			}
 		}
 	}
-	return true
+	return true, ""
+}
+
+// isIdle reports whether a lock is closed although no session holds it.
+func isIdle(l client.LockInfo) bool {
+	return len(l.Holders)+len(l.LockDelays) > 0 && !slices.ContainsFunc(l.Holders, func(g client.GrantInfo) bool { return g.Session != 0 })
+}
+
+// nearby returns the paths, those above them, and those below them that are idle or waited for.
+func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, error) {
+	near := slices.Clone(paths)
+	for _, p := range paths {
+		x, err := c.Explain(ctx, p, 1)
+		if err != nil {
+			return nil, err
+		}
+		if !x.Rules.Hierarchy {
+			continue
+		}
+		for above := path.Dir(p); above != "/"; above = path.Dir(above) {
+			near = append(near, above)
+		}
+		for l, err := range c.ListLocks(ctx, p).All() {
+			if err != nil {
+				return nil, err
+			}
+			if isIdle(l) {
+				return []string{l.Path}, nil
+			}
+			if l.Path != p && l.Waiters > 0 && len(near) < maxNearby {
+				near = append(near, l.Path)
+			}
+		}
+	}
+	return near, nil
 }
 
 // conflicted returns the error with which "lockstep lock" ends if it got no lock.
