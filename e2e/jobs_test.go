@@ -30,6 +30,7 @@ func TestJobs(t *testing.T) {
 		{"a permit gets its number", permitGetsItsNumber},
 		{"a number outlasts its broken permit", numberOutlastsItsPermit},
 		{"a lock that nobody uses is no conflict", idleIsNoConflict},
+		{"the latest runs last", latestRunsLast},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -165,4 +166,19 @@ func idleIsNoConflict(t *testing.T, c *harness.Cluster) {
 	holds(t, c, "/idle/used")
 	queues(t, c, "/idle", "/idle/used /idle/next -- true")
 	jobEnds(t, c, "lockstep lock /idle/next --skip -- false", 0, "")
+}
+
+func latestRunsLast(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, "lockstep policy /last --queue priority", 0, "")
+	held := holds(t, c, "/last/d")
+	blog := queues(t, c, "/last", "/last/d /last/blog --latest -- true")
+	older := queues(t, c, "/last", "/last/d /last/shop --latest -- true")
+	older.Signal(t, syscall.SIGSTOP) // so that it never sees the newer one wait
+	newer := queues(t, c, "/last", "/last/d /last/shop --latest --priority 5 -- true")
+	held.Send("")
+	held.Wait(t)
+	older.Signal(t, syscall.SIGCONT)
+	assert.Equal(t, 75, older.Wait(t), older.Output())
+	assert.Zero(t, newer.Wait(t), newer.Output())
+	assert.Zero(t, blog.Wait(t), "it has other locks: %s", blog.Output())
 }

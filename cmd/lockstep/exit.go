@@ -93,6 +93,7 @@ var exits = []struct {
 	{client.ReasonConversion, exitNotAcquired, ""},
 	{client.ReasonOrder, exitNotAcquired, "see the rules of the namespace: lockstep policy PATH"},
 	{errNumbers, exitNotAcquired, "see who has them: lockstep locks"},
+	{errOlder, exitNotAcquired, "see the queue: lockstep waiters"},
 	{errReplaced, exitNotAcquired, ""},
 	{client.ErrHeld, exitNotAcquired, "leave out --try to wait, or see who holds it: lockstep locks"},
 	{socket.ErrNoLock, exitUsage, ""},

@@ -133,7 +133,7 @@ such as "(exit 75)", so that eval fails, too.`,
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "the service frees the lock after this long, unless it is renewed")
 	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
 	flags.Uint32Var(&f.priority, "priority", 0, "0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
-	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, waits for the lock: only the latest deployment runs")
+	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
 	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
 	flags.BoolVar(&env, "env", false, "print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")

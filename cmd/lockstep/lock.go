@@ -155,7 +155,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
 	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: for cron jobs (on a terminal and in a CI system, it says what it waits for)")
 	flags.IntVar(&f.conflictCode, "conflict-exit-code", exitNotAcquired, "exit code if others hold the lock, now with --try or until --wait ends")
-	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, waits for the lock: only the latest deployment runs")
+	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
 	flags.DurationVar(&f.hold, "hold", 0, "hold the lock at most this long (default: as long as CMD runs)")
@@ -402,6 +402,19 @@ func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Ses
 		options = append(options, client.WithLockDelay(f.delay))
 	}
 	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner))...)
+	w := &patience{app: a, client: c, session: session, paths: lock.Paths(), quiet: f.skip && !a.attended(), latest: f.latest}
+	got, err := a.askFor(ctx, w, lock, f)
+	if err == nil && f.latest {
+		ctx, cancel := holdingOn(ctx, got, f)
+		defer cancel()
+		err = w.last(ctx)
+	}
+	return got, err
+}
+
+// askFor asks for the locks, and waits as long as the flags allow.
+func (a *app) askFor(ctx context.Context, w *patience, lock *client.Locks, f lockFlags) (*client.Grants, error) {
+	c := w.client
 	if f.try || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
 		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
 		if own := heldAbove(c, err); own != "" && f.skip { // or the command would never run, and nobody would know
@@ -413,15 +426,9 @@ func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Ses
 	if f.waitSet {
 		request = append(request, client.WithWait(f.wait))
 	}
-	w := &patience{app: a, client: c, session: session, paths: lock.Paths(), quiet: f.skip && !a.attended(), latest: f.latest}
 	watched, stop := w.watched(ctx, f.wait)
 	defer stop()
 	got, err := lock.Acquire(watched, request...)
-	if err == nil && f.latest {
-		if newer := w.replaced(ctx); newer != nil { // the caller ends the session
-			return got, fmt.Errorf("giving %s back: %w", strings.Join(w.paths, ", "), newer)
-		}
-	}
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {
 		return nil, fmt.Errorf("not waiting for %s any more: %w", strings.Join(w.paths, ", "), context.Cause(watched))
 	}

@@ -24,8 +24,6 @@ const (
 	sayAtLeast = 4 * time.Minute
 	// gapPatience is how long the service may be silent while a request waits, unless --timeout says more or less.
 	gapPatience = 30 * time.Second
-	// lookForNewer is how often a request with --latest looks for a newer one.
-	lookForNewer = 5 * time.Second
 	// askPatience bounds how long another lockstep process of this machine may take to answer.
 	askPatience = 10 * time.Second
 	// waitSlack is how much longer than --wait a request may take by this process's clock. The service
@@ -41,7 +39,9 @@ var (
 	// errSilent ends a wait for a lock.
 	errSilent = errors.New("the service does not answer")
 	// errReplaced ends a wait with --latest.
-	errReplaced = errors.New("a newer request waits for it")
+	errReplaced = errors.New("a newer request replaces this one")
+	// errOlder ends the wait of a request with --latest for those that it has overtaken.
+	errOlder = errors.New("an older request with --latest has not given up, and would run after this one")
 	// errOwnLock ends a wait that would never end.
 	errOwnLock = errors.New("would wait for itself")
 )
@@ -277,43 +277,6 @@ func blockedBy(waiter *client.ExplainedWaiter, sessions []client.SessionID) stri
 		}
 	}
 	return ""
-}
-
-// yield gives up when a newer request waits.
-func (w *patience) yield(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(lookForNewer):
-		case <-ctx.Done():
-			return
-		}
-		if err := w.replaced(ctx); err != nil {
-			w.giveUp(err)
-			return
-		}
-	}
-}
-
-// replaced returns an error if a newer request of the same principal waits, and also has --latest.
-func (w *patience) replaced(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, w.app.timeout)
-	defer cancel()
-	x, err := w.client.Explain(ctx, w.paths[0], client.MaxExplained)
-	if err != nil {
-		return nil // nobody knows of a newer request
-	}
-	sessions := map[client.SessionID]client.SessionInfo{}
-	for _, s := range x.Sessions {
-		sessions[s.Session] = s
-	}
-	own, known := sessions[w.session.ID()]
-	for i := range x.Waiters {
-		newer := sessions[x.Waiters[i].Session]
-		if known && newer.Session > own.Session && newer.Principal == own.Principal && isLatest(newer.Label) {
-			return conflict{fmt.Errorf("%w: %s", errReplaced, newer.Label)}
-		}
-	}
-	return nil
 }
 
 // tellHolder says who holds the locks if that is why they were not acquired, and reports whether it did.
