@@ -59,12 +59,13 @@ func waitsForNoLockOfItsOwn(t *testing.T, c *harness.Cluster) {
 		code, out := c.Run(t, "acquire", "/cli/step", "--ttl", "10m")
 		require.Zero(t, code, out)
 		t.Setenv("LOCKSTEP_HANDLE", strings.Fields(out)[0])
-		code, out = c.Run(t, "lock", "/cli/step", "--", "true")
-		assert.Equal(t, 64, code, out)
-		assert.Contains(t, out, "would wait for itself")
+		daemon := c.CLI(t, "lock", "/cli/step", "--", "true") // nothing tells it from a step of the pipeline
+		assert.Contains(t, daemon.Line(t, "lockstep: waiting for /cli/step"), "LOCKSTEP_HANDLE names the holder")
+		code, out = c.Run(t, "lock", "/cli/step", "--reentrant", "--skip", "--", "false")
+		assert.Zero(t, code, out)
+		assert.Contains(t, out, "LOCKSTEP_HANDLE names the holder")
 		code, out = c.Run(t, "release")
 		assert.Zero(t, code, out)
-		code, out = c.Run(t, "lock", "/cli/step", "--", "true")
-		assert.Zero(t, code, out)
+		assert.Zero(t, daemon.Wait(t), daemon.Output())
 	})
 }

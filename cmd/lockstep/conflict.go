@@ -24,6 +24,11 @@ func (a *app) refused(ctx context.Context, c *client.Client, paths []string, err
 		a.tellHolder(ctx, c, paths, err)
 		return err
 	}
+	if e := new(client.Error); errors.As(err, &e) {
+		if hint := handleHint(c, e.Holder); hint != "" { // also with --skip: the step might never run
+			say(a.stderr, "%s", hint)
+		}
+	}
 	used, idle := inUse(ctx, c, paths, err)
 	if idle != "" {
 		paths = []string{idle}

@@ -226,7 +226,14 @@ func (w *patience) why(ctx context.Context) (why, own string) {
 		if x.Waiters[i].Session != w.session.ID() {
 			continue
 		}
-		return render.Blocked(x, &x.Waiters[i]), w.forItself(ctx, x, &x.Waiters[i])
+		why = render.Blocked(x, &x.Waiters[i])
+		for _, b := range x.Waiters[i].Blockers {
+			if hint := handleHint(w.client, b.Holder); hint != "" {
+				why += "; " + hint
+				break
+			}
+		}
+		return why, w.forItself(ctx, x, &x.Waiters[i])
 	}
 	return "", ""
 }
@@ -302,7 +309,7 @@ func (a *app) tellHolder(ctx context.Context, c *client.Client, paths []string, 
 }
 
 // above returns the sessions whose locks this process runs under: those of the "lockstep lock" commands that it belongs
-// to, and that of the handle in the environment.
+// to. A handle in the environment proves nothing, because daemons keep it.
 func above(c *client.Client) (sessions []client.SessionID) {
 	now, _ := askAbove(context.Background(), socket.Request{}) // without an answer, this process runs under none
 	for _, level := range now.Above {
@@ -311,10 +318,15 @@ func above(c *client.Client) (sessions []client.SessionID) {
 			sessions = append(sessions, session)
 		}
 	}
-	if h, err := parseHandle(os.Getenv(handleVariable)); err == nil && h.Session.Epoch == c.Epoch() {
-		sessions = append(sessions, h.Session.Session)
-	}
 	return sessions
+}
+
+// handleHint returns what to add to a message about a holder, if the handle in the environment is that holder's.
+func handleHint(c *client.Client, holder *client.GrantInfo) string {
+	if h, err := parseHandle(os.Getenv(handleVariable)); err != nil || holder == nil || h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
+		return ""
+	}
+	return handleVariable + " names the holder of " + holder.Path + ": a step of that pipeline needs no \"lockstep lock\" for it, but \"lockstep renew\""
 }
 
 // inside tells the service which locks stay held while a session's request waits, so that it finds deadlocks.
