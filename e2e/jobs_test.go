@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -31,6 +32,7 @@ func TestJobs(t *testing.T) {
 		{"a number outlasts its broken permit", numberOutlastsItsPermit},
 		{"a lock that nobody uses is no conflict", idleIsNoConflict},
 		{"the latest runs last", latestRunsLast},
+		{"nesting is found without variables", nestingWithoutVariables},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -181,4 +183,22 @@ func latestRunsLast(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 75, older.Wait(t), older.Output())
 	assert.Zero(t, newer.Wait(t), newer.Output())
 	assert.Zero(t, blog.Wait(t), "it has other locks: %s", blog.Output())
+}
+
+func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has a guard")
+	}
+	jobEnds(t, c, `lockstep lock /bare -- env -i "$(command -v lockstep)" --data "$LOCKSTEP_DATA" lock /bare --reentrant --skip -- echo ran`, 0, "ran")
+	// Like another user, a process without capabilities cannot enter a folder that has no permissions.
+	stranger := ""
+	if os.Geteuid() == 0 {
+		stranger = "setpriv --bounding-set -all --inh-caps -all "
+		if job(t, c, stranger+"true").Wait(t) != 0 {
+			t.Skip("root cannot give up its capabilities")
+		}
+	}
+	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; %slockstep lock %s --reentrant --skip -- echo ran; code=$?; chmod 700 ${LOCKSTEP_CONTROL%%/*}; exit $code'`
+	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare"), 77, "--reentrant cannot tell")
+	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare-free"), 0, "ran")
 }

@@ -50,6 +50,8 @@ type lockFlags struct {
 	// reentrant: run CMD at once if this process runs under the lock already. latest: give up for a newer request.
 	reentrant, latest bool
 	note              string
+	// unsure: this process cannot find out whether it runs under the lock already.
+	unsure bool
 	// conflictCode is the exit code if others hold the lock.
 	conflictCode    int
 	mode            string
@@ -226,7 +228,8 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 	}
 	var borrowed map[string]socket.HeldLock
 	if f.reentrant {
-		if borrowed, err = a.borrow(ctx, asked, f); err != nil {
+		borrowed, err = a.borrow(ctx, asked, f)
+		if f.unsure = errors.Is(err, socket.ErrOtherUser); err != nil && !f.unsure {
 			return err
 		}
 	}
@@ -415,8 +418,11 @@ func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Ses
 // askFor asks for the locks, and waits as long as the flags allow.
 func (a *app) askFor(ctx context.Context, w *patience, lock *client.Locks, f lockFlags) (*client.Grants, error) {
 	c := w.client
-	if f.try || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
+	if f.try || f.unsure || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
 		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
+		if f.unsure && isTaken(err) { // it might wait for itself, or skip for ever
+			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w", strings.Join(w.paths, ", "), socket.ErrOtherUser)
+		}
 		if own := heldAbove(c, err); own != "" && f.skip { // or the command would never run, and nobody would know
 			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLock(own))
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"os"
 	"strings"
 
@@ -11,8 +12,12 @@ import (
 
 // borrow returns, by path, those of the locks that a command holds to which this process belongs. The environment does not
 // prove that: daemons keep it. So the lockstep processes that hold the locks say whether this one belongs to their commands.
+// borrow returns socket.ErrOtherUser if it may not ask them.
 func (a *app) borrow(ctx context.Context, locks []client.LockRequest, f lockFlags) (map[string]socket.HeldLock, error) {
 	now, err := askAbove(ctx, socket.Request{})
+	if errors.Is(err, socket.ErrOtherUser) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, nil //nolint:nilerr // it belongs to no such command
 	}

@@ -87,3 +87,6 @@ func (p *Process) Kill() { p.command.kill() }
 
 // Beyond reports whether the command has a process of another user, which this one may not stop.
 func (p *Process) Beyond() bool { return p.command.beyond() }
+
+// Scratch returns nothing, because there is no guard to ask.
+func Scratch() string { return "" }

@@ -3,6 +3,7 @@ package guard
 import (
 	"errors"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 )
@@ -105,4 +106,26 @@ func alone(child int) bool {
 		}
 	}
 	return err == nil
+}
+
+// Scratch returns the Spec.Scratch of the nearest guard among the ancestors of this process, or "". All users can read the
+// arguments of a guard, and no program in between can clear them.
+func Scratch() string {
+	for pid := os.Getppid(); pid > 1 && hasTable(); {
+		dir := "/proc/" + strconv.Itoa(pid)
+		line, _ := os.ReadFile(dir + "/cmdline") // if it cannot be read, it is no guard's
+		var arguments []string
+		for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
+			arguments, line = append(arguments, string(line[:end])), line[end+1:]
+		}
+		if len(arguments) > 0 && arguments[0] == guardName {
+			var s setup
+			_, _ = s.parse(arguments[1:]) // leaves scratch empty if it fails
+			return s.scratch
+		}
+		stat, _ := os.ReadFile(dir + "/stat")
+		p, _ := parseStat(pid, stat) // the parent is 0 if it fails
+		pid = p.parent
+	}
+	return ""
 }

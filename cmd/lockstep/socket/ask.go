@@ -10,9 +10,11 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"lockstep/client"
+	"lockstep/cmd/lockstep/guard"
 )
 
 // Verb is an operation that a command can request.
@@ -131,7 +133,12 @@ func (e *answered) Unwrap() []error { return e.is }
 // Ask sends a request to the lockstep process that runs this command. It returns ErrNoLock if there
 // is no such process, and otherwise the client's errors.
 func Ask(ctx context.Context, q Request) (Answer, error) {
-	socket := os.Getenv(Variable)
+	socket, set := os.LookupEnv(Variable)
+	if !set { // env -i and sudo clear it
+		if folder := guard.Scratch(); folder != "" {
+			socket = filepath.Join(folder, name)
+		}
+	}
 	if socket == "" {
 		return Answer{}, ErrNoLock
 	}

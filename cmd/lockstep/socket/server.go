@@ -20,6 +20,9 @@ import (
 // Variable is the environment variable with the path of the socket.
 const Variable = "LOCKSTEP_CONTROL"
 
+// name is that of the socket in its folder.
+const name = "control"
+
 // maxLine bounds a request and a response, in bytes. The server rejects longer requests.
 const maxLine = 64 << 10
 
@@ -76,7 +79,7 @@ func listen(folders ...string) (net.Listener, string, error) {
 			problems = append(problems, err)
 			continue
 		}
-		l, err := net.Listen("unix", filepath.Join(dir, "control"))
+		l, err := net.Listen("unix", filepath.Join(dir, name))
 		if err == nil {
 			return l, dir, nil
 		}
@@ -114,7 +117,7 @@ func (s *Server) Path() string {
 	if s == nil {
 		return ""
 	}
-	return filepath.Join(s.dir, "control")
+	return filepath.Join(s.dir, name)
 }
 
 // Close cancels all pending requests and removes the socket. It does nothing for a nil Server.
