@@ -116,9 +116,10 @@ Processes that are left when CMD ends are killed before the lock is released; af
 stop they have up to --yield to finish.
 
 Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
-acquired, 76 CMD was stopped because the lock was lost, 69 service unavailable, 77 not
-permitted, 64 wrong usage, 127 CMD not found, 126 CMD not executable. If others hold the lock, 0
-with --skip, and N with --conflict-exit-code N.
+acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
+not executable. If others hold the lock, 0 with --skip, and N with --conflict-exit-code N.
+76 means that CMD got SIGTERM or SIGKILL because the lock was lost, revoked or at the end of
+--hold. That counts even if CMD then exits with 0: its work may be unfinished.
 lockstep takes no lock for a CMD that it cannot run.`,
 		Example: `  lockstep lock /backup -- ./backup.sh
   lockstep lock /deploy --try -- make deploy || echo "another deployment is running"
@@ -160,7 +161,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
-	flags.DurationVar(&f.hold, "hold", 0, "hold the lock at most this long (default: as long as CMD runs)")
+	flags.DurationVar(&f.hold, "hold", 0, "hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
 	flags.DurationVar(&f.minHold, "min-hold", 0, "hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the service frees the lock after this long without a heartbeat")
 	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
