@@ -66,7 +66,7 @@ func holds(t *testing.T, c *harness.Cluster, args string) *harness.Process {
 
 func evalFails(t *testing.T, c *harness.Cluster) {
 	holds(t, c, "/eval/a --shared")
-	jobEnds(t, c, `lockstep lock /eval/a --shared -- sh -c 'eval "$(lockstep convert X --try)"'`, 75, "")
+	jobEnds(t, c, `lockstep lock /eval/a --shared -- sh -c 'eval "$(lockstep convert X --try)"'`, 75, "the lock cannot change to X now")
 	jobEnds(t, c, `eval "$(lockstep convert X --typo)"`, 64, "")
 	jobEnds(t, c, `eval "$(lockstep validate)"`, 64, "")
 	jobEnds(t, c, `eval "$(lockstep acquire /eval/a --try --env)"`, 75, "")

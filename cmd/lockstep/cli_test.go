@@ -188,6 +188,23 @@ func TestCommandLineInOneArgument(t *testing.T) {
 	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
 }
 
+func TestMessages(t *testing.T) {
+	for want, err := range map[string]error{
+		`sh -c 'echo '\''a b'\'''`: fmt.Errorf("%w: %s", holding.ErrNotFound, "echo 'a b'"),
+		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
+			Op: "write value", Path: "/x", Err: client.ErrInvalid, Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",
+		},
+		"lockstep: open session: no leader; it is not known whether the request took effect\n": &client.Error{
+			Op: "open session", Err: client.ErrUnavailable, Cause: fmt.Errorf("%w: no leader", client.ErrOutcomeUnknown),
+		},
+		"restored from a backup": &client.Error{Op: "acquire", Err: client.ErrSessionExpired, Reason: client.ReasonNewEpoch},
+	} {
+		var says bytes.Buffer
+		report(&says, err)
+		assert.Contains(t, says.String(), want)
+	}
+}
+
 func TestNamesOfPackagesAreLeftOut(t *testing.T) {
 	for text, want := range map[string]string{
 		"lockstep: open: engine: disk: no session":                                                            "no session",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,7 +65,12 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 			q.Wait = &bound
 		}
 		defer a.sayWhile(sayWaiting, "waiting for other holders, to change the lock to "+args[0])()
-		return a.control(cmd.Context(), q, *format)
+		err := a.control(cmd.Context(), q, *format)
+		if errors.Is(err, client.ErrHeld) && errors.Is(err, client.Reason("")) { // no other reason is given
+			say(a.stderr, "the lock cannot change to %s now, because others are in the way: lockstep locks", args[0])
+			return codeError(exitNotAcquired)
+		}
+		return err
 	}
 	return cmd
 }

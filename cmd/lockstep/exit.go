@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -110,6 +111,7 @@ var exits = []struct {
 	{client.ErrInvalid, exitUsage, ""},
 	{client.ReasonTooStale, exitUnavailable, "allow an older answer with --stale, or leave out --stale"},
 	{client.ReasonTakenOver, exitUnavailable, "another process continues this session: lockstep sessions"},
+	{client.ReasonNewEpoch, exitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
 	{client.ErrSessionExpired, exitUnavailable, "the service received no heartbeat from this process for the session's TTL; run the command again"},
 	{client.ErrOutcomeUnknown, exitUnavailable, "see what is held: lockstep locks; locks that this process took are freed when its session expires"},
 	{errBehind, exitUnavailable, ""},
@@ -146,7 +148,7 @@ func report(w io.Writer, err error) int {
 	case errors.Is(err, holding.ErrNotFound):
 		say(w, "%v", err)
 		if _, command, _ := strings.Cut(err.Error(), ": "); strings.Contains(command, " ") {
-			say(w, "to run a command line: sh -c '%s'", command)
+			say(w, "to run a command line: sh -c %s", quote.Arg(command))
 		}
 		return exitNotFound
 	case errors.Is(err, holding.ErrNotExecutable):
@@ -171,9 +173,21 @@ func report(w io.Writer, err error) int {
 // plain returns the error's text without the names of packages and of the function Open, which mean nothing to users of the command.
 // If the service is not available, people want to know why, and not which request noticed it when.
 func plain(err error) string {
-	text := packages.ReplaceAllString(err.Error(), "$1")
-	return strings.ReplaceAll(unavailable.ReplaceAllString(text, "$1"), ": "+context.DeadlineExceeded.Error(), "")
+	text := strings.ReplaceAll(packages.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
+	if before, after, found := strings.Cut(text, ": "+unknownOutcome); found { // the request matters here, and comes first
+		return strings.Replace(before, ": the service is not available", "", 1) + after + "; " + unknownOutcome
+	}
+	parts := strings.Split(unavailable.ReplaceAllString(text, "$1"), ": ")
+	for i := len(parts) - 2; i > 0; i-- {
+		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part says the same, and more
+			parts = slices.Delete(parts, i, i+1)
+		}
+	}
+	return strings.Join(parts, ": ")
 }
+
+// unknownOutcome is what the client says about a request that may have taken effect.
+var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
 
 // unavailable finds what the client says before the reason: "list locks /: the service is not available: ".
 var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )?the service is not available: `)
