@@ -33,6 +33,7 @@ func TestJobs(t *testing.T) {
 		{"a lock that nobody uses is no conflict", idleIsNoConflict},
 		{"the latest runs last", latestRunsLast},
 		{"nesting is found without variables", nestingWithoutVariables},
+		{"empty lists have a time", emptyListsHaveATime},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			t.Parallel()
@@ -201,4 +202,11 @@ func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; %slockstep lock %s --reentrant --skip -- echo ran; code=$?; chmod 700 ${LOCKSTEP_CONTROL%%/*}; exit $code'`
 	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare"), 77, "--reentrant cannot tell")
 	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare-free"), 0, "ran")
+}
+
+func emptyListsHaveATime(t *testing.T, c *harness.Cluster) {
+	jobEnds(t, c, "lockstep lock /times -- true", 0, "") // log time has begun
+	_, out := c.Run(t, "waiters", "/times", "-o", "json")
+	assert.Regexp(t, `"now_time": "[^"]+",\s+"now_ns": [1-9]`, out)
+	assert.Contains(t, c.CLI(t, "watch", "/times", "--listing", "-o", "json").Line(t, "{"), `"time":"`)
 }

@@ -194,10 +194,10 @@ served. AHEAD is how many requests are served before this one.` + staleHelp,
 			if l.Waiters, err = collect(c.ListWaiters(ctx, prefixOf(args), flags.options()...), &l.Read); err != nil {
 				return err
 			}
+			if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
+				return err
+			}
 			if len(l.Waiters) > 0 {
-				if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
-					return err
-				}
 				if l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect(); err != nil {
 					return err
 				}
@@ -220,7 +220,8 @@ func logTime(ctx context.Context, c *client.Client, prefix string, flags *readFl
 	for l, err := range c.ListLocks(ctx, prefix, append(flags.options(), client.ReadPageSize(1))...).All() {
 		return l.Now, err
 	}
-	return 0, nil
+	status, err := c.Status(ctx, "") // only locks come with the time
+	return status.LogTime, err
 }
 
 // with connects, runs fn with the command's timeout, and closes the connection.

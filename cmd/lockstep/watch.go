@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -71,8 +72,12 @@ func (a *app) watch(ctx context.Context, prefix string, format render.Format, op
 		var gap *client.CompactedError
 		switch {
 		case errors.As(err, &gap):
+			gap.Time, gap.Clock = timed(ctx, c, gap.Time, gap.Clock)
 			err = render.WriteGap(a.stdout, format, gap)
 		case err == nil:
+			if event.Kind == client.EventListing {
+				event.Time, event.Clock = timed(ctx, c, event.Time, event.Clock)
+			}
 			err = render.WriteEvent(a.stdout, format, event)
 		}
 		if err != nil {
@@ -80,4 +85,14 @@ func (a *app) watch(ctx context.Context, prefix string, format render.Format, op
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// timed returns the times of a listing. One without locks has none, so it gets those of the node.
+func timed(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
+	if log == 0 {
+		if status, err := c.Status(ctx, ""); err == nil {
+			return status.LogTime, status.LogClock
+		}
+	}
+	return log, clock
 }
