@@ -89,6 +89,10 @@ func fewFiles(t *testing.T, c *harness.Cluster) {
 		assert.Equal(t, 0, code, out)
 		assert.Equal(t, limit+"\n", out)
 	}
+	for _, limit := range []string{"4", "5", "6", "7", "8"} {
+		code, out := launch(t, c, "ulimit -n "+limit+`; exec "$0" lock /launched -- true`, "PATH="+os.Getenv("PATH"))
+		assert.Equal(t, 71, code, out)
+	}
 }
 
 // withoutProcessTable runs a command that leaves a process behind where /proc is missing, and where it

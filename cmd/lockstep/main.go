@@ -5,6 +5,7 @@ package main
 import (
 	"os"
 
+	_ "lockstep/cmd/lockstep/descriptors" // too few files are no crash
 	"lockstep/cmd/lockstep/guard"
 	_ "lockstep/cmd/lockstep/inherited" // signals that the caller ignores stay ignored
 )

@@ -1,0 +1,25 @@
+//go:build unix
+
+package descriptors
+
+import "syscall"
+
+const (
+	// needed is how many files are opened during initialization: the program itself, and two for the runtime's poller.
+	needed = 3
+	// exitSystem is the exit code for too many open files, as in package main.
+	exitSystem = 71
+)
+
+func init() {
+	for range needed {
+		fd, err := syscall.Dup(syscall.Stderr)
+		if err == syscall.EMFILE {
+			_, _ = syscall.Write(syscall.Stderr, []byte("lockstep: this process may open too few files; raise the limit: ulimit -n 1024\n"))
+			syscall.Exit(exitSystem)
+		}
+		if err == nil {
+			defer syscall.Close(fd)
+		}
+	}
+}
