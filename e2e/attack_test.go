@@ -28,8 +28,8 @@ import (
 const envAttack = "LOCKSTEP_E2E_ATTACK"
 
 // BenchmarkAttacks measures what each attack costs others: a client that takes and releases locks in a namespace of its
-// own, once during the attack and once beside a harmless program that uses as much processor time as the attackers. It
-// fails if a node ends, if one of the client's requests fails, or if others cannot do everything right afterwards.
+// own, once during the attack and once in a new cluster, beside a harmless program that uses as much processor time as the
+// attackers. It fails if a node ends, if one of the client's requests fails, or if others cannot do everything right afterwards.
 func BenchmarkAttacks(b *testing.B) {
 	span := time.Minute
 	if text := os.Getenv(envAttack); text != "" {
@@ -39,9 +39,9 @@ func BenchmarkAttacks(b *testing.B) {
 	}
 	for _, a := range attacks {
 		b.Run(strings.ReplaceAll(a.name, " ", "-"), func(b *testing.B) {
-			c := attacked(b, a)
-			others := c.Client(b, as(c, "other")...)
 			for range b.N {
+				c := attacked(b, a)
+				others := c.Client(b, as(c, "other")...)
 				var attackers []*harness.Process
 				for _, name := range a.processes() {
 					attackers = append(attackers, attacker(b, c, name, 0))
@@ -54,8 +54,12 @@ func BenchmarkAttacks(b *testing.B) {
 					p.Kill(b)
 				}
 				afterwards(b, c, others)
+				for _, n := range c.Nodes { // what the attack has left behind must not slow the comparison down
+					n.Process.Kill(b)
+				}
+				c = attacked(b, a)
 				harmless := attacker(b, c, harmless, share)
-				beside := measure(b, c, others, span/3)
+				beside := measure(b, c, c.Client(b, as(c, "other")...), span/3)
 				harmless.Kill(b)
 				b.ReportMetric(milliseconds(during.p50), "ms-p50")
 				b.ReportMetric(milliseconds(during.p99), "ms-p99")

@@ -223,21 +223,21 @@ func (r *raid) link(i int) string { return fmt.Sprintf("/hostile/%d/%04d", r.ses
 
 // chain makes a chain of owners, each of which waits for the next. It returns the last one. It stays within the quota of
 // requests, because a refused request would break the chain.
-func (r *raid) chain() (last uint64, err error) {
-	const length, first = 1500, 1 << 32
+func (r *raid) chain(length int) (last uint64, err error) {
+	const first = 1 << 32
 	for i := 0; i < length && err == nil; i++ {
 		if err = r.ask(first+uint64(i), r.link(i)); i > 0 && err == nil {
 			err = r.ask(first+uint64(i-1), r.link(i))
 		}
 		time.Sleep(7 * time.Millisecond)
 	}
-	return first + length - 1, err
+	return first + uint64(length) - 1, err
 }
 
 // deadlocks closes a chain again and again.
 func (h *hostile) deadlocks() error {
 	return h.raids(1, func(r *raid) error {
-		last, err := r.chain()
+		last, err := r.chain(300)    // as long as a command examines at once
 		for h.begin(); err == nil; { // the last owner is refused each time
 			err = r.ask(last, r.link(0))
 		}
@@ -249,7 +249,7 @@ func (h *hostile) deadlocks() error {
 // grant is a reason to examine them all again.
 func (h *hostile) nested() error {
 	return h.raids(1, func(r *raid) error {
-		if _, err := r.chain(); err != nil {
+		if _, err := r.chain(1500); err != nil {
 			return err
 		}
 		inner, err := h.raid(r.address, &lockstepv1.OpenSession_Outer{Session: r.session, Owner: 1})

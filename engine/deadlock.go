@@ -38,12 +38,12 @@ const (
 	// searchWhole takes a whole portion. Then it refuses the request, whether or not it found a cycle. That breaks
 	// every cycle that the request may be on.
 	searchWhole search = 2
-	// searchAfterRules takes a glance. Then the request keeps waiting unless a cycle was found: it has done nothing.
+	// searchAfterRules takes half a glance. Then the request keeps waiting unless a cycle was found: it has done nothing.
 	searchAfterRules search = 3
 )
 
 // glances is the number of glances in a portion of looks.
-const glances = 16
+const glances = 8
 
 // breakDeadlock checks whether a request is on a cycle of requests that wait for each other and
 // could not be served even if all other owners released everything. If so, it refuses one of them:
@@ -58,11 +58,15 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 			how = searchAfterRules
 		}
 	}
-	portion, rest := e.portions.looks, 0
-	if how != searchWhole {
+	portion := e.portions.looks
+	switch how {
+	case searchAtOnce:
 		portion /= glances
-		rest = max(0, e.looks-portion)
+	case searchAfterRules:
+		portion /= 2 * glances
+	case searchWhole:
 	}
+	rest := max(0, e.looks-portion)
 	e.looks -= rest
 	enough := e.looks == portion && how != searchAtOnce
 	if !e.awaited(w) {

@@ -13,8 +13,9 @@ import (
 // in which the principals take turns. Otherwise a request of a few bytes could keep all replicas busy, and delay the searches
 // of everybody else.
 
-// searchStep is the log time from one entry that continues searches to the next.
-const searchStep = LogTime(50 * time.Millisecond)
+// searchStep is the log time from one entry that continues searches to the next. Such an entry may take 10 ms, and few
+// requests of others must wait for one.
+const searchStep = LogTime(time.Second)
 
 // doubt names an owner whose waits must still be examined for deadlocks: its own, and those of the sessions inside of it.
 type doubt struct {

@@ -58,7 +58,13 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	}
 	e.requeued.from(1)
 	e.requeue(requeuedAtOnce)
+	rest := 0
+	if e.level >= LevelShares {
+		rest = max(0, e.looks-e.portions.looks/glances)
+	}
+	e.looks -= rest
 	e.examineAll()
+	e.looks += rest
 	return &Done{Position: e.position()}
 }
 

@@ -1,6 +1,9 @@
 package engine
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Work is counted in plain requests: a request for one lock, with up to plainPlaces segments in its path, weighs 1. The
 // other constants say what weighs as much in addition.
@@ -8,6 +11,7 @@ const (
 	plainPlaces     = 8
 	placesPerWeight = 4
 	bytesPerWeight  = 1024
+	looksPerWeight  = 64
 	// weightOfCancel is for a request that may have stood in many queues, and weightOfRules for a command that makes
 	// the next entries look at all waiting requests.
 	weightOfCancel = 4
@@ -41,6 +45,21 @@ func Weight(c Command) int {
 		return weightOfRules
 	default:
 		return 1
+	}
+}
+
+// Searched calls charge with what the searches of each principal in the last entry weigh, beyond the Weight of its
+// commands: nobody knows before how far a search has to go. It leaves out short searches.
+func (e *Engine) Searched(charge func(principal string, weight int)) {
+	var long []string
+	for principal, looks := range e.looked {
+		if looks >= looksPerWeight {
+			long = append(long, principal)
+		}
+	}
+	slices.Sort(long)
+	for _, principal := range long {
+		charge(principal, e.looked[principal]/looksPerWeight)
 	}
 }
 

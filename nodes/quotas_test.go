@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -62,6 +63,29 @@ func TestHeavyRequestsCountForMore(t *testing.T) {
 		assert.NotNil(t, change().GetDone())
 		assert.NotNil(t, change().GetDone())
 		assert.Equal(t, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, change().GetProblem().GetCode())
+	})
+}
+
+// A request counts by how far the search for a deadlock had to go.
+func TestLongSearchesCountForMore(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newGuest(t, c, "busy", c.Leader())
+		ask := func(owner, lock int) *lockstepv1.NodeFrame {
+			request := g.acquireFrame(fmt.Sprint("/chain/", lock), -1, 0)
+			request.GetAcquire().Owner, request.GetAcquire().Header.AcknowledgedThrough = uint64(owner), g.sequence-1
+			return g.ops.Must(request)
+		}
+		const length = 200
+		for i := 1; i <= length; i++ {
+			require.NotNil(t, ask(i, i).GetGranted())
+			require.True(t, i == 1 || ask(i-1, i).GetQueued() != nil)
+		}
+		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 50})
+		circles := 0
+		for circles < 50 && ask(length, 1).GetRefusal() != nil {
+			circles++
+		}
+		assert.Contains(t, []int{2, 3, 4, 5}, circles)
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // searchStep is the log time between two searches for the deadlocks that grants have completed.
-const searchStep = 50 * time.Millisecond
+const searchStep = time.Second
 
 // doubted is an owner that was granted something while a session inside of it waited.
 type doubted struct {

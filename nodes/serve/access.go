@@ -91,13 +91,19 @@ func (c *conn) lookUp(s *Server) knownRights {
 	}
 	known := c.known.Load()
 	if known == nil || known.list != list {
-		known = &knownRights{list, list.Of(c.key.principal), list.QuotaOf(c.key.principal)}
-		if known.quota.Requests == 0 && len(list.Rules) > 0 && !known.of.Operator() {
-			known.quota.Requests = requestsPerSecond
-		}
+		known = &knownRights{list, list.Of(c.key.principal), quotaOf(list, c.key.principal)}
 		c.known.Store(known)
 	}
 	return *known
+}
+
+// quotaOf returns the quota of a principal, with the default for requests.
+func quotaOf(list *rights.List, principal string) rights.Quota {
+	quota := list.QuotaOf(principal)
+	if quota.Requests == 0 && len(list.Rules) > 0 && !list.Of(principal).Operator() {
+		quota.Requests = requestsPerSecond
+	}
+	return quota
 }
 
 // rights returns the present rights of the client's principal.

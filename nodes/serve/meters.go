@@ -79,6 +79,16 @@ func (m *meters) dropIdle(now time.Time) {
 	}
 }
 
+// chargeSearch counts a principal's searches for deadlocks towards its quota of requests, after they were made. The debt
+// stays near that of one second, also when a node applies old entries.
+func (s *Server) chargeSearch(principal string, weight int) {
+	if list := s.ACL(); list != nil {
+		if quota := quotaOf(list, principal).Requests; quota > 0 {
+			s.meters.take(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
+		}
+	}
+}
+
 // hasty refuses a request if the client's principal sends more in a second than its quota allows.
 // Requests that give something back get through for another second, because others may wait for it. length is that of
 // the request's frame.

@@ -184,6 +184,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker Asker) {
 
 // Applied implements replica.Sink. It pushes events to the sessions bound here.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
+	e.Searched(s.chargeSearch)
 	s.noteACL(e)
 	s.pushes.applied(a)
 }

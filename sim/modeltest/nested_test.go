@@ -47,7 +47,7 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 			if held := e.SessionGrants(s); len(held) > 0 && rng.IntN(2) == 0 {
 				entry.Commands[0] = &engine.Release{Request: r, Owner: 1, Path: held[0].Path, Token: held[0].Token}
 			}
-			entry.Time += engine.LogTime(rng.IntN(30) * int(time.Millisecond))
+			entry.Time += engine.LogTime(rng.IntN(600) * int(time.Millisecond))
 		}
 	}
 	require.Greater(t, later, 20)
