@@ -72,7 +72,9 @@ var attacks = []attack{
 		}
 		return h.handshakes(hosts...)
 	}},
-	{name: "three at once", rights: "admin", together: []string{"requests for deep paths", "locks and values left behind", "watches"}},
+	{name: "five at once", rights: "admin", together: []string{
+		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",
+	}},
 	{name: "all at once", rights: "admin"},
 }
 

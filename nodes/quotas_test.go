@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 )
@@ -69,6 +70,7 @@ func TestHeavyRequestsCountForMore(t *testing.T) {
 // A request counts by how far the search for a deadlock had to go.
 func TestLongSearchesCountForMore(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
 		g := newGuest(t, c, "busy", c.Leader())
 		ask := func(owner, lock int) *lockstepv1.NodeFrame {
 			request := g.acquireFrame(fmt.Sprint("/chain/", lock), -1, 0)
