@@ -37,7 +37,7 @@ func adminConfig(s *settings.Settings, identity *identity, logger *slog.Logger) 
 		return cfg, nil, err
 	}
 	if err := checkToken(s); err != nil {
-		logger.Error("nobody can use the token of the admin HTTP server until its file is corrected", "reason", err)
+		logger.Error("the node starts, but nobody can use admin.token until its file is corrected", "reason", err)
 	}
 	if s.Admin.TLS() {
 		cfg.TLS = adminserver.TLS(identity.Current, own)
@@ -53,7 +53,7 @@ func checkToken(s *settings.Settings) error {
 		return nil
 	}
 	if err := adminserver.CheckToken(s.Admin.Token); err != nil {
-		return coded(exits.Config, "admin.token: %w", withRemedy(err, ""))
+		return withRemedy(err, "")
 	}
 	return nil
 }

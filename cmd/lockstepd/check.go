@@ -48,7 +48,10 @@ func usable(s *settings.Settings) error {
 	var problems []error
 	if s.Admin.Listen != "" {
 		_, err := adminPair(s)
-		problems = append(problems, err, checkToken(s)) // the node would start nevertheless, and refuse the token
+		problems = append(problems, err)
+		if err := checkToken(s); err != nil { // the node would start nevertheless, and refuse the token
+			problems = append(problems, coded(exits.Config, "admin.token: %w", err))
+		}
 	}
 	problems = append(problems, writable("data", s.Data))
 	if s.Audit.Size > 0 && s.Audit.Directory != "" { // otherwise it is a part of the data
