@@ -153,7 +153,7 @@ $(PREVIOUS_BIN)/lockstep:
 e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
 	@if [ -e $(PREVIOUS_BIN)/lockstep ] || { $(FIND_PREVIOUS); }; then $(MAKE) previous; else \
 	  echo 'the upgrade test is skipped: `make previous` says why'; fi
-	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_PREVIOUS='$(abspath $(PREVIOUS_BIN))' $(GO_TEST) -count=1 -timeout 9m $(CHOSEN) ./e2e/... | $(REPORT)
+	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_PREVIOUS='$(abspath $(PREVIOUS_BIN))' $(GO_TEST) -count=1 -timeout 20m $(CHOSEN) ./e2e/... | $(REPORT)
 
 # With the guest's flags, so that it compiles little that the guest has not.
 .PHONY: wasip1

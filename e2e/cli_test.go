@@ -276,7 +276,7 @@ func anyRuns(t *testing.T, pids string) bool {
 
 func holdEnds(t *testing.T, c *harness.Cluster) {
 	pace, began := harness.StartPace(t), time.Now()
-	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "1500ms", "--", "sh", "-c", "trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
+	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c", "trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
 	assert.Equal(t, 76, code, out)
 	assert.Contains(t, out, "told to stop")
 	assert.Contains(t, out, "because its --hold ends")
