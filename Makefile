@@ -126,7 +126,7 @@ RACE_RAFT := $(BIN)/race/raft
 race: ## the unit tests under the race detector
 	@rm -rf $(BIN)/race && mkdir -p $(BIN)/race
 	@cp -r --no-preserve=mode "$$($(GO) list -m -f '{{.Dir}}' github.com/hashicorp/raft)" $(RACE_RAFT)
-	@GIT_CEILING_DIRECTORIES='$(abspath $(BIN)/race)' git -C $(RACE_RAFT) apply '$(abspath nodes/raftwire/race.patch)' # as if outside this checkout
+	@GIT_CEILING_DIRECTORIES='$(abspath $(BIN)/race)' git -C $(RACE_RAFT) apply '$(abspath nodes/group/raftwire/race.patch)' # as if outside this checkout
 	@grep -q 'id := s.peer.ID' $(RACE_RAFT)/replication.go
 	@cp go.mod $(BIN)/race/go.mod && cp go.sum $(BIN)/race/go.sum
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod

@@ -53,24 +53,24 @@ var rules = []rule{
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/tracing", []string{}, "every part of a node measures with it"},
 	{"nodes/share", []string{}, "it counts what clients use, whatever that is"},
-	{"nodes/lease", []string{"engine/...", "probe"}, "silence is arithmetic on clocks that are handed in"},
-	{"nodes/quorum", []string{"probe"}, "a quorum check needs answers of voters, not Raft itself"},
-	{"nodes/detector", []string{"api/...", "probe"}, "it asks nodes through functions that are handed in"},
+	{"nodes/group/lease", []string{"engine/...", "probe"}, "silence is arithmetic on clocks that are handed in"},
+	{"nodes/group/quorum", []string{"probe"}, "a quorum check needs answers of voters, not Raft itself"},
+	{"nodes/group/detector", []string{"api/...", "probe"}, "it asks nodes through functions that are handed in"},
 	{"nodes/peers", []string{"nodes/share", "api/...", "transport/...", "probe"}, "connections between nodes know nothing of what they carry"},
 	{"nodes/peerrpc", []string{"nodes/peers", "api/...", "transport/...", "probe"}, "it sends requests over connections between nodes"},
-	{"nodes/raftwire", []string{"nodes/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
-	{"nodes/disk", []string{"nodes/disk/...", "nodes/raftwire", "transport/...", "probe/..."}, "stores hold bytes for raftwire"},
-	{"nodes/disk/offline", []string{"nodes/disk", "nodes/epoch", "nodes/raftwire", "engine/..."}, "it begins epochs in the directories of stopped nodes"},
-	{"nodes/identity", []string{"nodes/raftwire", "api/...", "probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
-	{"nodes/replica", []string{"nodes/raftwire", "engine/...", "probe"}, "it applies the log to the engine"},
-	{"nodes/epoch", []string{"nodes/identity", "nodes/raftwire", "nodes/replica", "engine/..."}, "it writes the first state of an epoch to stores that are handed in"},
-	{"nodes/backup", []string{"nodes/raftwire", "engine/..."}, "a file format knows no servers"},
-	{"nodes/propose", []string{"nodes/share", "nodes/raftwire", "nodes/replica", "nodes/tracing", "engine/...", "probe"}, "it turns commands into log entries"},
+	{"nodes/group/raftwire", []string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
+	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "probe/..."}, "stores hold bytes for raftwire"},
+	{"nodes/disk/offline", []string{"nodes/disk", "nodes/group/epoch", "nodes/group/raftwire", "engine/..."}, "it begins epochs in the directories of stopped nodes"},
+	{"nodes/identity", []string{"nodes/group/raftwire", "api/...", "probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
+	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "probe"}, "it applies the log to the engine"},
+	{"nodes/group/epoch", []string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."}, "it writes the first state of an epoch to stores that are handed in"},
+	{"nodes/backup", []string{"nodes/group/raftwire", "engine/..."}, "a file format knows no servers"},
+	{"nodes/group/propose", []string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "probe"}, "it turns commands into log entries"},
 	{"nodes/wire", []string{"engine/...", "api/...", "transport/..."}, "it translates between the protocol and the engine"},
-	{"nodes/watch", []string{"nodes/share", "nodes/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "probe"}, "watches need applied entries only"},
-	{"nodes/audit", []string{"nodes/replica", "nodes/share", "engine/...", "api/..."}, "it says what the audit log records, and touches no file"},
-	{"nodes/leadership", []string{"nodes/lease", "nodes/quorum", "nodes/propose", "nodes/replica", "nodes/raftwire", "nodes/tracing", "engine/...", "transport/...", "probe"}, "it holds everything that ends with a term"},
-	{"nodes/serve", []string{"nodes/audit", "nodes/leadership", "nodes/lease", "nodes/quorum", "nodes/propose", "nodes/peerrpc", "nodes/peers", "nodes/raftwire", "nodes/replica", "nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "probe"}, "it serves clients and reaches no disk"},
+	{"nodes/group/watch", []string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "probe"}, "watches need applied entries only"},
+	{"nodes/audit", []string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."}, "it says what the audit log records, and touches no file"},
+	{"nodes/group/leadership", []string{"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica", "nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "probe"}, "it holds everything that ends with a term"},
+	{"nodes/serve", []string{"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica", "nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "probe"}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
 	{"nodes/admin", []string{"nodes/tracing", "api/..."}, "health checks need no lock"},
 	{"nodes", []string{"nodes/...", "engine/...", "api/...", "transport/...", "probe"}, "a server needs no client, and nothing imports a command"},
@@ -129,7 +129,7 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		t.Errorf("%s imports %s: %s", file, imported, home.why)
 	})
 	for _, r := range rules {
-		if r.folder != "nodes/tracing" && r.folder != "probe" && r.folder != "nodes/lease" {
+		if r.folder != "nodes/tracing" && r.folder != "probe" && r.folder != "nodes/group/lease" {
 			require.Positive(t, seen[r.folder], "no import seen in %s: the test looks at the wrong place", r.folder)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 
 	"lockstep"
 	"lockstep/nodes"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/engine"
-	"lockstep/nodes/lease"
+	"lockstep/nodes/group/lease"
 	"lockstep/nodes/nodestest"
 )
 

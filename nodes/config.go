@@ -6,15 +6,15 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/detector"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/lease"
+	"lockstep/nodes/group/detector"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/quorum"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/watch"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/propose"
-	"lockstep/nodes/quorum"
-	"lockstep/nodes/raftwire"
 	"lockstep/nodes/share"
-	"lockstep/nodes/watch"
 )
 
 // Config configures a Node. Start from DefaultConfig.

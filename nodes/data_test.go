@@ -19,8 +19,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
 )
 
 // testdata/data holds the data directories of a small cluster for each released format. Before a

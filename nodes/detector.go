@@ -2,8 +2,8 @@ package nodes
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/detector"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/detector"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/serve"
 )
 

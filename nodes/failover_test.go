@@ -9,9 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
 	"lockstep/transport/clocks"
 )
 

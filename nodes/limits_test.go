@@ -12,8 +12,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/quorum"
 	"lockstep/transport"
 )
 

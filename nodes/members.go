@@ -8,7 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // This file holds the membership changes that operators request. Each request writes at most one

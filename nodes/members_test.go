@@ -12,8 +12,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
 )
 
 func changeMember(change lockstepv1.ChangeMember_Change, node, address string) *lockstepv1.ClientFrame {

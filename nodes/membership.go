@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // This file holds membership changes and other requests to this node's Raft. Except for Snapshot,

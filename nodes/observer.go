@@ -2,8 +2,8 @@ package nodes
 
 import (
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/replica"
 )
 
 // Observer receives what a node does as leader. Its methods must return quickly and must not call the

@@ -9,8 +9,8 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/replica"
 )
 
 // leaderships counts what an observer is told.

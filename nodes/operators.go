@@ -10,7 +10,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // ErrOldMember means that a member does not understand a new kind of log entry, or may not.

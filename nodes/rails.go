@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"lockstep/engine"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // This file holds the guard rails of membership changes. Each refusal says what is wrong, and after

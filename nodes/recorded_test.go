@@ -15,8 +15,8 @@ import (
 	"lockstep/engine/rights"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/replica"
 )
 
 // An operator's client may leave while the change is made, and repeat its request at another node.

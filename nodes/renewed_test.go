@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/nodes/epoch"
+	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
 )
 
 func storesOf(s *memstore.Store) raftwire.Stores {

@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/identity"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/raftwire"
 )
 
 // lookAtMembers is how often the node looks for members that joined or left, and updates its

@@ -4,11 +4,11 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/group/watch"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/propose"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/replica"
-	"lockstep/nodes/watch"
 )
 
 // Stats describes a node. Its fields are not read at one instant.

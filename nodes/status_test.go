@@ -7,9 +7,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
 )
 
 // closedLog is a log that can be closed, like that of a data directory.

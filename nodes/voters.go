@@ -2,7 +2,7 @@ package nodes
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/quorum"
+	"lockstep/nodes/group/quorum"
 )
 
 // voters implements quorum.Voters with this node's Raft. Nothing uses it before Run has opened

@@ -37,7 +37,7 @@
 (* process whose disk is behind that progress halts.  Nothing here depends *)
 (* on it.                                                                  *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/identity, nodes/raftwire (members.go, voters.go),    *)
+(* STANDS FOR.  nodes/identity, nodes/group/raftwire (members.go, voters.go),    *)
 (* nodes (members.go, membership.go).                                      *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets

@@ -35,7 +35,7 @@
 (* elections have no effect, and all other entries of a term are one.      *)
 (*                                                                         *)
 (* STANDS FOR.  nodes (members.go, membership.go, rails.go),               *)
-(* nodes/raftwire (standin.go, voters.go), nodes/identity (members.go).    *)
+(* nodes/group/raftwire (standin.go, voters.go), nodes/identity (members.go).    *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

@@ -14,7 +14,7 @@ import (
 	"lockstep/client"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 	"lockstep/sim/neutral"
 )
 

@@ -30,7 +30,7 @@ import (
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
-	"lockstep/nodes/epoch"
+	"lockstep/nodes/group/epoch"
 	"lockstep/transport/certs"
 )
 

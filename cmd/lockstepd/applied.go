@@ -4,7 +4,7 @@ package main
 
 import (
 	"lockstep/cmd/lockstepd/settings"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )

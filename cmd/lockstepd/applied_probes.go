@@ -11,7 +11,7 @@ import (
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 	"lockstep/probe/control"
 	"lockstep/sim/neutral"
 	"lockstep/transport"

@@ -25,7 +25,7 @@ import (
 	"lockstep/cmd/version"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/tracing"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"

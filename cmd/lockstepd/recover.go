@@ -23,8 +23,8 @@ import (
 	"lockstep/cmd/lockstepd/survivors"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"
-	"lockstep/nodes/epoch"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/transport/certs"
 )
 

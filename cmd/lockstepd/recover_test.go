@@ -9,7 +9,7 @@ import (
 
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/lockstepd/survivors"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 func TestRecoveredNodeHasAnAddressThatOthersReach(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/engine/rights"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 const (

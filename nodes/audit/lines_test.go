@@ -16,7 +16,7 @@ import (
 	"lockstep/engine"
 	"lockstep/engine/rights"
 	"lockstep/nodes/audit"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 var update = flag.Bool("update", false, "write testdata anew")

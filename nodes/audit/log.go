@@ -3,7 +3,7 @@ package audit
 import (
 	"context"
 
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // Log is the audit log of one node. Its methods may be called from any goroutine. All except Search

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // A backup file has this format:

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/storetest"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/storetest"
 )
 
 // This test cannot cut the power. Its crash closes the directory between operations. The simulated

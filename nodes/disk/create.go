@@ -12,7 +12,7 @@ import (
 	"slices"
 	"syscall"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 const (

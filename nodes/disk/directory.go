@@ -14,7 +14,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/nodes/disk/stores"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Directory is an open data directory.

@@ -15,7 +15,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // patience is how long a new process waits for all voters to answer. After that, a majority is

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/probe"
 )
 

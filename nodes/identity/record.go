@@ -10,7 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Keys under which a node stores its identity next to Raft's state.

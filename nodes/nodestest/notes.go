@@ -6,7 +6,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/audit"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // Notes is an audit log that keeps only what nodes add to the replicated log.

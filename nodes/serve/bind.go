@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
+	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
 	"lockstep/probe"

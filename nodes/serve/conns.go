@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
+	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/share"
 	"lockstep/transport"
 )

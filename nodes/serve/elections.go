@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lockstep/nodes/leadership"
+	"lockstep/nodes/group/leadership"
 	"lockstep/probe"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/nodes/leadership"
+	"lockstep/nodes/group/leadership"
 	"lockstep/transport/clocks"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/lease"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/lease"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/wire"
 	"lockstep/probe"

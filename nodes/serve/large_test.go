@@ -14,7 +14,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"

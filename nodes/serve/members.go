@@ -6,8 +6,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/audit"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/raftwire"
 )
 
 // membership makes the requested membership change, if any, and then lists the members of the

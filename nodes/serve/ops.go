@@ -9,10 +9,10 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/lease"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/propose"
 	"lockstep/nodes/peers"
-	"lockstep/nodes/propose"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
 	"lockstep/probe"

@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/clocks"

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/propose"
-	"lockstep/nodes/quorum"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/quorum"
 )
 
 // retryWhenFull is the retry delay sent with RESOURCE_EXHAUSTED.

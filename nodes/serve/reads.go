@@ -6,8 +6,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/leadership"
-	"lockstep/nodes/propose"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/propose"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
 )

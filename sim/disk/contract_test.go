@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/storetest"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/storetest"
 )
 
 func TestContract(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Disk is the disk of one node. All methods may be called from any goroutine. The random effects

@@ -4,7 +4,7 @@ import (
 	"runtime"
 	"sync"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Life is one process's use of a disk, from Open to Close or Crash. After its end, calls through

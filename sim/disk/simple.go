@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
 )
 
 // simple is a disk of the simple depth. It stores log entries, values and snapshots instead of

@@ -1,6 +1,6 @@
 package disk
 
-import "lockstep/nodes/raftwire/memstore"
+import "lockstep/nodes/group/raftwire/memstore"
 
 // simpleLife is a disk of the simple depth as seen by one process.
 type simpleLife struct {

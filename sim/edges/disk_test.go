@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/sim/disk"
 )
 

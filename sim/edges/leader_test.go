@@ -12,7 +12,7 @@ import (
 // U6: VerifyLeader counts every answer that arrives after it was called, whatever request the
 // answer belongs to. The followers answer heartbeats, but the answers are delayed. Another leader
 // is elected and commits an entry. Then the old leader calls VerifyLeader, the old answers arrive,
-// and VerifyLeader confirms its leadership. Our wiring numbers its quorum checks: see nodes/quorum.
+// and VerifyLeader confirms its leadership. Our wiring numbers its quorum checks: see nodes/group/quorum.
 func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)

@@ -19,7 +19,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/sim/disk"
 )
 

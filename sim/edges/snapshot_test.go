@@ -35,7 +35,7 @@ func (n *plainNode) firstIndex() uint64 {
 // snapshot is installed over its log, but Raft still assumes the old end of the log. The next
 // entries do not fit, and the node receives the same snapshot again, for ever. Our wiring halts the
 // node, and a restart reads the correct state: see TestU4_ConflictWithASnapshotIsHealedByARestart
-// in nodes/raftwire.
+// in nodes/group/raftwire.
 func TestU4_PlainInstallsTheSameSnapshotForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)
@@ -71,7 +71,7 @@ func TestU4_PlainInstallsTheSameSnapshotForEver(t *testing.T) {
 // U9: a snapshot arrives late, when its receiver has already passed it. Raft installs it all the
 // same: the state moves backwards, and the log is deleted with acknowledged entries. Ten committed
 // entries are lost although three disks are intact. Our wiring drops the snapshot: see
-// TestU9_DelayedInstallationChangesNothing in nodes/raftwire.
+// TestU9_DelayedInstallationChangesNothing in nodes/group/raftwire.
 func TestU9_PlainLosesAcknowledgedEntriesToADelayedSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)

@@ -69,7 +69,7 @@ func entriesOf(first uint64, terms ...uint64) []*raft.Log {
 // for n2, and crashes between the two writes: the new term is stored with the old candidate. n1,
 // whose log lacks a committed entry, asks for a vote in that term and gets it, because Raft assumes
 // that it already gave this vote and does not compare the logs. Our wiring stores one record: see
-// TestU2_CrashBetweenTheWritesLeavesTheOldVote in nodes/raftwire.
+// TestU2_CrashBetweenTheWritesLeavesTheOldVote in nodes/group/raftwire.
 func TestU2_PlainVotesForACandidateThatLacksWhatIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)
@@ -107,7 +107,7 @@ func TestU2_PlainVotesForACandidateThatLacksWhatIsCommitted(t *testing.T) {
 // index by the last entry that was sent.
 //
 // Our wiring bounds it on both sides: see TestU7_CommitIndexIsClampedToWhatTheRequestProves in
-// nodes/raftwire.
+// nodes/group/raftwire.
 func TestU7_PlainCommitsEntriesThatTheLeaderDoesNotHave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newPlain(t, 3)

@@ -18,16 +18,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/peers/peerstest"
-	"lockstep/nodes/raftwire"
 	"lockstep/sim/disk"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 	"lockstep/transport/simnet"
 )
 
-// wired is a cluster with our wiring: nodes/raftwire over streams of the simulated network, with
+// wired is a cluster with our wiring: nodes/group/raftwire over streams of the simulated network, with
 // simulated disks. As in plain, a rule decides what happens to each request.
 type wired struct {
 	t     *testing.T
@@ -48,7 +48,7 @@ type request struct {
 	prev, commit, entries uint64
 }
 
-// The kinds of requests, with their numbers on the wire in nodes/raftwire.
+// The kinds of requests, with their numbers on the wire in nodes/group/raftwire.
 const (
 	kindAppend     = 1
 	kindVote       = 3

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Stores wraps the stores of a node's process, so that the oracle observes writes to its log. It

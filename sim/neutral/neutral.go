@@ -7,7 +7,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // Entry converts an applied entry. Kinds, modes and reasons have the same numbers in package

@@ -9,8 +9,8 @@ import (
 
 	"lockstep/engine"
 	"lockstep/linearizability/history"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
 	"lockstep/sim/gate"
 	"lockstep/sim/neutral"
 )

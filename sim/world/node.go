@@ -12,7 +12,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 	"lockstep/sim/disk"
 	"lockstep/sim/gate"
 	"lockstep/transport"

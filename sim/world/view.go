@@ -2,7 +2,7 @@ package world
 
 import (
 	"lockstep/chaos/fault"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Leader implements fault.View.

@@ -17,7 +17,7 @@
 //
 // and between nodes (see node.proto):
 //
-//   raft       requests and replies of Raft, in their own format (nodes/raftwire)
+//   raft       requests and replies of Raft, in their own format (nodes/group/raftwire)
 //   heartbeat  PeerRequest and PeerReply, where Hello.kind is KIND_PEER
 //   bulk       a snapshot: its header, its data and an empty frame, then a reply
 //

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lockstep/engine"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // BenchmarkSink measures what the audit log adds to the time in which a replica applies entries. Two replicas

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // led measures the entries that the node applies as leader. Only the goroutine that applies entries uses its

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes"
-	"lockstep/nodes/replica"
+	"lockstep/nodes/group/replica"
 )
 
 // BenchmarkLed measures what the metrics cost the leader for each acquire and release.

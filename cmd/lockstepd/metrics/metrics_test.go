@@ -22,10 +22,10 @@ import (
 	"lockstep/client/clienttest"
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/group/replica"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/raftwire"
-	"lockstep/nodes/raftwire/memstore"
-	"lockstep/nodes/replica"
 )
 
 // scrape returns the value of each series.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/nodes/disk"
-	"lockstep/nodes/lease"
+	"lockstep/nodes/group/lease"
 )
 
 // Bounds of options.

@@ -13,8 +13,8 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/epoch"
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/epoch"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Contents is what the data directory of a stopped node has.

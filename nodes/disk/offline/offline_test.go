@@ -17,7 +17,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/disk"
-	"lockstep/nodes/epoch"
+	"lockstep/nodes/group/epoch"
 )
 
 var (

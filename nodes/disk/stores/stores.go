@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/nodes/raftwire"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Config describes the stores to open. All fields are required.

@@ -1,0 +1,250 @@
+package detector_test
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/detector"
+	"lockstep/transport/clocks"
+)
+
+var mono = clocks.Steady().Mono // virtual, in synctest
+
+const every = 100 * time.Millisecond
+
+// cluster connects the detectors of n1 to n3. n1 leads term 7.
+type cluster struct {
+	mu    sync.Mutex // guards everything that changes
+	nodes map[string]*node
+	// delay is how long a node takes to answer. A negative delay means that it never does.
+	delay map[string]time.Duration
+	// deaf holds the nodes that get no answers from the leader.
+	deaf map[string]bool
+}
+
+type node struct {
+	*detector.Detector
+	cluster   *cluster
+	name      string
+	term      uint64
+	leads     bool
+	lastIndex uint64
+	contact   time.Time
+	suspects  bool
+	voters    []string
+	// pause makes the next tick take as long, once.
+	pause     time.Duration
+	campaigns int
+}
+
+func (n *node) Term() uint64             { return locked(n, func() uint64 { return n.term }) }
+func (n *node) Leading() bool            { return locked(n, func() bool { return n.leads }) }
+func (n *node) Leader() (string, string) { return "n1", "n1:1" }
+func (n *node) LastTerm() uint64         { return 7 }
+func (n *node) LastIndex() uint64        { return locked(n, func() uint64 { return n.lastIndex }) }
+
+func (n *node) LastContact() time.Time { return locked(n, func() time.Time { return n.contact }) }
+
+func (n *node) Suspect(dead bool) { n.cluster.with(func() { n.suspects = dead }) }
+
+func (n *node) Campaign() error {
+	n.cluster.with(func() { n.campaigns++ })
+	return nil
+}
+
+func (c *cluster) with(f func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f()
+}
+
+func locked[T any](n *node, f func() T) (got T) {
+	n.cluster.with(func() { got = f() })
+	return got
+}
+
+func (n *node) votersNow() []string {
+	mono.Sleep(locked(n, func() time.Duration {
+		defer func() { n.pause = 0 }()
+		return n.pause
+	}))
+	return locked(n, func() []string { return n.voters })
+}
+
+func (n *node) ask(to string, reply func(*lockstepv1.ViewReply)) {
+	c := n.cluster
+	delay := locked(n, func() time.Duration {
+		if to == "n1" && c.deaf[n.name] {
+			return -1
+		}
+		return c.delay[to]
+	})
+	if delay < 0 {
+		return
+	}
+	mono.AfterFunc(delay, func() { reply(c.nodes[to].View()) })
+}
+
+func play(t *testing.T, f func(t *testing.T, c *cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{nodes: map[string]*node{}, delay: map[string]time.Duration{}, deaf: map[string]bool{}}
+		ctx, cancel := context.WithCancel(t.Context())
+		for _, name := range []string{"n1", "n2", "n3"} {
+			n := &node{cluster: c, name: name, term: 7, leads: name == "n1", lastIndex: 40, voters: []string{"n1", "n2", "n3"}}
+			n.Detector = detector.New(name, detector.Config{Every: every, Misses: 4}, n, detector.Deps{
+				Voters: n.votersNow, Ask: n.ask, Clock: mono, Logger: slog.New(slog.DiscardHandler),
+			})
+			c.nodes[name], c.delay[name] = n, time.Millisecond
+		}
+		for _, n := range c.nodes {
+			go n.Run(ctx)
+		}
+		mono.Sleep(10 * every)
+		c.expect(t, 0, 0, "while the leader answers")
+		f(t, c)
+		cancel()
+		mono.Sleep(time.Minute) // for late answers
+	})
+}
+
+// expect checks how many elections n2 and n3 have started.
+func (c *cluster) expect(t *testing.T, n2, n3 int, why string) {
+	t.Helper()
+	synctest.Wait()
+	c.with(func() {
+		assert.Equal(t, []int{0, n2, n3}, []int{c.nodes["n1"].campaigns, c.nodes["n2"].campaigns, c.nodes["n3"].campaigns}, why)
+	})
+}
+
+func TestOneNodeStartsAnElectionWhenTheLeaderIsDead(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.delay["n1"] = -1 })
+		mono.Sleep(3 * every)
+		c.expect(t, 0, 0, "the leader may just be slow")
+		mono.Sleep(3 * every)
+		c.expect(t, 1, 0, "of two equal logs, the node with the lower ID")
+		mono.Sleep(time.Minute)
+		c.expect(t, 1, 0, "once for each term: Raft repeats elections that fail")
+	})
+}
+
+// Between two ticks, another node may have begun an election, and perhaps already leads.
+func TestNodeThatHasVotedInTheNextTermStartsNoElection(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.delay["n1"], c.delay["n3"] = -1, every/2 })
+		for !c.nodes["n2"].View().GetMissesLeader() {
+			mono.Sleep(every / 10)
+		}
+		c.with(func() { c.nodes["n2"].term = 8 })
+		mono.Sleep(every * 6 / 10)
+		c.expect(t, 0, 0, "n3's answer is about term 7")
+	})
+}
+
+func TestNodeWithTheLongestLogStartsTheElection(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.nodes["n3"].lastIndex = 41 })
+		c.with(func() { c.delay["n1"] = -1 })
+		mono.Sleep(6 * every)
+		c.expect(t, 0, 1, "n2 would not get the vote of n3")
+	})
+}
+
+func TestLeaderThatWasRestartedNoLongerLeads(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.nodes["n1"].leads = false })
+		mono.Sleep(6 * every)
+		c.expect(t, 1, 0, "it answers, but nobody leads")
+	})
+}
+
+func TestNodeCutOffFromTheLeaderDisturbsNobody(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.deaf["n2"] = true })
+		mono.Sleep(time.Minute)
+		c.expect(t, 0, 0, "n3 hears the leader")
+		require.True(t, c.nodes["n2"].View().GetMissesLeader())
+		c.with(func() {
+			assert.True(t, c.nodes["n2"].suspects)
+			assert.False(t, c.nodes["n3"].suspects)
+		})
+		c.with(func() { c.delay["n3"] = -1 })
+		mono.Sleep(time.Minute)
+		c.expect(t, 0, 0, "nobody agrees")
+	})
+}
+
+func TestNodeWithoutAVoteStartsNoElection(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() {
+			for _, n := range c.nodes {
+				n.voters = []string{"n1", "n3"}
+			}
+		})
+		c.with(func() { c.delay["n1"] = -1 })
+		mono.Sleep(time.Minute)
+		c.expect(t, 0, 0, "n3 alone is no majority of two voters")
+	})
+}
+
+// A process that was stopped or had no processor must not take its own silence for the leader's.
+func TestPauseOfAFollowerIsNotBlamedOnTheLeader(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.nodes["n2"].pause, c.nodes["n3"].pause = 5*time.Second, 5*time.Second })
+		mono.Sleep(5*time.Second + 3*every)
+		c.expect(t, 0, 0, "one miss at most")
+		assert.False(t, c.nodes["n2"].View().GetMissesLeader())
+	})
+}
+
+func TestLeaderIsNotAskedWhileItsMessagesArrive(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.delay["n1"] = -1 })
+		for range 20 {
+			c.with(func() {
+				for _, n := range c.nodes {
+					n.contact = mono.Now()
+				}
+			})
+			mono.Sleep(every)
+		}
+		c.expect(t, 0, 0, "Raft hears the leader")
+		mono.Sleep(6 * every)
+		c.expect(t, 1, 0, "its messages have stopped")
+	})
+}
+
+func TestNodeThatWasCutOffNoticesTheNextDeadLeader(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.deaf["n2"] = true })
+		mono.Sleep(time.Minute)
+		c.with(func() { c.deaf["n2"] = false })
+		mono.Sleep(10 * every)
+		c.with(func() { c.delay["n1"] = -1 })
+		mono.Sleep(10 * every)
+		c.expect(t, 1, 0, "its long silence does not count as a slow leader")
+	})
+}
+
+func TestSlowLeaderIsGivenMoreTime(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		c.with(func() { c.delay["n1"] = 3*every + every/2 })
+		mono.Sleep(4 * every)
+		c.with(func() { c.delay["n1"] = time.Millisecond })
+		mono.Sleep(4 * every)
+		c.with(func() { c.delay["n1"] = -1 })
+		mono.Sleep(6 * every)
+		c.expect(t, 0, 0, "it has recently been as slow")
+		mono.Sleep(4 * every)
+		c.expect(t, 1, 0, "now it is dead")
+	})
+}

@@ -1,0 +1,159 @@
+package leadership
+
+import (
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/lease"
+	"lockstep/probe"
+)
+
+const (
+	// tickEvery is how long the log may go without an entry while a deadline is pending. It bounds
+	// the log time that a change of leader can lose.
+	tickEvery = time.Second
+	// retryEvery is how long the leader waits before it repeats a proposal that Raft refused within
+	// the term. Raft does so while it tries to transfer leadership.
+	retryEvery = 50 * time.Millisecond
+)
+
+// watchDeadlines proposes commands for silent sessions and due engine deadlines until the
+// leadership ends.
+func (t *Leadership) watchDeadlines() {
+	for {
+		timer, due := t.nextDeadline()
+		select {
+		case <-t.end:
+		case <-t.wake:
+		case <-due:
+		}
+		if timer != nil {
+			timer.Stop()
+		}
+		if !t.Valid() {
+			return
+		}
+		t.actOnDeadlines()
+	}
+}
+
+// nextDeadline returns a timer for the next deadline. If nothing is pending, it returns nil and a
+// channel that never delivers.
+func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.instant()
+	at, pending := t.leases.Plan()
+	earlier := func(instant lease.Instant) {
+		if !pending || instant < at {
+			at, pending = instant, true
+		}
+	}
+	if len(t.refused) > 0 {
+		earlier(t.pause)
+	}
+	if t.hasDue && !t.ticking {
+		earlier(max(t.tickAt(), t.pause))
+	}
+	if !pending {
+		return nil, nil
+	}
+	timer := t.tracker.clocks.Mono.NewTimer(max(at-now, 0))
+	return timer, timer.Chan()
+}
+
+// tickAt returns when to propose the next Tick: when an engine deadline is due, but no later than
+// tickEvery after the last entry.
+func (t *Leadership) tickAt() lease.Instant {
+	return min(lease.Instant(t.due-t.began), lease.Instant(t.stamped-t.began)+tickEvery)
+}
+
+func (t *Leadership) actOnDeadlines() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := t.instant()
+	late := t.leases.Late(now)
+	t.load.Took(late, now)
+	decisions := t.leases.Advance(now)
+	t.observeExpiries(decisions, late)
+	if now >= t.pause {
+		decisions = append(t.refused, decisions...)
+		t.refused = nil
+	}
+	for _, d := range decisions {
+		if t.SubmitOwn(t.command(d), decided{t, d}) != nil {
+			return // the leadership is over
+		}
+	}
+	if t.hasDue && !t.ticking && now >= max(t.tickAt(), t.pause) {
+		t.ticking = t.SubmitOwn(&engine.Tick{Term: t.term}, ticked{t}) == nil
+	}
+}
+
+func (t *Leadership) observeExpiries(decisions []lease.Decision, late time.Duration) {
+	o := t.tracker.deps.Observer
+	if o == nil {
+		return
+	}
+	for _, d := range decisions {
+		if d.Expire {
+			o.Expiry(late)
+		}
+	}
+}
+
+func (t *Leadership) command(d lease.Decision) engine.Command {
+	if d.Expire {
+		return &engine.ExpireSession{Term: t.term, Session: d.Session}
+	}
+	return &engine.Silent{Term: t.term, Session: d.Session, Observed: d.Observed}
+}
+
+// decided is the completion of a lease table decision. The effects of the decision arrive as
+// events.
+type decided struct {
+	leadership *Leadership
+	decision   lease.Decision
+}
+
+// Decided implements propose.Completion.
+func (decided) Decided(engine.Result) {}
+
+// Failed implements propose.Completion. An expiring session must end, so its expiry is proposed
+// again while the leadership lasts. A Silent is not proposed again: it would follow an Alive that
+// was supposed to undo it.
+func (c decided) Failed(error) {
+	if !c.decision.Expire {
+		return
+	}
+	probe.Reached(probe.LeadershipExpiryRefused)
+	c.leadership.again(func() { c.leadership.refused = append(c.leadership.refused, c.decision) })
+}
+
+type ticked struct{ leadership *Leadership }
+
+// Decided implements propose.Completion.
+func (c ticked) Decided(engine.Result) {
+	c.leadership.mu.Lock()
+	c.leadership.ticking = false
+	c.leadership.mu.Unlock()
+	c.leadership.ping()
+}
+
+// Failed implements propose.Completion.
+func (c ticked) Failed(error) {
+	probe.Reached(probe.LeadershipTickRefused)
+	c.leadership.again(func() { c.leadership.ticking = false })
+}
+
+// again calls note, which records what to propose again, and schedules that for retryEvery from
+// now.
+func (t *Leadership) again(note func()) {
+	t.mu.Lock()
+	note()
+	t.pause = t.instant() + retryEvery
+	t.mu.Unlock()
+	t.ping()
+}

@@ -1,0 +1,150 @@
+package leadership
+
+import (
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/lease"
+	"lockstep/probe"
+)
+
+// HeartbeatDone receives the result of one heartbeat: the state Fine, Expiring or Unknown, NeedsAlive if the client has to
+// repeat it, or an error if the outcome is unknown. It is called once.
+type HeartbeatDone func(state lease.State, err error)
+
+// Heartbeat handles heartbeats that arrived together. It calls done[i] once, with the result for
+// ids[i].
+func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
+	receipt, states := t.instant(), t.arrived(ids)
+	var rest []int
+	for i, state := range states {
+		if state == lease.NeedsAlive {
+			t.revive(ids[i], receipt, done[i])
+			continue
+		}
+		rest = append(rest, i)
+	}
+	if len(rest) == 0 {
+		return
+	}
+	// All share one place in the queue for quorum checks, because others need it, too. A negative state needs the check
+	// as well: it proves that this node is still leader.
+	t.Confirm(false, func(_ uint64, err error) {
+		for _, i := range rest {
+			switch {
+			case err != nil:
+				done[i](0, err)
+			case states[i] == lease.Fine:
+				t.acknowledge(ids[i], receipt, done[i])
+			default:
+				done[i](states[i], nil)
+			}
+		}
+	})
+}
+
+func (t *Leadership) arrived(ids []engine.SessionID) []lease.State {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	states := make([]lease.State, len(ids))
+	for i, id := range ids {
+		states[i] = t.leases.Arrived(id)
+	}
+	return states
+}
+
+// acknowledge acknowledges a heartbeat. It must follow a quorum check that began after receipt.
+func (t *Leadership) acknowledge(id engine.SessionID, receipt lease.Instant, done HeartbeatDone) {
+	t.mu.Lock()
+	state := t.leases.Acknowledge(id, receipt)
+	t.tookSince(receipt)
+	t.mu.Unlock()
+	if state == lease.NeedsAlive {
+		probe.Reached(probe.LeadershipSilentDuringARound)
+		t.revive(id, receipt, done)
+		return
+	}
+	done(state, nil)
+}
+
+// tookSince records how long a heartbeat that arrived at receipt has waited. The caller holds mu.
+func (t *Leadership) tookSince(receipt lease.Instant) {
+	now := t.instant()
+	t.load.Took(now-receipt, now)
+	if o := t.tracker.deps.Observer; o != nil {
+		o.Heartbeat(now - receipt)
+	}
+}
+
+// revive handles a heartbeat of a session that the log records as silent, or soon will. It
+// acknowledges the heartbeat only after the log records the session as alive.
+func (t *Leadership) revive(id engine.SessionID, receipt lease.Instant, done HeartbeatDone) {
+	t.mu.Lock()
+	if t.reviving[id] == maxRevivals {
+		t.mu.Unlock()
+		done(lease.NeedsAlive, nil)
+		return
+	}
+	again := &revival{leadership: t, id: id, silences: t.leases.Silences(id), receipt: receipt, done: done}
+	err := t.SubmitOwn(&engine.Alive{Term: t.term, Session: id}, again)
+	if err == nil {
+		t.reviving[id]++
+	}
+	t.mu.Unlock()
+	if err != nil {
+		done(0, err)
+	}
+}
+
+// maxRevivals is how many Alives of one session may be on their way into the log, whose queue is not bounded for them.
+const maxRevivals = 4
+
+// revived counts an Alive that is decided. The caller holds mu.
+func (t *Leadership) revived(id engine.SessionID) {
+	if t.reviving[id]--; t.reviving[id] == 0 {
+		delete(t.reviving, id)
+	}
+}
+
+// revival waits for an Alive to be applied.
+type revival struct {
+	leadership *Leadership
+	id         engine.SessionID
+	// silences is the number of the last Silent of this leadership that the Alive undoes.
+	silences uint64
+	receipt  lease.Instant
+	done     HeartbeatDone
+}
+
+// Decided implements propose.Completion. It needs no quorum check: the entry was committed in this
+// term, otherwise the command would have been refused.
+func (r *revival) Decided(result engine.Result) {
+	state := lease.Expiring
+	r.leadership.mu.Lock()
+	r.leadership.revived(r.id)
+	if _, refused := result.(*engine.Refused); !refused {
+		state = r.leadership.leases.Alive(r.id, r.silences, r.receipt)
+		r.leadership.tookSince(r.receipt)
+	}
+	r.leadership.mu.Unlock()
+	if !r.leadership.Valid() {
+		r.done(0, ErrOver)
+		return
+	}
+	r.done(state, nil)
+}
+
+// Failed implements propose.Completion.
+func (r *revival) Failed(err error) {
+	r.leadership.mu.Lock()
+	r.leadership.revived(r.id)
+	r.leadership.mu.Unlock()
+	r.done(0, err)
+}
+
+// Heard returns how long ago the last acknowledged heartbeat of a session arrived, or 0 if that is unknown.
+func (t *Leadership) Heard(id engine.SessionID) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.leases.Heard(id, t.instant())
+}

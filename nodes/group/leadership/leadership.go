@@ -1,0 +1,158 @@
+package leadership
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/quorum"
+)
+
+// ErrOver is the error for requests that need a leadership that has ended.
+var ErrOver = errors.New("leadership: over")
+
+// Leadership is one term of leadership of this node. It begins when the node's own engine applies
+// BecomeLeader. All methods may be called from any goroutine.
+type Leadership struct {
+	tracker *Tracker
+	raft    Raft
+	term    uint64
+	// began is the log time at which the leadership began. origin is the same instant on Mono.
+	began  engine.LogTime
+	origin time.Time
+
+	proposer *propose.Proposer
+	rounds   *quorum.Checker
+	logger   *slog.Logger
+
+	over atomic.Bool
+	wake chan struct{} // holds one signal: the next deadline may be earlier
+	end  chan struct{}
+
+	// mu is held from a decision of the lease table until the command is in the proposer's queue,
+	// so that the log has the decisions in the table's order.
+	mu     sync.Mutex
+	leases *lease.Table
+	load   *lease.Load
+	// lengthening holds the sessions with a pending Lengthen.
+	lengthening map[engine.SessionID]bool
+	// reviving counts the pending Alives of each session.
+	reviving map[engine.SessionID]int
+	// refused holds expiries that Raft refused. They and refused ticks are proposed again, but not
+	// before pause.
+	refused []lease.Decision
+	pause   lease.Instant
+	// due is the engine's next deadline, valid if hasDue. stamped is the log time of the last
+	// entry. ticking is set while a Tick is pending.
+	due     engine.LogTime
+	hasDue  bool
+	stamped engine.LogTime
+	ticking bool
+}
+
+// Term returns the Raft term of the leadership.
+func (t *Leadership) Term() uint64 { return t.term }
+
+// Valid reports whether this node may still speak as leader of the term, according to Raft's
+// current term and role. Answers given before it turned false were correct when they were decided.
+// A leader that stepped down for lack of a quorum keeps the term but cannot act in it again,
+// because no node leads twice in one term.
+func (t *Leadership) Valid() bool {
+	return !t.over.Load() && t.raft.Term() == t.term && t.raft.Leading()
+}
+
+// Now returns the log clock: the latest time in the log when the leadership began, plus the time
+// that has passed on Mono since.
+func (t *Leadership) Now() engine.LogTime {
+	return t.began + engine.LogTime(t.instant())
+}
+
+// instant returns the time on Mono since the leadership began.
+func (t *Leadership) instant() lease.Instant { return t.tracker.clocks.Mono.Since(t.origin) }
+
+// LastRequest implements propose.Tracker.
+func (t *Leadership) LastRequest() uint64 { return t.rounds.LastRequest() }
+
+// Operator implements propose.Tracker.
+func (t *Leadership) Operator(principal string) bool { return t.tracker.deps.Operator(principal) }
+
+// Committed implements propose.Tracker; see quorum.Checker.Committed.
+func (t *Leadership) Committed(lastRequest, index uint64) { t.rounds.Committed(lastRequest, index) }
+
+// Submit proposes a client's command; see propose.Proposer.Submit.
+func (t *Leadership) Submit(ctx context.Context, from propose.Caller, command engine.Command, done propose.Completion) error {
+	return t.proposer.Submit(ctx, from, command, done)
+}
+
+// SubmitOwn proposes a command of the service; see propose.Proposer.SubmitOwn.
+func (t *Leadership) SubmitOwn(command engine.Command, done propose.Completion) error {
+	return t.proposer.SubmitOwn(command, done)
+}
+
+// Confirm calls done once a quorum check has proved that this node was leader after this call; see
+// quorum.Checker.Confirm.
+func (t *Leadership) Confirm(urgent bool, done quorum.Done) { t.rounds.Confirm(urgent, done) }
+
+// Stats returns the proposer's counters.
+func (t *Leadership) Stats() propose.Stats { return t.proposer.Stats() }
+
+// close ends the leadership and everything that belongs to it.
+func (t *Leadership) close() {
+	if t.over.Swap(true) {
+		return
+	}
+	close(t.end)
+	t.proposer.Close()
+	t.rounds.Close()
+	t.logger.Info("leadership over", "term", t.term)
+}
+
+// follow updates the lease table with an applied entry of this leadership.
+func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
+	now := t.instant()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := range events {
+		ev := &events[i]
+		switch ev.Kind {
+		case engine.EventSessionOpened:
+			if s, ok := e.Session(ev.Session); ok {
+				t.leases.Opened(s.ID, s.TTL, now)
+			}
+		case engine.EventSessionTakenOver:
+			if s, ok := e.Session(ev.Session); ok {
+				t.leases.TakenOver(s.ID, s.TTL, now)
+			}
+		case engine.EventTTLChanged:
+			if s, ok := e.Session(ev.Session); ok {
+				t.leases.Retime(s.ID, s.TTL)
+			}
+		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
+			t.leases.Gone(ev.Session)
+		case engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
+			engine.EventQueued, engine.EventGranted, engine.EventConverted, engine.EventReentered, engine.EventLeftOnce, engine.EventGrantEnded,
+			engine.EventWaitEnded, engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared,
+			engine.EventRevoking, engine.EventLeftBehind, engine.EventRulesSet, engine.EventACLSet:
+			// These events change no session deadline.
+		}
+	}
+	t.due, t.hasDue = e.NextDue()
+	t.stamped = e.Time()
+	t.ping()
+}
+
+func (t *Leadership) ping() {
+	select {
+	case t.wake <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// Answered passes a voter's reply to this leadership's quorum checks.
+func (t *Leadership) Answered(node string, term, nonce uint64) { t.rounds.Answer(node, term, nonce) }

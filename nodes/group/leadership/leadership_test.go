@@ -1,0 +1,497 @@
+package leadership_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/quorum"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
+	"lockstep/transport/clocks"
+)
+
+const ttl = 10 * time.Second
+
+// fakeRaft lets a test decide when the term changes, and when and in which term entries are
+// committed.
+type fakeRaft struct {
+	t       *testing.T
+	replica *replica.Replica
+	tracker *leadership.Tracker
+	stop    func()
+
+	mu      sync.Mutex
+	term    uint64
+	leading bool
+	changes chan struct{}
+	index   uint64
+	held    bool // proposed entries stay in flight
+	flight  []inFlight
+	refuse  error
+	voters  []string
+}
+
+type inFlight struct {
+	data   []byte
+	settle func(response any, index, term uint64, err error)
+}
+
+func (s *fakeRaft) Term() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.term
+}
+
+func (s *fakeRaft) Leading() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.leading
+}
+
+func (s *fakeRaft) LeaderChanges() <-chan struct{} { return s.changes }
+func (s *fakeRaft) CommitIndex() uint64            { return 0 }
+func (s *fakeRaft) Ask(string, uint64, uint64)     {}
+func (s *fakeRaft) Voters() []string               { return s.voters }
+
+func (s *fakeRaft) Propose(data []byte, _ ...byte) *raftwire.Proposal {
+	p, settle := raftwire.NewProposal()
+	s.mu.Lock()
+	refuse, held := s.refuse, s.held
+	if held {
+		s.flight = append(s.flight, inFlight{data, settle})
+	}
+	s.mu.Unlock()
+	switch {
+	case refuse != nil:
+		settle(nil, 0, 0, refuse)
+	case !held:
+		s.commit(inFlight{data, settle})
+	}
+	return p
+}
+
+// commit appends an entry in the current term and applies it.
+func (s *fakeRaft) commit(e inFlight) {
+	s.mu.Lock()
+	s.index++
+	index, term := s.index, s.term
+	s.mu.Unlock()
+	e.settle(s.replica.Apply(index, term, e.data), index, term, nil)
+}
+
+// become changes the term and the node's role.
+func (s *fakeRaft) become(term uint64, leading bool) {
+	s.mu.Lock()
+	s.term, s.leading = term, leading
+	s.mu.Unlock()
+	s.changes <- struct{}{}
+	synctest.Wait()
+}
+
+func (s *fakeRaft) hold(held bool) []inFlight {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.held = held
+	flight := s.flight
+	s.flight = nil
+	return flight
+}
+
+func (s *fakeRaft) refusing(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refuse = err
+}
+
+// play runs f with the Tracker of node n1 in virtual time.
+func play(t *testing.T, f func(t *testing.T, s *fakeRaft)) {
+	t.Helper()
+	playOn(t, clocks.Steady(), f)
+}
+
+// playOn is play with the given clocks.
+func playOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		logger := slog.New(slog.NewTextHandler(io.Discard, nil))
+		s := &fakeRaft{t: t, changes: make(chan struct{}, 1), voters: []string{"n1"}, term: 1}
+		var err error
+		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason string) { panic(reason) })
+		require.NoError(t, err)
+		s.tracker = leadership.New("n1", leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig(), Lengthening: 4}, leadership.Deps{
+			Voters: s, Clocks: with, Logger: logger, Changed: func() {}, Operator: func(string) bool { return false },
+		})
+		s.replica.Subscribe(s.tracker)
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			s.tracker.Run(ctx, s)
+		}()
+		s.stop = func() {
+			cancel()
+			<-ended
+		}
+		defer s.stop()
+		f(t, s)
+	})
+}
+
+type result struct {
+	result engine.Result
+	err    error
+}
+
+type waiter chan result
+
+func (w waiter) Decided(r engine.Result) { w <- result{result: r} }
+func (w waiter) Failed(err error)        { w <- result{err: err} }
+
+// open opens a session through the leadership.
+func (s *fakeRaft) open(secret byte) engine.SessionID {
+	s.t.Helper()
+	w := make(waiter, 1)
+	require.NoError(s.t, s.tracker.Current().Submit(s.t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{
+		SecretHash: [32]byte{secret}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p",
+	}, w))
+	return (<-w).result.(*engine.Opened).Session
+}
+
+func (s *fakeRaft) session(id engine.SessionID) (info engine.SessionInfo, found bool) {
+	s.replica.Read(func(e *engine.Engine) { info, found = e.Session(id) })
+	return info, found
+}
+
+func (s *fakeRaft) over(id engine.SessionID) bool {
+	info, found := s.session(id)
+	return !found || info.State == engine.SessionExpired
+}
+
+func (s *fakeRaft) beat(id engine.SessionID) (lease.State, error) {
+	type answer struct {
+		state lease.State
+		err   error
+	}
+	done := make(chan answer, 1)
+	s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{
+		func(v lease.State, err error) { done <- answer{v, err} },
+	})
+	a := <-done
+	return a.state, a.err
+}
+
+func TestLeadershipBeginsWhenTakeLeadershipIsApplied(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.hold(true)
+		s.become(2, true)
+		assert.Nil(t, s.tracker.Current(), "elected, and not leading")
+		flight := s.hold(false)
+		require.Len(t, flight, 1)
+		s.commit(flight[0])
+		require.NotNil(t, s.tracker.Current())
+		assert.EqualValues(t, 2, s.tracker.Current().Term())
+	})
+}
+
+// An entry in flight may be applied after the node has begun to stop.
+func TestLeadershipThatBeginsAfterTheEndIsOverAtOnce(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.hold(true)
+		s.become(2, true)
+		s.stop()
+		flight := s.hold(false)
+		require.Len(t, flight, 1)
+		s.commit(flight[0])
+		assert.Nil(t, s.tracker.Current())
+		// The synctest bubble fails the test if a goroutine of the leadership still runs.
+	})
+}
+
+// An entry proposed in one term may be committed in a later one (rule U10 in
+// nodes/group/raftwire/DESIGN.md).
+func TestTakeLeadershipCommittedInALaterTermBeginsNothing(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.hold(true)
+		s.become(2, true)
+		s.become(3, false)
+		flight := s.hold(false)
+		require.Len(t, flight, 1)
+		s.commit(flight[0])
+		assert.Nil(t, s.tracker.Current())
+		s.become(4, true)
+		assert.EqualValues(t, 4, s.tracker.Current().Term())
+	})
+}
+
+func TestDecisionsOfAnEarlierLeadershipAreRefused(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.hold(true)
+		s.pass(ttl / 4) // Silent is proposed
+		synctest.Wait()
+		flight := s.hold(false)
+		require.Len(t, flight, 1)
+		s.become(3, true)
+		s.commit(flight[0])
+		info, _ := s.session(id)
+		assert.Zero(t, info.Silence, "observed in term 2, committed in term 3")
+	})
+}
+
+// Entries of a previous leader may be applied after this node's election. The state contains every
+// committed entry only once the node's own BecomeLeader has been applied.
+func TestEntryOfAnEarlierTermBeginsNothing(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.hold(true)
+		s.become(4, true)
+		tick := replica.AppendEntry(nil, 3, engine.Batch{Commands: []engine.Command{&engine.Tick{Term: 3}}})
+		s.mu.Lock()
+		s.index++
+		index := s.index
+		s.mu.Unlock()
+		s.replica.Apply(index, 3, tick)
+		assert.Nil(t, s.tracker.Current())
+		for _, e := range s.hold(false) {
+			s.commit(e)
+		}
+		assert.NotNil(t, s.tracker.Current())
+	})
+}
+
+// An Alive that the engine refuses does not undo silence. A later leader still counts the silence
+// against the session.
+func TestRefusedAliveAcknowledgesNothing(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.pass(3 * time.Second) // its silence is in the log
+		s.hold(true)
+		done := make(chan error, 1)
+		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ lease.State, err error) { done <- err }})
+		synctest.Wait()
+		flight := s.hold(false)
+		require.Len(t, flight, 1)
+		s.become(4, true)
+		s.commit(flight[0])
+		require.ErrorIs(t, <-done, leadership.ErrOver)
+		info, _ := s.session(id)
+		assert.Equal(t, engine.SessionJeopardy, info.State)
+	})
+}
+
+func TestTheTermEndsTheLeadership(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		old := s.tracker.Current()
+		s.mu.Lock()
+		s.term = 3 // without a notification
+		s.mu.Unlock()
+		assert.False(t, old.Valid())
+		assert.Nil(t, s.tracker.Current())
+		done := make(chan error, 1)
+		old.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ lease.State, err error) { done <- err }})
+		require.Error(t, <-done, "a deposed leader acknowledges nothing")
+		w := make(waiter, 1)
+		if old.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{Term: 2}, w) == nil {
+			require.ErrorIs(t, (<-w).err, propose.ErrOver)
+		}
+	})
+}
+
+func TestSessionExpiresATTLAfterItsLastHeartbeat(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.pass(3 * time.Second)
+		state, err := s.beat(id)
+		require.NoError(t, err)
+		require.Equal(t, lease.Fine, state)
+		s.pass(ttl - time.Millisecond)
+		synctest.Wait()
+		assert.False(t, s.over(id))
+		s.pass(2 * time.Millisecond)
+		synctest.Wait()
+		assert.True(t, s.over(id))
+		state, err = s.beat(id)
+		require.NoError(t, err)
+		assert.Equal(t, lease.Unknown, state)
+	})
+}
+
+func TestNewLeadershipGivesATTLLessRecordedSilence(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.pass(6 * time.Second) // two steps of 2.5 s are in the log
+		synctest.Wait()
+		info, _ := s.session(id)
+		require.Equal(t, 5*time.Second, info.Silence)
+		s.become(3, true)
+		s.pass(5*time.Second - time.Millisecond)
+		synctest.Wait()
+		assert.False(t, s.over(id))
+		s.pass(2 * time.Millisecond)
+		synctest.Wait()
+		assert.True(t, s.over(id))
+	})
+}
+
+func TestSilentSessionIsAcknowledgedOnlyAfterAlive(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.pass(3 * time.Second)
+		synctest.Wait()
+		s.hold(true)
+		done := make(chan lease.State, 1)
+		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(v lease.State, _ error) { done <- v }})
+		s.pass(time.Second)
+		synctest.Wait()
+		require.Empty(t, done, "Alive is not in the log yet")
+		for _, e := range s.hold(false) {
+			s.commit(e)
+		}
+		assert.Equal(t, lease.Fine, <-done)
+		info, _ := s.session(id)
+		assert.Equal(t, engine.SessionAlive, info.State)
+	})
+}
+
+// Heartbeats of sessions that are gone, and many of one that was silent, cost their client nothing. Others need the queues.
+func TestManyHeartbeatsTakeLittleRoom(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.voters = []string{"n1", "n2", "n3"} // the others do not answer
+		s.become(2, true)
+		id, silent := s.open(1), s.open(2)
+		beats := func(of engine.SessionID, n int) (states chan lease.State) {
+			states = make(chan lease.State, n)
+			ids, done := make([]engine.SessionID, n), make([]leadership.HeartbeatDone, n)
+			for i := range n {
+				ids[i], done[i] = of, func(state lease.State, _ error) { states <- state }
+			}
+			s.tracker.Current().Heartbeat(ids, done)
+			return states
+		}
+		beats(77, 2*quorum.DefaultConfig().Queue)
+		_, err := s.beat(id)
+		require.ErrorIs(t, err, quorum.ErrNoQuorum, "not ErrFull")
+
+		s.pass(3 * time.Second)
+		s.hold(true)
+		before := s.tracker.Current().Stats().Commands
+		states := beats(silent, 1000)
+		synctest.Wait()
+		for _, e := range s.hold(false) {
+			s.commit(e)
+		}
+		synctest.Wait()
+		assert.Less(t, s.tracker.Current().Stats().Commands-before, uint64(10))
+		require.Len(t, states, 1000)
+		fine := 0
+		for range 1000 {
+			if <-states == lease.Fine {
+				fine++
+			}
+		}
+		assert.Positive(t, fine)
+	})
+}
+
+func TestTicksComeWhenSomethingIsDue(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		w := make(waiter, 1)
+		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Acquire{
+			Request: engine.Request{Session: id, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: engine.Exclusive, Hold: 1500 * time.Millisecond,
+		}, w))
+		require.IsType(t, &engine.Granted{}, (<-w).result)
+		before := s.replica.Index()
+		s.pass(1100 * time.Millisecond)
+		synctest.Wait()
+		assert.Greater(t, s.replica.Index(), before, "at least one entry a second while a deadline is pending")
+		held := func() bool {
+			ok := false
+			s.replica.Read(func(e *engine.Engine) { _, ok = e.FindGrant("/a", id, 1) })
+			return ok
+		}
+		s.pass(399 * time.Millisecond)
+		synctest.Wait()
+		assert.True(t, held(), "never early")
+		s.pass(2 * time.Millisecond)
+		synctest.Wait()
+		assert.False(t, held(), "promptly")
+	})
+}
+
+func TestExpiryIsProposedAgainWhenRaftRefusesIt(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		id := s.open(1)
+		s.pass(ttl - time.Second)
+		synctest.Wait()
+		s.refusing(raftwire.ErrNotLeader) // as during a leadership transfer that fails
+		s.pass(2 * time.Second)
+		synctest.Wait()
+		require.False(t, s.over(id))
+		s.refusing(nil)
+		s.pass(200 * time.Millisecond)
+		synctest.Wait()
+		assert.True(t, s.over(id), "expiring sessions must not stay for ever")
+	})
+}
+
+func TestTakeLeadershipIsProposedAgainInTheSameTerm(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.refusing(raftwire.ErrNotLeader)
+		s.become(2, true)
+		require.Nil(t, s.tracker.Current())
+		s.refusing(nil)
+		s.pass(500 * time.Millisecond)
+		synctest.Wait()
+		assert.NotNil(t, s.tracker.Current())
+	})
+}
+
+// The log clock continues from the log, not from the clock of an earlier leadership. A batch
+// stamped by an earlier leadership must not advance log time.
+func TestStampOfAnEarlierLeadershipDoesNotMoveLogTime(t *testing.T) {
+	play(t, func(t *testing.T, s *fakeRaft) {
+		s.become(2, true)
+		s.open(1)
+		s.pass(time.Hour)
+		s.hold(true)
+		w := make(waiter, 1)
+		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{SecretHash: [32]byte{2}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p"}, w))
+		synctest.Wait()
+		flight := s.hold(false)
+		var before engine.LogTime
+		s.replica.Read(func(e *engine.Engine) { before = e.Time() })
+		s.become(3, false)
+		for _, e := range flight {
+			s.commit(e)
+		}
+		s.replica.Read(func(e *engine.Engine) { assert.Equal(t, before, e.Time()) })
+	})
+}
+
+// pass advances the clock by d.
+func (s *fakeRaft) pass(d time.Duration) {
+	s.t.Helper()
+	<-clocks.Steady().Mono.After(d)
+	synctest.Wait()
+}

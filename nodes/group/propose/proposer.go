@@ -1,0 +1,427 @@
+package propose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/share"
+	"lockstep/nodes/tracing"
+	"lockstep/probe"
+)
+
+// Config limits the queue and the size of an entry.
+type Config struct {
+	// Queue is how many commands of one principal may wait for the next entry. All principals together may
+	// have twice as many there, and each of them as many as still find room.
+	Queue int
+	// BatchCommands is the maximum number of commands in an entry, at most engine.MaxBatchCommands.
+	BatchCommands int
+	// BatchBytes is the size at which an entry takes no more commands.
+	BatchBytes int
+	// Linger is the longest time that the next entry waits, after an entry of several commands, for
+	// the same number of new commands. 0 disables the wait.
+	Linger time.Duration
+}
+
+// DefaultConfig returns a queue of 16,384 commands and entries of up to 1,024 commands or about 256
+// KiB, with a linger of up to 2 ms.
+func DefaultConfig() Config {
+	return Config{Queue: 16384, BatchCommands: 1024, BatchBytes: 256 << 10, Linger: 2 * time.Millisecond}
+}
+
+// Validate reports which limit is invalid.
+func (c Config) Validate() error {
+	if c.Queue < 1 || c.BatchCommands < 1 || c.BatchCommands > engine.MaxBatchCommands || c.BatchBytes < 1 {
+		return fmt.Errorf("propose: queue %d, batch of %d commands and %d bytes: need at least 1 each and at most %d commands",
+			c.Queue, c.BatchCommands, c.BatchBytes, engine.MaxBatchCommands)
+	}
+	if c.Linger < 0 {
+		return fmt.Errorf("propose: linger of %v, negative", c.Linger)
+	}
+	return nil
+}
+
+// Raft accepts the entries of a Proposer.
+type Raft interface {
+	Propose(data []byte, note ...byte) *raftwire.Proposal
+}
+
+// Caller is who sends a command.
+type Caller struct {
+	Principal string
+	// Relay is the node that relayed the command, or empty.
+	Relay string
+}
+
+// Tracker is the leadership that a Proposer belongs to.
+type Tracker interface {
+	// Valid reports whether the leadership still holds.
+	Valid() bool
+	// Now returns the log clock.
+	Now() engine.LogTime
+	// LastRequest returns the number of the last request for a quorum check. The Proposer reads it
+	// before it hands an entry to Raft, and passes it to Committed if the entry was committed in
+	// the leadership's own term.
+	LastRequest() uint64
+	Committed(lastRequest, index uint64)
+	// Operator reports whether a principal may use what is reserved for operators.
+	Operator(principal string) bool
+}
+
+// Completion receives the outcome of a command. One of its methods is called, once, on the
+// proposer's goroutine. It must not block.
+type Completion interface {
+	// Decided receives the command's result from the engine.
+	Decided(result engine.Result)
+	// Failed receives ErrOver or ErrUnknown.
+	Failed(err error)
+}
+
+// Stats holds a Proposer's counters.
+type Stats struct {
+	Entries, Commands uint64
+	// Waited is the total time from closing entries to knowing their results.
+	Waited time.Duration
+}
+
+type pending struct {
+	Caller // empty for commands of the service
+	// asker is done when the caller no longer needs the result.
+	asker   context.Context //nolint:containedctx // it is the command's, not this struct's
+	command engine.Command
+	done    Completion
+	arrived time.Time // for tracing; zero if these are not recorded
+}
+
+// Proposer batches commands and keeps one entry in flight. hashicorp/raft syncs on its main loop,
+// so further entries in flight would delay the commit of the first.
+type Proposer struct {
+	cfg     Config
+	raft    Raft
+	tracker Tracker
+	term    uint64
+
+	mu    sync.Mutex
+	queue []pending
+	spare []pending
+	// waiting counts the commands in queue by principal.
+	waiting map[string]int
+	closed  bool
+	wanted  int           // queue length that linger waits for; 0 if it does not wait
+	enough  chan struct{} // holds one signal: the queue has reached wanted
+	arrived chan struct{} // holds one signal: the queue is not empty
+	ended   chan struct{}
+	stats   Stats
+	clock   clockwork.Clock
+	tracing *tracing.Recorder
+}
+
+// New starts the proposer for the leadership of the given term, on the monotonic clock. If noted is
+// non-nil, it records the timing of each entry.
+func New(cfg Config, raft Raft, tracker Tracker, term uint64, clock clockwork.Clock, noted *tracing.Recorder) *Proposer {
+	p := &Proposer{
+		cfg: cfg, raft: raft, tracker: tracker, term: term, clock: clock, tracing: noted, waiting: map[string]int{},
+		arrived: make(chan struct{}, 1), enough: make(chan struct{}, 1), ended: make(chan struct{}),
+	}
+	go p.run()
+	return p
+}
+
+// Submit queues a client's command. It returns ErrFull if the client's principal has as many commands in the
+// queue as it may, and ErrOver after Close. Otherwise done receives the outcome.
+//
+// If ctx ends while the command is still queued, the command is not proposed and fails with
+// ErrOver: its client is gone, or repeats the request elsewhere. Otherwise, when entries take
+// longer than clients wait, the log would fill with commands that no client needs.
+func (p *Proposer) Submit(ctx context.Context, from Caller, command engine.Command, done Completion) error {
+	return p.submit(pending{Caller: from, asker: ctx, command: command, done: done}, int64(p.cfg.Queue))
+}
+
+// SubmitOwn queues a command of the service itself. It ignores the queue's limit, because a flood
+// of requests must not keep sessions from expiring. There are at most a few such commands per
+// session. It returns ErrOver after Close.
+func (p *Proposer) SubmitOwn(command engine.Command, done Completion) error {
+	return p.submit(pending{asker: context.Background(), command: command, done: done}, math.MaxInt32)
+}
+
+func (p *Proposer) submit(w pending, most int64) error {
+	w.arrived = p.tracing.Now()
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		return ErrOver
+	}
+	if !share.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)), most, func() bool { return p.tracker.Operator(w.Principal) }) {
+		p.mu.Unlock()
+		probe.Reached(probe.ProposeQueueFull)
+		return ErrFull
+	}
+	p.queue = append(p.queue, w)
+	p.waiting[w.Principal]++
+	first := len(p.queue) == 1
+	enough := p.wanted > 0 && len(p.queue) >= p.wanted
+	p.mu.Unlock()
+	if first {
+		signal(p.arrived)
+	}
+	if enough {
+		signal(p.enough)
+	}
+	return nil
+}
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default: // a signal is already pending
+	}
+}
+
+// Close ends the proposer without waiting. Queued commands fail with ErrOver. Commands in flight
+// get the outcome that Raft reports.
+func (p *Proposer) Close() {
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		return
+	}
+	p.closed = true
+	close(p.ended)
+	p.mu.Unlock()
+}
+
+// Stats returns the current counters.
+func (p *Proposer) Stats() Stats {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stats
+}
+
+// entry is a batch in flight.
+type entry struct {
+	batch       []pending
+	proposal    *raftwire.Proposal
+	lastRequest uint64
+	arrived     time.Time
+	closed      time.Time
+}
+
+// run is the proposer's loop. It reports the results of the entry in flight, and then proposes the
+// next one, which includes the requests that clients send in response.
+func (p *Proposer) run() {
+	var buffer []engine.Command
+	for {
+		next, ok := p.take()
+		if !ok {
+			return
+		}
+		for flying := p.propose(next, &buffer); flying != nil; {
+			response, index, err := flying.proposal.Wait()
+			var following *entry
+			if err == nil {
+				p.settle(flying, index)
+			}
+			n := len(flying.batch)
+			took := p.clock.Now().Sub(flying.closed)
+			p.tell(flying, response, err)
+			if err == nil {
+				p.linger(n, took)
+				if batch := p.grab(); batch != nil {
+					following = p.propose(batch, &buffer)
+				}
+			}
+			flying = following
+		}
+	}
+}
+
+// take waits for commands and returns a batch of them, or false if the proposer has ended.
+func (p *Proposer) take() ([]pending, bool) {
+	for {
+		if batch := p.grab(); batch != nil {
+			return batch, true
+		}
+		select {
+		case <-p.arrived:
+		case <-p.ended:
+			for _, w := range p.drain() {
+				probe.Reached(probe.ProposeOverInTheQueue)
+				w.done.Failed(ErrOver)
+			}
+			return nil, false
+		}
+	}
+}
+
+// grab removes up to one entry's worth of commands from the queue, and fails those whose caller is
+// gone. It returns nil if no others are queued.
+func (p *Proposer) grab() []pending {
+	for {
+		batch := p.cut()
+		if batch == nil {
+			return nil
+		}
+		wanted := slices.DeleteFunc(batch, func(w pending) bool {
+			if w.asker.Err() == nil {
+				return false
+			}
+			probe.Reached(probe.ProposeNobodyWaits)
+			w.done.Failed(ErrOver)
+			return true
+		})
+		if len(wanted) > 0 {
+			return wanted
+		}
+	}
+}
+
+// cut removes up to one entry's worth of commands from the queue. It returns nil if the queue is
+// empty.
+func (p *Proposer) cut() []pending {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.queue) == 0 || p.closed {
+		return nil
+	}
+	n := fitting(p.queue, p.cfg.BatchCommands)
+	if n == len(p.queue) {
+		batch := p.queue
+		p.queue, p.spare = p.spare[:0], nil
+		clear(p.waiting)
+		return batch
+	}
+	probe.Reached(probe.ProposeMoreThanAnEntryTakes)
+	if len(p.waiting) > 1 {
+		p.queue, n = takingTurns(p.queue, p.cfg.BatchCommands, len(p.waiting))
+	}
+	batch := append([]pending(nil), p.queue[:n]...)
+	for i := range batch {
+		if p.waiting[batch[i].Principal]--; p.waiting[batch[i].Principal] == 0 {
+			delete(p.waiting, batch[i].Principal)
+		}
+	}
+	p.queue = append(p.queue[:0], p.queue[n:]...)
+	return batch
+}
+
+// giveBack returns commands that did not fit into an entry to the head of the queue.
+func (p *Proposer) giveBack(batch []pending) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.queue = append(append([]pending(nil), batch...), p.queue...)
+	for i := range batch {
+		p.waiting[batch[i].Principal]++
+	}
+}
+
+func (p *Proposer) drain() []pending {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	rest := p.queue
+	p.queue = nil
+	clear(p.waiting)
+	return rest
+}
+
+// propose closes a batch, stamps it with the log time and hands it to Raft. The stamp is taken
+// after the last command has arrived. It returns nil if the leadership is over.
+func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
+	if !p.tracker.Valid() {
+		fail(batch, ErrOver)
+		return nil
+	}
+	arrived, closed := batch[0].arrived, p.clock.Now()
+	lastRequest := p.tracker.LastRequest()
+	commands := (*buffer)[:0]
+	for _, w := range batch {
+		commands = append(commands, w.command)
+	}
+	data := replica.AppendEntry(nil, p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
+	if fit := p.short(data, len(batch)); fit < len(batch) {
+		p.giveBack(batch[fit:])
+		batch, commands = batch[:fit], commands[:fit]
+		data = replica.AppendEntry(data[:0], p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
+	}
+	clear(commands)
+	*buffer = commands
+	return &entry{batch: batch, proposal: p.raft.Propose(data, relays(batch)...), lastRequest: lastRequest, arrived: arrived, closed: closed}
+}
+
+// relays notes which nodes relayed commands that few clients may give, and those that open sessions: a node with a
+// stolen key could give them in the name of others.
+func relays(batch []pending) (note []byte) {
+	for i, w := range batch {
+		if w.Relay == "" {
+			continue
+		}
+		switch w.command.(type) {
+		case *engine.OpenSession, *engine.TakeOver, *engine.Revoke, *engine.SetRules, *engine.SetACL:
+			note = replica.AppendRelay(note, i+1, w.Relay)
+		}
+	}
+	return note
+}
+
+// short returns how many of n commands, which take len(data) bytes together, make an entry of about
+// BatchBytes.
+func (p *Proposer) short(data []byte, n int) int {
+	if len(data) <= 2*p.cfg.BatchBytes {
+		return n
+	}
+	return max(1, n*p.cfg.BatchBytes/len(data))
+}
+
+// settle records that an entry was committed. The commit also serves as a quorum check for all
+// requests that arrived before the entry was handed to Raft.
+func (p *Proposer) settle(e *entry, index uint64) {
+	lastRequest := e.lastRequest
+	if e.proposal.Term() == p.term {
+		p.tracker.Committed(lastRequest, index)
+	}
+	p.tracing.NoteAt(tracing.Arrived, index, e.arrived)
+	p.tracing.NoteAt(tracing.Closed, index, e.closed)
+	p.tracing.Note(tracing.Decided, index, index)
+	p.mu.Lock()
+	p.stats.Entries++
+	p.stats.Commands += uint64(len(e.batch))
+	p.stats.Waited += p.clock.Now().Sub(e.closed)
+	p.mu.Unlock()
+}
+
+// tell reports the results to the entry's commands.
+func (p *Proposer) tell(e *entry, response any, err error) {
+	switch {
+	case err == nil:
+		applied := response.(*replica.Applied)
+		for i, w := range e.batch {
+			w.done.Decided(applied.Outcome.Results[i])
+		}
+	case errors.Is(err, raftwire.ErrNotLeader), errors.Is(err, raftwire.ErrTooLarge):
+		fail(e.batch, ErrOver)
+	default:
+		probe.Reached(probe.ProposeLostInFlight)
+		fail(e.batch, ErrUnknown)
+	}
+	clear(e.batch)
+	p.mu.Lock()
+	if p.spare == nil {
+		p.spare = e.batch[:0]
+	}
+	p.mu.Unlock()
+}
+
+func fail(batch []pending, err error) {
+	for _, w := range batch {
+		w.done.Failed(err)
+	}
+}

@@ -1,0 +1,47 @@
+package raftwire_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// A removed node stays a member until the change is committed, because its vote may be needed. Afterwards it is
+// none, also for a node that starts again and has not heard from a leader yet.
+func TestNodesKnowWhichMembersAreCommitted(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		first := c.leader()
+		knows := func(n *node, latest, committed int) {
+			t.Helper()
+			require.Len(t, n.raft.Members(), latest, "%s, latest", n.name)
+			require.Len(t, n.raft.Committed(), committed, "%s, committed", n.name)
+		}
+		gone := c.follower()
+		c.isolate(first)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, first.raft.Remove(ctx, gone.name), raftwire.ErrUnknownOutcome)
+		knows(first, 2, 3)
+		first.crash()
+		first.start()
+		knows(first, 2, 3)
+
+		c.net.HealAll()
+		c.until("the removal is committed", func() bool {
+			for _, n := range c.up() {
+				if len(n.raft.Members()) == 3 {
+					_ = n.raft.Remove(t.Context(), gone.name) // only the leader does it
+				}
+			}
+			return len(first.raft.Committed()) == 2
+		})
+		first.crash()
+		c.isolate(first)
+		first.start()
+		knows(first, 2, 2)
+	})
+}

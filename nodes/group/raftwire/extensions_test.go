@@ -1,0 +1,38 @@
+package raftwire_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// The cluster's checks compare the entries of all nodes, including their times.
+func TestEveryNodeLearnsWhenAnEntryWasProposed(t *testing.T) {
+	tune := func(cfg *raftwire.Config) { cfg.WallTime = true }
+	inTunedCluster(t, 3, tune, func(t *testing.T, c *cluster) {
+		late := c.follower()
+		late.crash()
+		begun := clocksOf().Wall()
+		last := c.propose("x")
+		ended := clocksOf().Wall()
+		pass(time.Hour)
+		late.start() // it gets the entry an hour later
+		c.agreed(last)
+		entries := late.machine.state().Entries
+		at := entries[len(entries)-1].At
+		require.GreaterOrEqual(t, at, begun.UnixNano())
+		require.LessOrEqual(t, at, ended.UnixNano())
+	})
+}
+
+func TestEntriesNeedNoTime(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.propose("x")
+		for _, e := range c.leader().machine.state().Entries {
+			require.Zero(t, e.At)
+		}
+	})
+}

@@ -1,0 +1,301 @@
+package raftwire_test
+
+import (
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+	"lockstep/transport"
+)
+
+// snapshotOften configures frequent snapshots and short logs.
+func snapshotOften(cfg *raftwire.Config) {
+	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 20, time.Second, 5
+}
+
+func (c *cluster) proposeMany(text string, count int) uint64 {
+	c.t.Helper()
+	var last uint64
+	for i := range count {
+		last = c.propose(fmt.Sprintf("%s %d", text, i))
+	}
+	return last
+}
+
+func TestLaggingFollowerGetsASnapshot(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		lagging := c.follower()
+		behind := c.propose("before")
+		lagging.crash()
+		c.proposeMany("meanwhile", 100)
+		leader := c.leader()
+		c.until("the log begins later", func() bool { return leader.raft.Stats().FirstIndex > behind+1 })
+		lagging.start()
+		c.agreed(c.propose("after"))
+		require.Equal(t, 1, lagging.machine.restores)
+		require.True(t, lagging.machine.has("meanwhile 99"))
+		require.True(t, lagging.machine.has("before"), "a snapshot replaces, it does not add")
+		stats := lagging.raft.Stats()
+		require.EqualValues(t, 1, stats.Installs)
+		require.Zero(t, stats.InstallsDrained)
+		require.NotZero(t, stats.SnapshotIndex)
+
+		// The node must restart from that snapshot and continue.
+		lagging.crash()
+		lagging.start()
+		c.agreed(c.propose("once more"))
+		require.True(t, lagging.machine.has("before"))
+	})
+}
+
+func TestEverybodyRestartsFromSnapshots(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		c.proposeMany("value", 90)
+		for _, n := range c.up() {
+			c.until("a snapshot is there", func() bool { return n.raft.Stats().SnapshotIndex > 0 })
+		}
+		c.propose("last")
+		for _, n := range c.up() {
+			n.crash()
+		}
+		c.startAll()
+		c.agreed(c.propose("again"))
+		for _, n := range c.up() {
+			require.Positive(t, n.machine.restores)
+			require.True(t, n.machine.has("value 0"))
+			require.True(t, n.machine.has("last"))
+		}
+	})
+}
+
+func TestSnapshotOnDemand(t *testing.T) {
+	inCluster(t, 1, func(t *testing.T, c *cluster) {
+		c.propose("x")
+		r := c.leader().raft
+		require.NoError(t, r.Snapshot(t.Context()))
+		require.NotZero(t, r.Stats().SnapshotIndex)
+	})
+}
+
+// TestU9_DelayedInstallationChangesNothing sends a follower the leader's snapshot long after the
+// follower has passed it, as a slow network could. Without the gate, and with this kind of log
+// store, the follower's machine would move back, and its log with acknowledged entries would be
+// deleted.
+func TestU9_DelayedInstallationChangesNothing(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		c.proposeMany("old", 40)
+		leader := c.leader()
+		c.until("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
+		meta, data := newestSnapshot(t, leader)
+		last := c.proposeMany("acknowledged", 10)
+		c.agreed(last)
+		follower := c.follower()
+		before := follower.raft.Stats()
+		require.Greater(t, before.LastIndex, meta.Index)
+
+		out := leader.install(follower.name, leader.raft.Term(), meta, data)
+		_, err := out.Read()
+		require.NoError(t, err, "it is answered")
+		after := follower.raft.Stats()
+		require.EqualValues(t, 1, after.Installs)
+		require.EqualValues(t, 1, after.InstallsDrained)
+		require.GreaterOrEqual(t, after.LastIndex, before.LastIndex)
+		require.Equal(t, before.FirstIndex, after.FirstIndex)
+		require.GreaterOrEqual(t, follower.machine.last(), last)
+		require.Zero(t, follower.machine.restores)
+
+		// The two followers must still have everything without the leader.
+		leader.crash()
+		for _, n := range c.up() {
+			n.crash()
+			n.start()
+		}
+		c.agreed(c.propose("after"))
+		for _, n := range c.up() {
+			for i := range 10 {
+				require.True(t, n.machine.has(fmt.Sprintf("acknowledged %d", i)))
+			}
+		}
+	})
+}
+
+// behindASnapshot starts a follower that is disconnected and lacks the entries in the leader's
+// newest snapshot.
+func (c *cluster) behindASnapshot() (leader, lagging *node, meta *raft.SnapshotMeta, data []byte) {
+	c.t.Helper()
+	lagging = c.follower()
+	lagging.crash()
+	c.proposeMany("meanwhile", 40)
+	leader = c.leader()
+	c.until("there is a snapshot", func() bool { return leader.raft.Stats().SnapshotIndex > 0 })
+	meta, data = newestSnapshot(c.t, leader)
+	c.isolate(lagging)
+	lagging.start()
+	return leader, lagging, meta, data
+}
+
+func TestU9_InstallationThatBreaksOffChangesNothing(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		leader, lagging, meta, data := c.behindASnapshot()
+		c.net.Heal(leader.name, lagging.name)
+		require.NoError(t, leader.peers.Await(t.Context(), lagging.name))
+		half := leader.install(lagging.name, leader.raft.Term(), meta, data[:len(data)/2])
+		_, err := half.Read()
+		require.Error(t, err)
+		c.net.HealAll()
+		c.agreed(c.propose("after"))
+	})
+}
+
+// A snapshot begins to arrive at a candidate. Its sender disappears before the candidate has the
+// whole snapshot, and so does the leader. The other two nodes must elect a new leader.
+func TestU13_CandidateThatASnapshotReachesFollowsNobody(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		leader, lagging, meta, data := c.behindASnapshot()
+		term := leader.raft.Term()
+		sender := c.add("n4")
+		sender.start()
+		lagging.peers.SetMembers(map[string]string{sender.name: sender.name + ":1"})
+		c.until("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.Candidate })
+		require.NoError(t, sender.peers.Await(t.Context(), lagging.name))
+		_, err := sender.install(lagging.name, term, meta, data[:len(data)/2]).Read()
+		require.Error(t, err)
+		node, _ := lagging.raft.Leader()
+		require.Empty(t, node)
+		sender.crash()
+		leader.crash()
+		_, addresses := c.members()
+		lagging.peers.SetMembers(addresses)
+		c.net.HealAll()
+		require.Equal(t, term+1, c.leader().raft.Term(), "by the first vote")
+		c.agreed(c.propose("after"))
+	})
+}
+
+// newestSnapshot reads a node's newest snapshot from its disk.
+func newestSnapshot(t *testing.T, n *node) (*raft.SnapshotMeta, []byte) {
+	t.Helper()
+	stores, closeStores := n.disk()
+	defer closeStores()
+	kept, err := stores.Snapshots.List()
+	require.NoError(t, err)
+	meta, source, err := stores.Snapshots.Open(kept[0].ID)
+	require.NoError(t, err)
+	defer source.Close()
+	data, err := io.ReadAll(source)
+	require.NoError(t, err)
+	return meta, data
+}
+
+// install sends a snapshot by hand. If data is shorter than announced, install does not send the
+// final empty frame.
+func (n *node) install(to string, term uint64, meta *raft.SnapshotMeta, data []byte) interface{ Read() ([]byte, error) } {
+	head := raftwire.EncodeInstall(nil, &raft.InstallSnapshotRequest{
+		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+	})
+	frames := [][]byte{head, data}
+	if int64(len(data)) == meta.Size {
+		frames = append(frames, nil)
+	}
+	out := n.speak(to, transport.PurposeBulk, frames...)
+	if int64(len(data)) < meta.Size {
+		require.NoError(n.c.t, out.Stream.CloseWrite())
+	}
+	return out
+}
+
+// TestU4_ConflictWithASnapshotIsHealedByARestart isolates a leader that then writes more entries
+// than the other nodes commit and put into a snapshot. Raft installs that snapshot over the
+// conflicting log, but still remembers the log's old end. It is therefore sent the same snapshot
+// again and again.
+func TestU4_ConflictWithASnapshotIsHealedByARestart(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		c.propose("common")
+		old := c.leader()
+		c.isolate(old)
+		var lost []*raftwire.Proposal
+		for i := range 200 {
+			lost = append(lost, old.raft.Propose(fmt.Appendf(nil, "lost %d", i)))
+		}
+		for _, p := range lost {
+			_, _, err := p.Wait()
+			require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
+		}
+		c.proposeMany("kept", 60)
+		leader := c.leader()
+		for _, n := range c.up() {
+			c.until("the log begins later", func() bool { return n == old || n.raft.Stats().FirstIndex > 30 })
+		}
+		require.Less(t, leader.raft.Stats().LastIndex, old.raft.Stats().LastIndex)
+		// The restart gives the cluster a leader that knows only its short log. The earlier leader
+		// would still send the isolated node the entries that it first wanted to send.
+		for _, n := range c.up() {
+			if n != old {
+				n.crash()
+				n.start()
+			}
+		}
+		c.net.HealAll()
+		select {
+		case reason := <-old.halted:
+			require.Contains(t, reason, "the restart will delete them")
+			old.crash()
+			old.start()
+		case <-mono.After(time.Minute):
+			require.FailNow(t, "neither healed nor halted", "%+v", old.raft.Stats())
+		}
+		c.agreed(c.propose("after"))
+		require.True(t, old.machine.has("kept 0"))
+		require.False(t, old.machine.has("lost 0"))
+	})
+}
+
+// TestU4_ConflictBehindASnapshotIsResolved creates a follower whose log begins right after its
+// snapshot, with entries that the next leader does not have. Raft cannot find the snapshot's last
+// entry in that log.
+func TestU4_ConflictBehindASnapshotIsResolved(t *testing.T) {
+	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
+		lagging := c.follower()
+		lagging.crash()
+		c.proposeMany("kept", 60)
+		leader := c.leader()
+		for _, n := range c.up() {
+			c.until("there is a snapshot of nearly all", func() bool { return n.raft.Stats().FirstIndex > 100 })
+		}
+		meta, data := newestSnapshot(t, leader)
+
+		// The follower gets the snapshot and then an entry of a leader that disappears. A node
+		// outside the configuration plays that leader.
+		c.isolate(lagging)
+		lagging.start()
+		outsider := c.add("n4")
+		outsider.start()
+		delete(c.nodes, outsider.name)
+		defer outsider.stop()
+		require.NoError(t, outsider.peers.Await(t.Context(), lagging.name))
+		term := leader.raft.Term()
+		_, err := outsider.install(lagging.name, term, meta, data).Read()
+		require.NoError(t, err)
+		append1 := raftwire.EncodeAppend(nil, &raft.AppendEntriesRequest{
+			Term: term, PrevLogEntry: meta.Index, PrevLogTerm: meta.Term,
+			Entries: []*raft.Log{{Index: meta.Index + 1, Term: term, Data: []byte("never committed")}},
+		})
+		_, err = outsider.speak(lagging.name, transport.PurposeRaft, append1).Read()
+		require.NoError(t, err)
+		require.Equal(t, meta.Index+1, lagging.raft.Stats().LastIndex)
+		leader.crash()
+		leader.start()
+		c.propose("of a later term")
+		c.net.HealAll()
+		c.agreed(c.propose("after"))
+		require.True(t, lagging.machine.has("kept 59"))
+		require.False(t, lagging.machine.has("never committed"))
+		require.Empty(t, lagging.halted)
+	})
+}

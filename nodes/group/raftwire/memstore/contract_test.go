@@ -1,0 +1,22 @@
+package memstore_test
+
+import (
+	"testing"
+
+	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/group/raftwire/memstore"
+	"lockstep/nodes/group/raftwire/storetest"
+)
+
+func TestContract(t *testing.T) {
+	storetest.Run(t, func(*testing.T) storetest.Bed {
+		s := memstore.New()
+		nothing := func(*testing.T) {} // the data does not outlive the process
+		return storetest.Bed{
+			Open: func(*testing.T) raftwire.Stores {
+				return raftwire.Stores{Log: s, Stable: s, Snapshots: s}
+			},
+			Close: nothing, Crash: nothing,
+		}
+	})
+}

@@ -1,0 +1,146 @@
+package storetest
+
+import (
+	"bytes"
+	"io"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// Bed is a disk under test. It outlives the processes that open it.
+type Bed struct {
+	// Open opens the disk as a new process would. Only one process is open at a time.
+	Open func(t *testing.T) raftwire.Stores
+	// Close ends the process cleanly. Crash ends it abruptly while no call is running.
+	Close, Crash func(t *testing.T)
+}
+
+// Run runs the contract's tests, each on a new disk.
+func Run(t *testing.T, makeBed func(t *testing.T) Bed) {
+	t.Helper()
+	for _, c := range []struct {
+		name string
+		test func(t *testing.T, b Bed)
+	}{
+		{"an empty disk", testEmpty},
+		{"entries come back as they were stored", testEntries},
+		{"nobody shares memory with the store", testAliases},
+		{"the log has no gaps", testGaps},
+		{"a log begins anywhere", testAnyBeginning},
+		{"entries are deleted at both ends", testDeleteRange},
+		{"an end that was deleted is written anew", testNewEnd},
+		{"values", testValues},
+		{"a snapshot is there when it is finished", testSnapshot},
+		{"a snapshot that was not finished leaves nothing", testUnfinishedSnapshot},
+		{"the newest snapshots stay", testNewestSnapshots},
+		{"reads go on beside appends", testReadsBesideAppends},
+		{"random lives", testRandomLives},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.test(t, makeBed(t)) })
+	}
+	for name, end := range map[string]func(b Bed) func(t *testing.T){
+		"a reopening": func(b Bed) func(t *testing.T) { return b.Close },
+		"a crash":     func(b Bed) func(t *testing.T) { return b.Crash },
+	} {
+		t.Run("everything acknowledged survives "+name, func(t *testing.T) {
+			b := makeBed(t)
+			testSurvival(t, b, end(b))
+		})
+	}
+}
+
+// entry returns an entry whose data contains its index and term.
+func entry(index, term uint64) *raft.Log {
+	return &raft.Log{
+		Index: index, Term: term, Type: raft.LogCommand,
+		Data:       bytes.Repeat([]byte{byte(index), byte(term)}, 40+int(index%7)*100),
+		Extensions: []byte{byte(index >> 8)},
+	}
+}
+
+func entries(first, last, term uint64) []*raft.Log {
+	var all []*raft.Log
+	for index := first; index <= last; index++ {
+		all = append(all, entry(index, term))
+	}
+	return all
+}
+
+func store(t *testing.T, s raftwire.Stores, all []*raft.Log) {
+	t.Helper()
+	require.NoError(t, s.Log.StoreLogs(all))
+}
+
+func requireSpan(t *testing.T, s raftwire.Stores, first, last uint64) {
+	t.Helper()
+	gotFirst, err := s.Log.FirstIndex()
+	require.NoError(t, err)
+	gotLast, err := s.Log.LastIndex()
+	require.NoError(t, err)
+	require.Equal(t, [2]uint64{first, last}, [2]uint64{gotFirst, gotLast}, "first and last index")
+}
+
+func requireEntry(t *testing.T, s raftwire.Stores, want *raft.Log) {
+	t.Helper()
+	var got raft.Log
+	require.NoError(t, s.Log.GetLog(want.Index, &got), "entry %d", want.Index)
+	require.Equal(t, want.Index, got.Index)
+	require.Equal(t, want.Term, got.Term, "entry %d", want.Index)
+	require.Equal(t, want.Type, got.Type, "entry %d", want.Index)
+	require.Equal(t, want.Data, got.Data, "entry %d", want.Index)
+	require.Equal(t, want.Extensions, got.Extensions, "entry %d", want.Index)
+}
+
+func requireNoEntry(t *testing.T, s raftwire.Stores, index uint64) {
+	t.Helper()
+	require.ErrorIs(t, s.Log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound, "entry %d", index)
+}
+
+var members = raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:2"}}}
+
+func begin(t *testing.T, s raftwire.Stores, index uint64, content string) raft.SnapshotSink {
+	t.Helper()
+	sink, err := s.Snapshots.Create(1, index, 2, members, 1, nil)
+	require.NoError(t, err)
+	_, err = io.WriteString(sink, content)
+	require.NoError(t, err)
+	return sink
+}
+
+func listed(t *testing.T, s raftwire.Stores) []uint64 {
+	t.Helper()
+	kept, err := s.Snapshots.List()
+	require.NoError(t, err)
+	indices := []uint64{}
+	for _, meta := range kept {
+		indices = append(indices, meta.Index)
+	}
+	return indices
+}
+
+func requireSnapshot(t *testing.T, s raftwire.Stores, index uint64, content string) {
+	t.Helper()
+	kept, err := s.Snapshots.List()
+	require.NoError(t, err)
+	for _, meta := range kept {
+		if meta.Index != index {
+			continue
+		}
+		opened, source, err := s.Snapshots.Open(meta.ID)
+		require.NoError(t, err)
+		got, err := io.ReadAll(source)
+		require.NoError(t, err)
+		require.NoError(t, source.Close())
+		require.Equal(t, content, string(got))
+		require.EqualValues(t, len(content), opened.Size)
+		require.Equal(t, meta, opened)
+		require.EqualValues(t, 2, opened.Term)
+		require.Equal(t, members, opened.Configuration)
+		return
+	}
+	t.Fatalf("no snapshot at %d", index)
+}

@@ -1,0 +1,224 @@
+package replica
+
+import (
+	"container/heap"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/raftwire"
+	"lockstep/probe"
+)
+
+// DigestEvery is the number of entries between two recorded digests of the state. Digests are
+// compared between replicas.
+const DigestEvery = 1024
+
+// Applied is an entry and its results. It is shared and must not be modified.
+type Applied struct {
+	Entry   engine.Entry
+	Outcome engine.Outcome
+	// ProposedAt is the time of day at which the leader proposed the entry, by the leader's clock. It
+	// is the same on all nodes, or the zero time if the entry does not say.
+	ProposedAt time.Time
+	// Relays has the nodes that relayed commands to the leader, by the number of the command as in
+	// engine.Event. It lacks most commands; see AppendRelay.
+	Relays map[uint32]string
+}
+
+// Sink receives every applied entry, in order, while the replica is locked. Its methods must return
+// quickly and must not call the replica.
+type Sink interface {
+	// Applied is called with the engine's state right after the entry.
+	Applied(e *engine.Engine, a *Applied)
+	// Restored is called after a snapshot replaced the whole state.
+	Restored(e *engine.Engine)
+}
+
+// Digest is the digest of the state at an index.
+type Digest struct {
+	Index uint64
+	Sum   uint64
+}
+
+// Replica guards an engine with a lock. All methods may be called from any goroutine.
+type Replica struct {
+	cfg    engine.Config
+	logger *slog.Logger
+	halt   func(reason string)
+	// proposedAt and relays belong to the entry that is applied next. Only the goroutine that applies
+	// entries uses them.
+	proposedAt time.Time
+	relays     map[uint32]string
+
+	mu      sync.RWMutex
+	engine  *engine.Engine
+	sinks   []Sink
+	waiting indexOrder
+	digest  Digest
+	clocks  Clocks
+	epoch   atomic.Uint64
+}
+
+var (
+	_ raftwire.Machine = (*Replica)(nil)
+	_ raftwire.Timed   = (*Replica)(nil)
+)
+
+// New returns a replica with an empty engine. halt is called with a reason if the log contains an
+// entry that cannot be applied. It must not return.
+func New(cfg engine.Config, logger *slog.Logger, halt func(reason string)) (*Replica, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	return &Replica{cfg: cfg, logger: logger, halt: halt, engine: engine.New(cfg)}, nil
+}
+
+// Subscribe adds a sink. It must be called before Raft is opened, so that the sink misses nothing.
+func (r *Replica) Subscribe(s Sink) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sinks = append(r.sinks, s)
+}
+
+// ProposedAt implements raftwire.Timed.
+func (r *Replica) ProposedAt(wall time.Time, note []byte) {
+	r.proposedAt, r.relays = wall, relays(note)
+}
+
+// Apply implements raftwire.Machine. It returns *Applied.
+func (r *Replica) Apply(index, term uint64, data []byte) any {
+	entry, err := DecodeEntry(index, term, data)
+	if err != nil {
+		r.halt(fmt.Sprintf("entry %d of term %d cannot be applied: %v (state digest %016x at index %d)",
+			index, term, err, r.Digest().Sum, r.Digest().Index))
+	}
+	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Relays: r.relays}
+	r.mu.Lock()
+	applied.Outcome = r.engine.Apply(applied.Entry)
+	r.noteDigest(index)
+	r.clocks.Note(r.engine.Time(), r.proposedAt)
+	for _, s := range r.sinks {
+		s.Applied(r.engine, applied)
+	}
+	reached := r.waiting.upTo(index)
+	r.mu.Unlock()
+	call(reached)
+	return applied
+}
+
+// NoteConfiguration implements raftwire.Machine. It advances the engine's index, so that a read
+// that waits for the index of a configuration entry does not wait forever.
+func (r *Replica) NoteConfiguration(index uint64) {
+	r.mu.Lock()
+	r.engine.NoteIndex(index)
+	r.noteDigest(index)
+	reached := r.waiting.upTo(index)
+	r.mu.Unlock()
+	call(reached)
+}
+
+func (r *Replica) noteDigest(index uint64) {
+	r.epoch.Store(r.engine.Epoch())
+	if index/DigestEvery != r.digest.Index/DigestEvery {
+		r.digest = Digest{Index: index, Sum: r.engine.Digest()}
+	}
+}
+
+// Snapshot implements raftwire.Machine.
+func (r *Replica) Snapshot() (raftwire.Image, error) { return r.View(), nil }
+
+// Restore implements raftwire.Machine. It replaces the state only after it has read the whole
+// snapshot. It never merges. The epoch may differ: a new node learns it from the first snapshot.
+func (r *Replica) Restore(index, term uint64, src io.Reader) error {
+	restored, err := engine.Restore(src, engine.Config{Limits: r.cfg.Limits})
+	if err != nil {
+		return fmt.Errorf("replica: restore the snapshot at index %d, term %d: %w", index, term, err)
+	}
+	restored.NoteIndex(index)
+	r.mu.Lock()
+	if r.engine.Index() > 0 {
+		probe.Reached(probe.ReplicaReplacedAState)
+	}
+	r.engine = restored
+	r.epoch.Store(restored.Epoch())
+	r.digest = Digest{Index: index, Sum: restored.Digest()}
+	for _, s := range r.sinks {
+		s.Restored(restored)
+	}
+	reached := r.waiting.upTo(index)
+	r.mu.Unlock()
+	call(reached)
+	r.logger.Info("state restored from a snapshot", "index", index, "term", term)
+	return nil
+}
+
+// Clocks returns what is known about the time of day.
+func (r *Replica) Clocks() Clocks {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return Clocks{r.clocks.Marks()}
+}
+
+// Read calls f with the engine. f must only read the engine, and must not keep it.
+func (r *Replica) Read(f func(e *engine.Engine)) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	f(r.engine)
+}
+
+// Locked calls f with the engine while no entry is applied and no sink runs. A subscription that f
+// makes therefore continues exactly where f's reads end.
+func (r *Replica) Locked(f func(e *engine.Engine)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f(r.engine)
+}
+
+// View returns the current state.
+func (r *Replica) View() *engine.View {
+	r.mu.Lock() // taking a view changes the engine's epoch
+	defer r.mu.Unlock()
+	return r.engine.View()
+}
+
+// Epoch returns the epoch of the state, or 0 while the replica has none. It takes no lock.
+func (r *Replica) Epoch() uint64 { return r.epoch.Load() }
+
+// Index returns the index of the last entry that the engine has applied or skipped.
+func (r *Replica) Index() uint64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.engine.Index()
+}
+
+// Digest returns the last recorded digest.
+func (r *Replica) Digest() Digest {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.digest
+}
+
+// WhenReached calls f once the engine has reached index. It calls f immediately if that is already
+// so, and otherwise on the goroutine that applies entries. f must return quickly.
+func (r *Replica) WhenReached(index uint64, f func()) {
+	r.mu.Lock()
+	if r.engine.Index() < index {
+		probe.Reached(probe.ReplicaReadWaited)
+		heap.Push(&r.waiting, indexWaiter{index: index, f: f})
+		r.mu.Unlock()
+		return
+	}
+	r.mu.Unlock()
+	f()
+}
+
+func call(fs []func()) {
+	for _, f := range fs {
+		f()
+	}
+}

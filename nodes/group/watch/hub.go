@@ -1,0 +1,309 @@
+package watch
+
+import (
+	"fmt"
+	"math"
+	"runtime"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/share"
+	"lockstep/probe"
+)
+
+// Hub keeps the latest events of the node's own log. It numbers events in the order in which this
+// process applied them. These numbers are valid only within the process, while positions remain
+// valid after a restart. All methods may be called from any goroutine.
+type Hub struct {
+	cfg Config
+
+	mu sync.RWMutex
+	// ring holds the events numbered first to next-1. Its length is a power of 2.
+	ring        []engine.Event
+	first, next uint64
+	bytes       int
+	// forgotten is the position of the last event dropped. Watches can resume after it, but not
+	// before.
+	forgotten engine.Position
+	// head is the position up to which the hub has seen every event.
+	head   engine.Position
+	clocks replica.Clocks
+	// after has for each mark the number after that of the last event there, and unknown the number before which this
+	// node may have missed events.
+	after   [marks]uint64
+	unknown uint64
+	// changed is closed when an event is added. It is nil if no goroutine waits.
+	changed chan struct{}
+	stats   Stats
+	// watches counts the watches of each principal.
+	watches map[string]int
+
+	// A stream has a turn while it works, and none while it waits or writes. So the node's other work waits for few of
+	// them.
+	turns *share.Turns
+	// scratches has one for each turn.
+	scratches chan *scratch
+	pace      *pace
+}
+
+// Stats holds a Hub's counters.
+type Stats struct {
+	// Events is the number of events added so far. Kept is how many of them are still kept.
+	Events, Kept uint64
+	// Bytes is the approximate size of the kept events.
+	Bytes int
+	// Streams and Watches are the numbers of open streams and watches.
+	Streams, Watches int
+	// TooSlow is the number of watches ended because their watcher was too slow. Gone is the number
+	// refused because their history was no longer kept.
+	TooSlow, Gone uint64
+}
+
+var _ replica.Sink = (*Hub)(nil)
+
+// firstRing is the initial length of the ring.
+const firstRing = 64
+
+// New returns a Hub for a replica that has applied nothing yet. The caller must subscribe it before
+// Raft is opened, so that the log entries replayed after a restart fill the history.
+func New(cfg Config) (*Hub, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	turns := max(1, runtime.GOMAXPROCS(0)/2)
+	h := &Hub{
+		cfg: cfg, ring: make([]engine.Event, firstRing), watches: make(map[string]int),
+		turns: share.NewTurns(turns), scratches: make(chan *scratch, turns), pace: newPace(),
+	}
+	for range turns {
+		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
+	}
+	return h, nil
+}
+
+// Applied implements replica.Sink.
+func (h *Hub) Applied(_ *engine.Engine, a *replica.Applied) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i := range a.Outcome.Events {
+		h.clocks.Note(a.Outcome.Events[i].Time, a.ProposedAt)
+		h.add(&a.Outcome.Events[i])
+	}
+	h.head = engine.Position{Index: a.Entry.Index}
+	if n := len(a.Outcome.Events); n > 0 {
+		h.head = a.Outcome.Events[n-1].Position
+	}
+	h.signal()
+}
+
+// Restored implements replica.Sink. It drops the history, because a snapshot does not contain the
+// events that led to its state.
+func (h *Hub) Restored(e *engine.Engine) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.first < h.next {
+		probe.Reached(probe.WatchHistoryRestored)
+	}
+	for h.first < h.next {
+		h.drop()
+	}
+	// Skip one number, so that readers waiting for the next event notice the gap.
+	h.first++
+	h.next = h.first
+	h.unknown = h.next
+	h.head = endOf(e.Index())
+	h.forgotten = h.head
+	h.signal()
+}
+
+// endOf returns the position after all events of an entry.
+func endOf(index uint64) engine.Position { return engine.Position{Index: index, N: math.MaxUint32} }
+
+// clock returns the time of day at a log time, or zero if it is unknown.
+func (h *Hub) clock(at engine.LogTime) time.Time {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.clocks.At(at)
+}
+
+func (h *Hub) marks() []replica.ClockMark {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.clocks.Marks()
+}
+
+func (h *Hub) add(e *engine.Event) {
+	if h.next-h.first == uint64(len(h.ring)) && len(h.ring) < h.cfg.Events {
+		h.grow()
+	}
+	size := sizeOf(e)
+	for h.first < h.next && (h.next-h.first >= uint64(min(h.cfg.Events, len(h.ring))) || h.bytes+size > h.cfg.Bytes) {
+		h.drop()
+	}
+	*h.at(h.next) = *e
+	h.next++
+	marksOf(e.Path, func(m uint16) { h.after[m] = h.next })
+	h.bytes += size
+	h.stats.Events++
+}
+
+func (h *Hub) drop() {
+	oldest := h.at(h.first)
+	h.forgotten = oldest.Position
+	h.bytes -= sizeOf(oldest)
+	*oldest = engine.Event{}
+	h.first++
+}
+
+func (h *Hub) grow() {
+	larger := make([]engine.Event, 2*len(h.ring))
+	for n := h.first; n < h.next; n++ {
+		larger[n&uint64(len(larger)-1)] = *h.at(n)
+	}
+	h.ring = larger
+}
+
+func (h *Hub) at(number uint64) *engine.Event { return &h.ring[number&uint64(len(h.ring)-1)] }
+
+func sizeOf(e *engine.Event) int { return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) }
+
+func valueBytes(v *engine.Value) int {
+	if v == nil {
+		return 0
+	}
+	return valueRecord + len(v.Data)
+}
+
+func (h *Hub) signal() {
+	if h.changed != nil {
+		close(h.changed)
+		h.changed = nil
+	}
+}
+
+// Seek returns the number of the first event after a position. If the history no longer goes back
+// that far, it returns a *HistoryGoneError. The position may be one that this node has not reached
+// yet.
+func (h *Hub) Seek(after engine.Position) (uint64, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if after.Compare(h.forgotten) < 0 {
+		probe.Reached(probe.WatchHistoryGone)
+		h.stats.Gone++
+		return 0, &HistoryGoneError{Oldest: h.forgotten}
+	}
+	kept := int(h.next - h.first)
+	n := sort.Search(kept, func(i int) bool {
+		return h.at(h.first+uint64(i)).Position.Compare(after) > 0
+	})
+	if n < kept {
+		probe.Reached(probe.WatchResumedInHistory)
+	}
+	return h.first + uint64(n), nil
+}
+
+// Read copies events into buffer, beginning with number from. It returns the events, the number of
+// the next one, and the position up to which the caller now knows every event: the hub's head if no
+// events remain, otherwise the position of the last event returned. It returns ErrGap if the events
+// are no longer kept.
+func (h *Hub) Read(from uint64, buffer []engine.Event) (events []engine.Event, next uint64, through engine.Position, err error) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if from < h.first {
+		return nil, 0, engine.Position{}, ErrGap
+	}
+	events = buffer[:0]
+	for next = from; next < h.next && len(events) < cap(buffer); next++ {
+		events = append(events, *h.at(next))
+	}
+	if next == h.next {
+		return events, next, h.head, nil
+	}
+	return events, next, events[len(events)-1].Position, nil
+}
+
+// Skip returns the next event number and the hub's head if no event from number from on is at or below a prefix with one of
+// these marks, whether or not the events are still kept. Otherwise it returns false.
+func (h *Hub) Skip(from uint64, prefixes []uint16) (next uint64, through engine.Position, nothing bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if from < h.unknown || slices.ContainsFunc(prefixes, func(m uint16) bool { return h.after[m] > from }) {
+		return 0, engine.Position{}, false
+	}
+	return h.next, h.head, true
+}
+
+// Wait returns a channel that is closed when event number next exists. It returns nil if the event
+// exists already.
+func (h *Hub) Wait(next uint64) <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if next < h.next {
+		return nil
+	}
+	if h.changed == nil {
+		h.changed = make(chan struct{})
+	}
+	return h.changed
+}
+
+// Oldest returns the oldest position from which a watch can resume.
+func (h *Hub) Oldest() engine.Position {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.forgotten
+}
+
+// Head returns the position up to which this node has seen every event.
+func (h *Hub) Head() engine.Position {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return h.head
+}
+
+// Stats returns the current counters.
+func (h *Hub) Stats() Stats {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	stats := h.stats
+	stats.Kept, stats.Bytes = h.next-h.first, h.bytes
+	return stats
+}
+
+// enter counts a new watch of a principal. It returns the reason if there are as many as the quota or the node
+// allows; a quota of 0 is none.
+func (h *Hub) enter(principal string, quota uint32, operator func() bool) (refused string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	own := h.watches[principal]
+	switch {
+	case quota > 0 && own >= int(quota):
+		return fmt.Sprintf("%q has %d watches at this node, as many as its quota allows: stop one, or ask an operator for a larger quota", principal, own)
+	case !share.FitsOperator(int64(own), 1, int64(h.stats.Watches), maxWatches, operator):
+		return fmt.Sprintf("%q has %d watches, as many as it may at this node now, and never more than %d: stop some, watch a common prefix, or use another node",
+			principal, own, maxWatches)
+	}
+	h.watches[principal]++
+	h.stats.Watches++
+	return ""
+}
+
+// leave counts watches that have ended.
+func (h *Hub) leave(principal string, watches int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.stats.Watches -= watches
+	if h.watches[principal] -= watches; h.watches[principal] == 0 {
+		delete(h.watches, principal)
+	}
+}
+
+func (h *Hub) count(f func(*Stats)) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f(&h.stats)
+}
