@@ -7,7 +7,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 
 GO    ?= go
-TOOL  := $(GO) tool -modfile=tools/go.mod
+TOOL  := $(GO) tool -modfile=internal/tools/go.mod
 BIN   := bin
 DATA  ?= $(or $(LOCKSTEP_DATA),./data)
 NODES ?= 3
@@ -162,7 +162,7 @@ wasip1: woven ## everything the simulator runs compiles without files and socket
 
 .PHONY: alerts
 alerts: ## the alert rules fire for what they describe, and the dashboard asks for metrics that exist
-	@cd tools/alerts && $(GO_TEST) -count=1 ./... | (cd $(CURDIR) && $(REPORT))
+	@cd internal/tools/alerts && $(GO_TEST) -count=1 ./... | (cd $(CURDIR) && $(REPORT))
 
 COVERED := ./engine/...
 .PHONY: cover
@@ -316,7 +316,7 @@ bench: build ## acquire-release pairs a second of a cluster with syncs on, as a 
 # A module of its own: nothing of etcd gets into the product's.
 .PHONY: bench-peers
 bench-peers: build ## the same in turns with etcd and its own lock library, with the ratios (COUNT runs of each)
-	cd tools/peers && $(GO) build -trimpath -o ../../$(BIN)/peers .
+	cd internal/tools/peers && $(GO) build -trimpath -o ../../../$(BIN)/peers .
 	$(BIN)/peers --lockstep $(BIN)/lockstep --lockstepd $(BIN)/lockstepd --runs $(COUNT)
 
 .PHONY: bench-go

@@ -23,29 +23,29 @@ type rule struct {
 // rules is the only place that states which package may import which. A folder without a
 // rule follows that of its parent, except that each package in nodes has its own. "nodes/..." allows the folder and everything below it.
 var rules = []rule{
-	{"probe", []string{}, "every package imports probe, so it imports none"},
-	{"engine", []string{"engine/...", "probe"}, "the engine is a pure function of its log"},
+	{"internal/probe", []string{}, "every package imports probe, so it imports none"},
+	{"engine", []string{"engine/...", "internal/probe"}, "the engine is a pure function of its log"},
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
-	{"transport", []string{"transport/...", "api/...", "probe/..."}, "transport carries bytes and knows nothing of locks or servers"},
+	{"transport", []string{"transport/...", "api/...", "internal/probe/..."}, "transport carries bytes and knows nothing of locks or servers"},
 	{"internal/point", []string{}, "it says what a position is made of"},
 	{"internal/traffic", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/configfile", []string{}, "it knows no options"},
 	{"internal/clientfile", []string{"internal/configfile"}, "it knows the format of one file, and no connection"},
 	{"internal/locate", []string{"internal/configfile", "internal/clientfile"}, "it finds a cluster and does not connect"},
 	{"client/clienttest", []string{"client/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
-	{"client", []string{"client/...", "internal/...", "api/...", "transport/...", "probe"}, "a client sees the service through its protocol only"},
+	{"client", []string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"}, "a client sees the service through its protocol only"},
 	{"linearizability", []string{"linearizability/..."}, "an oracle that shares code with what it checks proves nothing"},
 	{"cmd/procgroup", []string{}, "it starts any program"},
-	{"chaos/process", []string{"chaos/...", "client/...", "transport/...", "api/...", "probe/...", "linearizability/...", "cmd/procgroup"}, "it starts commands and imports none"},
+	{"chaos/process", []string{"chaos/...", "client/...", "transport/...", "api/...", "internal/probe/...", "linearizability/...", "cmd/procgroup"}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
 	{"chaos/field", []string{"chaos/random"}, "it prints and parses values of any meaning"},
 	{"chaos/fault", []string{"chaos/field", "chaos/random"}, "faults reach the cluster through an interface, and know no plan"},
 	{"chaos/plan", []string{"chaos/fault", "chaos/field", "chaos/random"}, "a plan only says what happens"},
 	{"chaos/nemesis", []string{"chaos/plan", "chaos/fault", "chaos/random", "linearizability/history"}, "it injects the faults of a plan, whatever the target is"},
-	{"chaos", []string{"chaos/...", "client/...", "internal/...", "transport/...", "api/...", "probe", "linearizability/..."}, "clients and their recorders need no server"},
-	{"sim", []string{"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "probe"}, "the simulator needs no command and no root package"},
+	{"chaos", []string{"chaos/...", "client/...", "internal/...", "transport/...", "api/...", "internal/probe", "linearizability/..."}, "clients and their recorders need no server"},
+	{"sim", []string{"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe"}, "the simulator needs no command and no root package"},
 	{".", []string{"client/...", "internal/locate", "api/...", "transport/..."}, "the root package is the client with QUIC"},
-	{"examples", []string{"."}, "examples import what users import"},
+	{"docs/examples", []string{"."}, "examples import what users import"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},
 	{"e2e", nil, ""},
@@ -53,27 +53,27 @@ var rules = []rule{
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/tracing", []string{}, "every part of a node measures with it"},
 	{"nodes/share", []string{}, "it counts what clients use, whatever that is"},
-	{"nodes/group/lease", []string{"engine/...", "probe"}, "silence is arithmetic on clocks that are handed in"},
-	{"nodes/group/quorum", []string{"probe"}, "a quorum check needs answers of voters, not Raft itself"},
-	{"nodes/group/detector", []string{"api/...", "probe"}, "it asks nodes through functions that are handed in"},
-	{"nodes/peers", []string{"nodes/share", "api/...", "transport/...", "probe"}, "connections between nodes know nothing of what they carry"},
-	{"nodes/peerrpc", []string{"nodes/peers", "api/...", "transport/...", "probe"}, "it sends requests over connections between nodes"},
-	{"nodes/group/raftwire", []string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
-	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "probe/..."}, "stores hold bytes for raftwire"},
+	{"nodes/group/lease", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
+	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
+	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are handed in"},
+	{"nodes/peers", []string{"nodes/share", "api/...", "transport/...", "internal/probe"}, "connections between nodes know nothing of what they carry"},
+	{"nodes/peerrpc", []string{"nodes/peers", "api/...", "transport/...", "internal/probe"}, "it sends requests over connections between nodes"},
+	{"nodes/group/raftwire", []string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "internal/probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
+	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "internal/probe/..."}, "stores hold bytes for raftwire"},
 	{"nodes/disk/offline", []string{"nodes/disk", "nodes/group/epoch", "nodes/group/raftwire", "engine/..."}, "it begins epochs in the directories of stopped nodes"},
-	{"nodes/identity", []string{"nodes/group/raftwire", "api/...", "probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
-	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "probe"}, "it applies the log to the engine"},
+	{"nodes/identity", []string{"nodes/group/raftwire", "api/...", "internal/probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
+	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "internal/probe"}, "it applies the log to the engine"},
 	{"nodes/group/epoch", []string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."}, "it writes the first state of an epoch to stores that are handed in"},
 	{"nodes/backup", []string{"nodes/group/raftwire", "engine/..."}, "a file format knows no servers"},
-	{"nodes/group/propose", []string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "probe"}, "it turns commands into log entries"},
+	{"nodes/group/propose", []string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "internal/probe"}, "it turns commands into log entries"},
 	{"nodes/wire", []string{"engine/...", "api/...", "transport/..."}, "it translates between the protocol and the engine"},
-	{"nodes/group/watch", []string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "probe"}, "watches need applied entries only"},
+	{"nodes/group/watch", []string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "internal/probe"}, "watches need applied entries only"},
 	{"nodes/audit", []string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."}, "it says what the audit log records, and touches no file"},
-	{"nodes/group/leadership", []string{"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica", "nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "probe"}, "it holds everything that ends with a term"},
-	{"nodes/serve", []string{"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica", "nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "probe"}, "it serves clients and reaches no disk"},
+	{"nodes/group/leadership", []string{"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica", "nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe"}, "it holds everything that ends with a term"},
+	{"nodes/serve", []string{"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica", "nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe"}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
 	{"nodes/admin", []string{"nodes/tracing", "api/..."}, "health checks need no lock"},
-	{"nodes", []string{"nodes/...", "engine/...", "api/...", "transport/...", "probe"}, "a server needs no client, and nothing imports a command"},
+	{"nodes", []string{"nodes/...", "engine/...", "api/...", "transport/...", "internal/probe"}, "a server needs no client, and nothing imports a command"},
 }
 
 // forbidden lists single imports that the rules above would allow, or that come from outside.
@@ -129,7 +129,7 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		t.Errorf("%s imports %s: %s", file, imported, home.why)
 	})
 	for _, r := range rules {
-		if r.folder != "nodes/tracing" && r.folder != "probe" && r.folder != "nodes/group/lease" {
+		if r.folder != "nodes/tracing" && r.folder != "internal/probe" && r.folder != "nodes/group/lease" {
 			require.Positive(t, seen[r.folder], "no import seen in %s: the test looks at the wrong place", r.folder)
 		}
 	}

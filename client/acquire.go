@@ -8,7 +8,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // acquire is one pending Acquire call, for one lock or several. It lives until the locks are

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // binding is the request that binds a session to a connection.

@@ -2,7 +2,7 @@ package client
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // cancellable is a request that can be withdrawn, whether or not it has reached the service.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // conversion is one change of a grant's mode. It lives until its outcome is known, whether or not

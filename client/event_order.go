@@ -4,7 +4,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // eventOrder tracks how far a session knows its own history: events arrive on a stream, and the state

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // grantSet holds the grants of a session that this client knows of. Guarded by Session.mu.

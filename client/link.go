@@ -11,7 +11,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

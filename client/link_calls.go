@@ -5,7 +5,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // take removes the call with this ID from the calls in flight on n. It returns nil if there is

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // release is the release of one acquisition. It is repeated until the service has decided it or the

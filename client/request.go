@@ -6,7 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/point"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // request is a call that changes something. Its sequence ensures that it takes effect once, however

@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // retimeLocked applies the TTL from a heartbeat's answer. The service lengthens TTLs under load,

@@ -10,8 +10,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
+	"lockstep/internal/probe"
 	"lockstep/internal/traffic"
-	"lockstep/probe"
 )
 
 // Session is a client's lease on the service: the locks acquired through it are held while it

@@ -5,7 +5,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // fetch fetches everything that the session holds and waits for. It is needed after a reconnect,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // sweepLoop checks all deadlines periodically, so that requests need no timers of their own. It checks more often

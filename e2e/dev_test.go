@@ -87,7 +87,7 @@ func readmeScripts(t *testing.T) []string {
 func TestReadmeShowsTheExample(t *testing.T) {
 	readme, err := os.ReadFile("../README.md")
 	require.NoError(t, err)
-	program, err := os.ReadFile("../examples/firstlock/main.go")
+	program, err := os.ReadFile("../docs/examples/firstlock/main.go")
 	require.NoError(t, err)
 	require.Contains(t, string(readme), "```go\n"+string(program)+"```")
 }

@@ -7,7 +7,7 @@ import (
 	"lockstep/engine/fingerprint"
 	"lockstep/engine/logtime"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // acquire grants, queues or refuses a request.

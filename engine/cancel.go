@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/probe"
+import "lockstep/internal/probe"
 
 // cancel cancels a request, whatever its state.
 func (e *Engine) cancel(s *session, c *Cancel) Result {

@@ -6,7 +6,7 @@ import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // convert changes the mode of an existing grant. A mode that the present one covers applies at

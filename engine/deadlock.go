@@ -5,7 +5,7 @@ import (
 
 	"lockstep/engine/cow"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Link is one member of a deadlock: an owner and the lock it waits for. Token is the token of the

@@ -3,7 +3,7 @@ package engine
 import (
 	"cmp"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // dueKey orders deadlines by time, and then by the position of the event that started the wait,

@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/probe"
+import "lockstep/internal/probe"
 
 // endGracefully ends a session at the request of its client.
 func (e *Engine) endGracefully(s *session) Result {

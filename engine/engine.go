@@ -6,7 +6,7 @@ import (
 
 	"lockstep/engine/cow"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Engine is the lock state machine of one partition. It is not safe for concurrent use; its Views

@@ -3,7 +3,7 @@ package engine
 import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // give grants an admitted request to its touched session and returns the first token. If the

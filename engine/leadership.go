@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/probe"
+import "lockstep/internal/probe"
 
 // becomeLeader begins a leadership. Raft may commit the command in a later term than the one in
 // which it was proposed. Then the leadership never begins.

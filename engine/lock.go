@@ -8,7 +8,7 @@ import (
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // lock is the record of a lock that is held, waited for, under a lock delay, or has a value, or

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/engine/logtime"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // openSession opens a session, or returns the one that the same secret opened.

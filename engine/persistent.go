@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/probe"
+import "lockstep/internal/probe"
 
 // A persistent grant outlives its session. It is for holders that want nobody else to continue
 // before a person has looked. After the session's end the grant has no owner and keeps its token.

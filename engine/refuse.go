@@ -3,7 +3,7 @@ package engine
 import (
 	"strings"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Names of the limits, used in Refused.Limit.

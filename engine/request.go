@@ -2,7 +2,7 @@ package engine
 
 import (
 	"lockstep/engine/fingerprint"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // request executes a client's command exactly once. The answer for a sequence is kept until the

@@ -1,6 +1,6 @@
 package engine
 
-import "lockstep/probe"
+import "lockstep/internal/probe"
 
 // A revocation has two phases, so that no holder loses a grant that it still considers valid. First
 // the engine asks the holder's client to release the grant. The grant ends when the client

@@ -6,7 +6,7 @@ import (
 
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // setRules changes how the locks of a namespace are queued and granted. It requeues all waiting

@@ -6,7 +6,7 @@ import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 	"lockstep/engine/queue"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // touch records that a lock's holders, delays or queue changed, so that its waiters must be

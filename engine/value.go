@@ -3,7 +3,7 @@ package engine
 import (
 	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // MaxValueBytes bounds the size of a lock's value.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lockstep/engine/rights"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // wound makes a newly queued request wait only for older owners. It asks younger owners to release

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // FrameReader splits a stream of bytes into frames. It allocates memory only for bytes that

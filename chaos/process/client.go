@@ -14,8 +14,8 @@ import (
 	"lockstep/chaos/process/agent"
 	"lockstep/client"
 	"lockstep/cmd/procgroup"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 )
 
 // clientProcess is the machine of a client process.

@@ -19,8 +19,8 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 )
 
 // Cluster runs the processes of one run. Its exported methods implement fault.Target and are safe for

@@ -10,8 +10,8 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/process/agent"
 	"lockstep/chaos/process/relay"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 	"lockstep/transport/clocks/skewed"
 )
 

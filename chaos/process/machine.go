@@ -10,8 +10,8 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/cmd/procgroup"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 	"lockstep/transport/clocks/skewed"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/cmd/procgroup"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 )
 
 // node is the machine of a node.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"lockstep/client"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 var (

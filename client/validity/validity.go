@@ -3,7 +3,7 @@ package validity
 import (
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // RatePercent is r, the largest permitted error of a clock's rate, in percent.

@@ -11,7 +11,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/version"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/mutants/catalog"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/engine"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
-	"lockstep/probe/control"
 	"lockstep/sim/neutral"
 	"lockstep/transport"
 	"lockstep/transport/clocks"

@@ -19,7 +19,7 @@ var (
 // available are the packages that statements may use without an import.
 var available = map[string]string{
 	"client": "lockstep/client", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
-	"fmt": "fmt", "probe": "lockstep/probe", "time": "time",
+	"fmt": "fmt", "probe": "lockstep/internal/probe", "time": "time",
 }
 
 // Parameters are the variables that statements may use. A function made by File has them as

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/types"
 
-	"lockstep/probe/control"
+	"lockstep/internal/probe/control"
 )
 
 // files returns the log's files on a disk whose faults are set in this process's control page.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/probe/control"
+	"lockstep/internal/probe/control"
 )
 
 // TestTheDiskIsAsBadAsThePageSays makes the disk of an open log full, failing and slow.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Admit decides from a node's introduction whether the connection to it may be used. It returns nil

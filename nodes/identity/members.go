@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/probe"
 )
 
 // Only members are nodes. A node knows them from its log, which may be old: while the node was down or cut off, others

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 func (m memory) message() *lockstepv1.DiskMemory {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // pending is the code of problems that resolve themselves.

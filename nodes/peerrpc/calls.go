@@ -9,8 +9,8 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
 	"lockstep/nodes/peers"
-	"lockstep/probe"
 	"lockstep/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

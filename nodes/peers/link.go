@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

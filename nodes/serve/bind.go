@@ -5,10 +5,10 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
-	"lockstep/probe"
 )
 
 // bind lets the connection act for a session. Success is reported at once. A refusal first needs

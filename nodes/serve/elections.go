@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
-	"lockstep/probe"
 )
 
 // electionWait is how long requests wait for a leader before their clients are told that there is none. An

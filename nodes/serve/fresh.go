@@ -8,7 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // proofTimeout bounds an attempt to prove how fresh this node's state is.

@@ -6,11 +6,11 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/lease"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/wire"
-	"lockstep/probe"
 	"lockstep/transport"
 )
 

@@ -9,13 +9,13 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/lease"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
-	"lockstep/probe"
 	"lockstep/transport"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
-	"lockstep/probe"
 	"lockstep/transport"
 )
 

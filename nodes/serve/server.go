@@ -9,6 +9,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
@@ -16,7 +17,6 @@ import (
 	"lockstep/nodes/peerrpc"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
-	"lockstep/probe"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )

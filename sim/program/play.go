@@ -8,7 +8,7 @@ import (
 	"runtime"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/world"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"lockstep/chaos/plan"
+	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
-	"lockstep/probe"
 	"lockstep/sim/clock"
 	"lockstep/sim/inside"
 	"lockstep/sim/world"

@@ -1,7 +1,7 @@
 package program
 
 import (
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/inside"
 	"lockstep/sim/world"
 )

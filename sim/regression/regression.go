@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lockstep/chaos/plan"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/program"

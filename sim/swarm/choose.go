@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/fault"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 )

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 )
 

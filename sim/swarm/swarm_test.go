@@ -22,9 +22,9 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
+	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 )

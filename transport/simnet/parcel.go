@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

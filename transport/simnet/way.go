@@ -3,7 +3,7 @@ package simnet
 import (
 	"time"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 

@@ -24,7 +24,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
-	"lockstep/probe/control"
+	"lockstep/internal/probe/control"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/skewed"
 	"lockstep/transport/quic"

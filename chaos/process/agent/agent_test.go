@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
-	"lockstep/probe/control"
 )
 
 // clock returns a clock that shows each moment twice.

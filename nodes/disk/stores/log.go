@@ -9,7 +9,7 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/types"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // filer opens the log's segments, including two kinds that raft-wal 0.4.0 leaves behind but cannot

@@ -16,7 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 var (

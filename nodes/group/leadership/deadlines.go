@@ -6,8 +6,8 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/lease"
-	"lockstep/probe"
 )
 
 const (

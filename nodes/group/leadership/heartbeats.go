@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/lease"
-	"lockstep/probe"
 )
 
 // HeartbeatDone receives the result of one heartbeat: the state Fine, Expiring or Unknown, NeedsAlive if the client has to

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/lease"
-	"lockstep/probe"
 )
 
 // lengthenAtOnce is how many sessions may have a pending Lengthen. The limit keeps this measure

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/lease"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/tracing"
-	"lockstep/probe"
 	"lockstep/transport/clocks"
 )
 

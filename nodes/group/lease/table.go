@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Instant is a reading of the node's monotonic clock, as the time since some fixed moment.

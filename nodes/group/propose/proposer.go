@@ -12,11 +12,11 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
 	"lockstep/nodes/tracing"
-	"lockstep/probe"
 )
 
 // Config limits the queue and the size of an entry.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Config sets the timing and the queue of quorum checks.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // clampCommit implements rule U7: an append proves that both logs are equal up to its last entry,

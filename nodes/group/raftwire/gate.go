@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // gate passes requests from other nodes to Raft and waits for the responses. Ordinary requests run

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // guard hides store errors and slow stores from Raft (rules U5 and U8). If Raft saw an error, it

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // anew tells the operator what to do about a disk that lost data which the node had acknowledged.

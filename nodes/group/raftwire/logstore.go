@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/internal/probe"
 	"lockstep/nodes/tracing"
-	"lockstep/probe"
 )
 
 // Raft discovers these interfaces by type assertion, and silently behaves differently without them

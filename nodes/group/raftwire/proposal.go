@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // Proposal is an entry that was proposed to Raft. All methods may be called from any goroutine.

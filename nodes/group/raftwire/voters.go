@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // voters lets Raft vote for the candidate with the longer log in two cases in which it could

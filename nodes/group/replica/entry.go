@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"lockstep/engine"
-	"lockstep/probe"
+	"lockstep/internal/probe"
 )
 
 // entryVersion is the first byte of an entry's data.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/raftwire"
-	"lockstep/probe"
 )
 
 // DigestEvery is the number of entries between two recorded digests of the state. Digests are

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
-	"lockstep/probe"
 )
 
 // Hub keeps the latest events of the node's own log. It numbers events in the order in which this

@@ -12,8 +12,8 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/wire"
-	"lockstep/probe"
 	"lockstep/transport"
 )
 

@@ -43,7 +43,7 @@ func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	require.NoError(t, err)
 	woven, err := os.ReadFile(overlay.Replace[filepath.Join(root, "a.go")])
 	require.NoError(t, err)
-	assert.Equal(t, `package a; import "lockstep/probe"
+	assert.Equal(t, `package a; import "lockstep/internal/probe"
 
 func (c *counter) add(n int) {
 if probe.Active("too-few") {

@@ -69,7 +69,7 @@ func Weave(root, out string, mutants []Mutant) (Overlay, error) {
 		}
 	}
 	list := "package probe\n\nfunc init() { weave(" + strings.Join(names, ", ") + ") }\n"
-	return o, write("probe/woven.go", []byte(list))
+	return o, write("internal/probe/woven.go", []byte(list))
 }
 
 // Write stores the overlay as `go build -overlay` reads it.
@@ -106,8 +106,8 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 		}
 	}
 	var inserted []insertion
-	if !slices.ContainsFunc(parsed.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"lockstep/probe"` }) {
-		inserted = append(inserted, insertion{set.Position(parsed.Name.End()).Offset, `; import "lockstep/probe"`})
+	if !slices.ContainsFunc(parsed.Imports, func(i *ast.ImportSpec) bool { return i.Path.Value == `"lockstep/internal/probe"` }) {
+		inserted = append(inserted, insertion{set.Position(parsed.Name.End()).Offset, `; import "lockstep/internal/probe"`})
 	}
 	for _, c := range changes {
 		f := functions[c.function]

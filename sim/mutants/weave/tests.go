@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/mutants/catalog"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/probe"
+	"lockstep/internal/probe"
 	"lockstep/sim/mutants/catalog"
 )
 

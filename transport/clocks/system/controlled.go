@@ -5,7 +5,7 @@ package system
 import (
 	"time"
 
-	"lockstep/probe/control"
+	"lockstep/internal/probe/control"
 	"lockstep/transport/clocks"
 	"lockstep/transport/clocks/skewed"
 )

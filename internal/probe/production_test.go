@@ -18,7 +18,7 @@ import (
 const sentinel = "lockstep: this build has probes"
 
 // symbols matches the symbols of this package and of mutants.
-var symbols = regexp.MustCompile(`lockstep/probe(/control)?\.|lockstep/.*[.)][mM]utant\w*\b`)
+var symbols = regexp.MustCompile(`lockstep/internal/probe(/control)?\.|lockstep/.*[.)][mM]utant\w*\b`)
 
 func TestProductionHasNoProbes(t *testing.T) {
 	if testing.Short() {
@@ -26,7 +26,7 @@ func TestProductionHasNoProbes(t *testing.T) {
 	}
 	for _, command := range []string{"lockstepd", "lockstep"} {
 		t.Run(command, func(t *testing.T) {
-			binary := build(t, "../cmd/"+command)
+			binary := build(t, "../../cmd/"+command)
 			assert.Empty(t, symbols.FindAllString(names(t, binary), -1), "symbols")
 			content, err := os.ReadFile(binary)
 			require.NoError(t, err)
@@ -47,9 +47,9 @@ func TestProbesAreFoundWhereTheyAre(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: builds binaries")
 	}
-	binary := build(t, "-tags", "probes", "../cmd/lockstepd")
+	binary := build(t, "-tags", "probes", "../../cmd/lockstepd")
 	found := symbols.FindAllString(names(t, binary), -1)
-	assert.Contains(t, found, "lockstep/probe.")
+	assert.Contains(t, found, "lockstep/internal/probe.")
 }
 
 func build(t *testing.T, arguments ...string) (binary string) {

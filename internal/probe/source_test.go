@@ -23,7 +23,7 @@ type uses map[string][]string
 func sources(t *testing.T) (reached uses) {
 	t.Helper()
 	reached = uses{}
-	require.NoError(t, filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir("../..", func(file string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -36,7 +36,7 @@ func sources(t *testing.T) (reached uses) {
 		if err != nil {
 			return err
 		}
-		folder := strings.TrimPrefix(path.Dir(filepath.ToSlash(file)), "../")
+		folder := strings.TrimPrefix(path.Dir(filepath.ToSlash(file)), "../../")
 		ast.Inspect(parsed, func(n ast.Node) bool {
 			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 1 && ofProbe(call.Fun) == "Reached" {
 				reached.add(call.Args[0], folder)

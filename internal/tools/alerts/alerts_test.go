@@ -19,7 +19,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-const packaging = "../../packaging/"
+const packaging = "../../../packaging/"
 
 var grammar = parser.NewParser(parser.Options{})
 
@@ -122,7 +122,7 @@ func fires(t *testing.T, engine *promql.Engine, given series, r rule, at time.Du
 // that table with the metrics of the nodes.
 func metrics(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/reference.md")
+	page, err := os.ReadFile("../../../docs/reference.md")
 	require.NoError(t, err)
 	found := map[string][]string{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `(lockstep_\\w+)` \\| (\\w+) \\| ([^|]*) \\|").FindAllStringSubmatch(string(page), -1) {

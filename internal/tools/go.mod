@@ -1,4 +1,4 @@
-module lockstep/tools
+module lockstep/internal/tools
 
 go 1.26.7
 

@@ -1,4 +1,4 @@
-module lockstep/tools/alerts
+module lockstep/internal/tools/alerts
 
 go 1.26.7
 

@@ -1,4 +1,4 @@
-module lockstep/tools/peers
+module lockstep/internal/tools/peers
 
 go 1.26.0
 
