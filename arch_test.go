@@ -43,9 +43,8 @@ var rules = []rule{
 	{"chaos/plan", []string{"chaos/fault", "chaos/field", "chaos/random"}, "a plan only says what happens"},
 	{"chaos/nemesis", []string{"chaos/plan", "chaos/fault", "chaos/random", "linearizability/history"}, "it injects the faults of a plan, whatever the target is"},
 	{"chaos", []string{"chaos/...", "client/...", "internal/...", "transport/...", "api/...", "internal/probe", "linearizability/..."}, "clients and their recorders need no server"},
-	{"sim", []string{"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe"}, "the simulator needs no command and no root package"},
-	{".", []string{"client/...", "internal/locate", "api/...", "transport/..."}, "the root package is the client with QUIC"},
-	{"docs/examples", []string{"."}, "examples import what users import"},
+	{"sim", []string{"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe"}, "the simulator needs no command"},
+	{"docs/examples", []string{"client"}, "examples import what users import"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},
 	{"e2e", nil, ""},
@@ -86,7 +85,7 @@ var forbidden = []struct{ folder, except, imported, why string }{
 	{"nodes", "nodes/disk", "go.etcd.io/bbolt", "only nodes/disk may reach a disk, and this does not compile for the simulator"},
 	{"nodes/audit", "", "os", "the files of the audit log are handed in: the simulator has none"},
 	{"nodes", "nodes/disk", "net", "only a Network that is handed in may reach a socket"},
-	{"client", "", "lockstep/transport/quic", "the client takes a Network; the root package brings QUIC"},
+	{"client", "client/open.go", "lockstep/transport/quic", "the client takes a Network; only Open brings QUIC"},
 	{"client", "", "net", "the client takes a Network"},
 	{"engine", "", "os", "the engine does no I/O"},
 	{"engine", "", "net", "the engine does no I/O"},
@@ -110,16 +109,13 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		require.False(t, home.folder == "nodes" && folder != "nodes", "%s: no rule for %q; say here what this part of a node may import", file, folder)
 		seen[home.folder]++
 		for _, f := range forbidden {
-			if inside(folder, f.folder) && (f.except == "" || !inside(folder, f.except)) && imported == f.imported {
+			if inside(folder, f.folder) && (f.except == "" || !inside(file, f.except)) && imported == f.imported {
 				t.Errorf("%s imports %s: %s", file, imported, f.why)
 			}
 		}
-		target, ours := strings.CutPrefix(imported+"/", "lockstep/")
+		target, ours := strings.CutPrefix(imported, "lockstep/")
 		if !ours || home.may == nil {
 			return
-		}
-		if target = strings.TrimSuffix(target, "/"); target == "" {
-			target = "."
 		}
 		for _, may := range home.may {
 			if parent, all := strings.CutSuffix(may, "/..."); target == may || all && inside(target, parent) {
@@ -169,14 +165,14 @@ func forEachImport(t *testing.T, visit func(file, imported string)) {
 // ruleOf returns the rule of the longest folder that contains the given one.
 func ruleOf(folder string) (found *rule) {
 	for i, r := range rules {
-		if (folder == r.folder || r.folder != "." && inside(folder, r.folder)) && (found == nil || len(r.folder) > len(found.folder)) {
+		if inside(folder, r.folder) && (found == nil || len(r.folder) > len(found.folder)) {
 			found = &rules[i]
 		}
 	}
 	return found
 }
 
-// inside tells whether a folder is the parent or lies below it. "." is the whole project.
+// inside tells whether a folder or file is the parent or lies below it. "." is the whole project.
 func inside(folder, parent string) bool {
 	return folder == parent || parent == "." || strings.HasPrefix(folder, parent+"/")
 }

@@ -49,30 +49,20 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 	}
 }
 
-// Programs that lock, list and watch import package lockstep, not lockstep/client as well.
-func TestClientPageNeedsOneImportForTheClient(t *testing.T) {
-	page, err := os.ReadFile("docs/client.md")
-	require.NoError(t, err)
-	found := snippet.Blocks("docs/client.md", string(page))
-	require.NotEmpty(t, found)
-	for _, block := range found {
-		assert.NotRegexp(t, `\bclient\.[A-Z]|"lockstep/client"`, block.Code)
-	}
-}
-
 // Each of these mistakes is found, and where it is.
 func TestWrongDocumentedCodeIsFound(t *testing.T) {
+	named := clientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{
-		"program":        {"\n```go\npackage main\n\nimport \"lockstep\"\n\nfunc main() { lockstep.Close() }\n```\n", "page.md:7: undefined: lockstep.Close"},
+		"program":        {"\n```go\npackage main\n\nimport \"lockstep/client\"\n\nfunc main() { client.Close() }\n```\n", "page.md:7: undefined: client.Close"},
 		"piece":          {"text\n```go\ngrant, err := lock.Acquire(ctx, 5)\n```\n", "page.md:3:"},
 		"syntax":         {"```go\nif x { … }\n```\n", "page.md:2:"},
-		"unknown name":   {"Use `lockstep.Inside(lockstep.ModeShared)`.", "page.md:1: undefined: lockstep.Inside"},
-		"wrong argument": {"\n\nUse `lockstep.WithPermits(\"2\", 5)`.", "page.md:3:"},
-		"unknown error":  {"It fails with `ErrForgotten`.", "undefined: lockstep.ErrForgotten"},
+		"unknown name":   {"Use `client.Inside(client.ModeShared)`.", "page.md:1: undefined: client.Inside"},
+		"wrong argument": {"\n\nUse `client.WithPermits(\"2\", 5)`.", "page.md:3:"},
+		"unknown error":  {"It fails with `ErrForgotten`.", "undefined: client.ErrForgotten"},
 		"unknown method": {"See `Grant.Forget`.", "page.md:1: v.Forget undefined"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			found := compile(t, append(blocks("page.md", c.text), mentions("page.md", c.text, clientTypes(t))...))
+			found := compile(t, append(blocks("page.md", c.text), mentions("page.md", c.text, named)...))
 			require.NotEmpty(t, found)
 			assert.ErrorContains(t, found[0], c.problem)
 		})
@@ -97,9 +87,9 @@ func mentions(page, text string, named map[string]bool) []string {
 	for _, m := range inline.FindAllStringSubmatchIndex(text, -1) {
 		code, line := text[m[2]:m[3]], 1+strings.Count(text[:m[2]], "\n")
 		if parts := member.FindStringSubmatch(code); parts != nil && named[parts[1]] {
-			sources = append(sources, piece(page, line, fmt.Sprintf("func(v *lockstep.%s) { use(v.%s) }(nil)", parts[1], parts[2])))
+			sources = append(sources, piece(page, line, fmt.Sprintf("func(v *client.%s) { use(v.%s) }(nil)", parts[1], parts[2])))
 		} else if failure.MatchString(code) {
-			sources = append(sources, piece(page, line, "use(lockstep."+code+")"))
+			sources = append(sources, piece(page, line, "use(client."+code+")"))
 		} else if apiCall.MatchString(code) {
 			sources = append(sources, piece(page, line, "use("+code+")"))
 		}
@@ -165,18 +155,16 @@ func compiled(t *testing.T, packages []string) importer.Lookup {
 	return func(path string) (io.ReadCloser, error) { return os.Open(files[path]) }
 }
 
-// clientTypes are the types of the root package that names.go takes from package client.
+// clientTypes are the types that package client exports.
 func clientTypes(t *testing.T) map[string]bool {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), "names.go", nil, parser.SkipObjectResolution)
+	const path = "lockstep/client"
+	client, err := importer.ForCompiler(token.NewFileSet(), "gc", compiled(t, []string{path})).Import(path)
 	require.NoError(t, err)
 	names := map[string]bool{}
-	ast.Inspect(file, func(n ast.Node) bool {
-		if spec, is := n.(*ast.TypeSpec); is {
-			names[spec.Name.Name] = true
-		}
-		return true
-	})
-	require.Contains(t, names, "Grant")
+	for _, name := range client.Scope().Names() {
+		_, names[name] = client.Scope().Lookup(name).(*types.TypeName)
+	}
+	require.True(t, names["Grant"])
 	return names
 }

@@ -55,10 +55,13 @@ type Client struct {
 	nextKey int
 }
 
-// Open connects to the cluster and returns when a node has answered, or at once with Config.InBackground. It fails with ErrUnavailable
+// New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It opens
+// no socket and no file.
+//
+// New returns when a node has answered, or at once with Config.InBackground. It fails with ErrUnavailable
 // if no node answers before ctx or the RequestTimeout ends. It fails at once with ErrNotPermitted,
 // ReasonWrongCluster or ReasonVersion if every node that answers refuses this client.
-func Open(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
+func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
 		return nil, err
 	}
@@ -87,11 +90,6 @@ func Open(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 
 // awaitFirst returns when the first connection is established.
 func (c *Client) awaitFirst(ctx context.Context) error {
-	select {
-	case <-c.links[0].begun: // the RequestTimeout counts from here
-	case <-ctx.Done():
-		return ofOperation(opOpen, "", unavailable(fmt.Errorf("no turn to connect: this process opens many connections at once: %w", context.Cause(ctx))))
-	}
 	if c.cfg.RequestTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = c.withTimeout(ctx, c.cfg.RequestTimeout)

@@ -40,7 +40,7 @@ func (c *cluster) connect(t *testing.T, change ...func(*client.Config)) (*client
 	for _, f := range change {
 		f(&cfg)
 	}
-	cl, err := client.Open(t.Context(), cfg, client.Deps{
+	cl, err := client.New(t.Context(), cfg, client.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, c.clients)),
 	})
 	require.NoError(t, err)

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"math/rand/v2"
@@ -12,7 +11,7 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// Config configures a Client: the cluster, its connections and its timeouts.
+// Config configures a Client for New: the cluster, its connections and its timeouts. Open fills it from its options.
 type Config struct {
 	// Endpoints lists the addresses of at least one node of the cluster. The client learns the
 	// other addresses from the nodes.
@@ -28,7 +27,7 @@ type Config struct {
 	// Agent is the name and version of the program, for the nodes' logs and as the label of the
 	// client's own session. It may be empty, and has at most 256 bytes.
 	Agent string
-	// InBackground lets Open return at once, also while no node answers. The client connects in the background, and
+	// InBackground lets New return at once, also while no node answers. The client connects in the background, and
 	// requests wait for that as they wait for an answer. What is wrong with the cluster or the certificate shows only then.
 	InBackground bool
 	// Connections is the number of connections that the sessions are spread over, 1 to
@@ -67,7 +66,7 @@ func DefaultConfig(endpoints ...string) Config {
 	}
 }
 
-// opOpen is the operation in the errors of Open.
+// opOpen is the operation in the errors of Open and New.
 const opOpen = "open"
 
 // Validate returns an error that lists everything wrong with the configuration.
@@ -111,7 +110,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Deps holds the client's dependencies on its environment.
+// Deps holds the client's dependencies on its environment, for New. Open takes those of the machine.
 type Deps struct {
 	// Network connects to the nodes.
 	Network transport.Network
@@ -126,11 +125,6 @@ type Deps struct {
 	// Closed, if not nil, is called once, when the client is closed and no longer uses the other
 	// dependencies.
 	Closed func()
-	// Turn, if not nil, is called before the client dials a node, and returns when the dial may begin. The
-	// timeouts count from then. again means that the client has already chosen another node, which has not
-	// answered yet or has failed, or whose turn has not come. The client calls end once, when the dial is
-	// over. With Turn, the clients of a process can avoid connecting all at once.
-	Turn func(ctx context.Context, again bool) (end func(connected bool), err error)
 	// Endpoints, if not nil, returns where the nodes are now, or nil if that is unknown. The client calls it when no node has
 	// answered at any address that it knows: perhaps the cluster was restored elsewhere.
 	Endpoints func() []string

@@ -40,10 +40,10 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	launched, ended := 0, 0
 	launch := func() {
 		if launched < len(candidates) {
-			address, again := candidates[launched], launched > 0
+			address := candidates[launched]
 			launched++
 			go func() {
-				c, err := l.openInTurn(ctx, address, again)
+				c, err := l.openConn(ctx, address)
 				results <- dialled{c, err}
 			}()
 		}
@@ -198,7 +198,7 @@ func (l *link) reach(n *conn, g goal) *conn {
 	var better *conn
 	var err error
 	if g.leader != "" {
-		better, err = l.openInTurn(l.ctx, g.leader, false /* again */)
+		better, err = l.openConn(l.ctx, g.leader)
 	} else {
 		better, err = l.connect(l.ctx, n.address)
 	}

@@ -1,18 +1,30 @@
 // Package client is the Go client of the Lockstep lock service.
 //
-// A [Client] keeps a few connections to the cluster and finds the leader. It retries interrupted
-// requests so that each request takes effect exactly once. A [Session] is the client's lease on the
-// service; background heartbeats keep it alive. A [Lock] is a handle on a path, and a [Grant] is
-// one acquisition of a lock:
+// [Open] connects to a cluster. Without options it uses the machine's configuration file, or else the
+// endpoints and certificates that `lockstepd dev` wrote to ./data. [Client.Do] runs a function under a lock:
 //
-//	session, err := c.NewSession(ctx)
-//	lock := session.Lock("/orders/eu/42")
-//	grant, err := lock.Acquire(ctx)
+//	c, err := client.Open(ctx)
 //	if err != nil {
 //		return err
 //	}
-//	defer grant.Release(context.WithoutCancel(ctx))
-//	return write(grant.Context(), grant.Token(), grant.Floor())
+//	defer c.Close()
+//	return c.Do(ctx, "/orders/eu/42", func(ctx context.Context, g *client.Grant) error {
+//		return process(ctx, g.Token(), g.Floor())
+//	})
+//
+// # Where to look
+//
+// `go doc lockstep/client.Client` lists the methods of a type, and `go doc lockstep/client.Client.Do` describes one.
+//
+//   - A [Client] keeps a few connections to the cluster and finds the leader. It retries interrupted requests so that
+//     each takes effect exactly once. One client serves all goroutines of a program. It also lists and watches locks.
+//   - A [Grant] is one acquisition of a lock. [Client.Acquire] returns one, and a [LockOption] sets its mode or a limit.
+//   - A [Session] is a lease on the service, which background heartbeats keep alive. Do and Acquire use one that the
+//     client keeps. [Client.NewSession] opens another, for locks that must live and die together.
+//   - A [Lock] is a session's handle on a path, and [Locks] is one on several paths.
+//   - [Admin] has the calls of operators.
+//
+// The packages election, semaphore, rwlock and barrier, below this one, are recipes that are made of locks.
 //
 // # Validity
 //
@@ -33,9 +45,7 @@
 //
 // # Errors
 //
-// Every error is one of eight, such as [ErrHeld], and many have a [Reason]. errors.Is finds both, and
+// Every error is one of [ErrHeld], [ErrTimeout], [ErrLost], [ErrSessionExpired], [ErrOutcomeUnknown],
+// [ErrUnavailable], [ErrNotPermitted] and [ErrInvalid], and many have a [Reason]. errors.Is finds both, and
 // errors.As finds the details in an [*Error].
-//
-// This package takes a transport.Network and three clocks; it opens no sockets or files itself.
-// Package lockstep, at the module's root, provides QUIC and certificates.
 package client

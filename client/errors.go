@@ -38,7 +38,7 @@ var (
 
 // Reason says more precisely why a request failed. errors.Is finds it in an error:
 //
-//	errors.Is(err, lockstep.ReasonDeadlock)
+//	errors.Is(err, client.ReasonDeadlock)
 type Reason string
 
 // Error returns the reason as a sentence, which may change between versions.

@@ -13,7 +13,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// exampleCluster is a cluster of three nodes inside this process. Programs call lockstep.Open.
+// exampleCluster is a cluster of three nodes inside this process. Programs call client.Open.
 var exampleCluster = sync.OnceValue(func() *nodestest.Cluster {
 	cluster := nodestest.Start(outsideTests{}, nodestest.Config{})
 	cluster.Leader()
@@ -26,7 +26,7 @@ func connect() *client.Client {
 	cluster := exampleCluster()
 	network, _ := cluster.Client("operator")
 	exampleClients++
-	c, err := client.Open(context.Background(), client.DefaultConfig(cluster.Addresses()...), client.Deps{
+	c, err := client.New(context.Background(), client.DefaultConfig(cluster.Addresses()...), client.Deps{
 		Network: network, Clocks: cluster.Clocks(), Rand: rand.New(rand.NewPCG(99, exampleClients)),
 	})
 	if err != nil {

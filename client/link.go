@@ -28,9 +28,6 @@ type link struct {
 	// node, if anybody listens.
 	ready    chan struct{}
 	failures chan dialRound
-	// begun is closed when the first attempt to connect begins. begin closes it.
-	begun chan struct{}
-	begin func()
 	// found delivers a connection that is better than the current one.
 	found   chan *conn
 	watches *watchHub
@@ -61,11 +58,7 @@ func newLink(c *Client, index int) *link {
 	l := &link{
 		client: c, index: index, ctx: c.ctx,
 		ready: make(chan struct{}), failures: make(chan dialRound, 1), found: make(chan *conn),
-		sessions: make(map[SessionID]*Session), begun: make(chan struct{}),
-	}
-	l.begin = sync.OnceFunc(func() { close(l.begun) })
-	if c.deps.Turn == nil {
-		l.begin()
+		sessions: make(map[SessionID]*Session),
 	}
 	l.watches = newWatchHub(l)
 	return l

@@ -129,7 +129,7 @@ func TestOpenFailsAtOnceWhereNothingHelps(t *testing.T) {
 		open := func(host string, who simnet.Identity, change func(*Config)) error {
 			cfg := DefaultConfig("n1:1", "n2:1")
 			change(&cfg)
-			c, err := Open(t.Context(), cfg, Deps{
+			c, err := New(t.Context(), cfg, Deps{
 				Network: s.net.Host(host, who), Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if c != nil {
@@ -163,7 +163,7 @@ func TestConfigIsValidated(t *testing.T) {
 			cfg := DefaultConfig("n1:1")
 			change(&cfg)
 			require.ErrorIs(t, cfg.Validate(), ErrInvalid)
-			_, err := Open(t.Context(), cfg, Deps{})
+			_, err := New(t.Context(), cfg, Deps{})
 			require.ErrorIs(t, err, ErrInvalid)
 		})
 	}

@@ -57,7 +57,7 @@ func TestClientOpensWhileNobodyAnswers(t *testing.T) {
 		network, _ := c.Client("operator")
 		cfg := client.DefaultConfig(c.Addresses()...)
 		cfg.InBackground = true
-		cl, err := client.Open(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
+		cl, err := client.New(t.Context(), cfg, client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))})
 		require.NoError(t, err)
 		defer cl.Close()
 		_, err = cl.NewSession(t.Context())

@@ -69,7 +69,7 @@ func (s *service) observed(t *testing.T, host string) (*Client, *notebook) {
 	t.Helper()
 	n := &notebook{start: mono.Now(), requests: make(map[traffic.Sending]bool)}
 	cfg := DefaultConfig(s.nodes[0].GetAddress())
-	c, err := Open(t.Context(), cfg, Deps{
+	c, err := New(t.Context(), cfg, Deps{
 		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: realClocks(),
 		Rand: rand.New(rand.NewPCG(1, 2)), Observer: n,
 	})
@@ -208,7 +208,7 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		i := &interrupter{notebook: &notebook{start: mono.Now(), requests: make(map[traffic.Sending]bool)}}
-		c, err := Open(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
+		c, err := New(t.Context(), DefaultConfig(s.nodes[0].GetAddress()), Deps{
 			Network: s.net.Host("c", simnet.AsClient("c")), Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)), Observer: i,
 		})
 		require.NoError(t, err)

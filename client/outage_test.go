@@ -40,7 +40,7 @@ func TestClientAsksForTheEndpointsAgain(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		network, _ := c.Client("operator")
 		asked := 0
-		cl, err := client.Open(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
+		cl, err := client.New(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, 1)),
 			Endpoints: func() []string {
 				if asked++; asked == 1 {
@@ -186,43 +186,8 @@ func TestSessionThatIsBeingEndedIsReplaced(t *testing.T) {
 func TestAgentIsAlsoALabel(t *testing.T) {
 	cfg := client.DefaultConfig("n1:1")
 	cfg.Agent = strings.Repeat("a", 257)
-	_, err := client.Open(t.Context(), cfg, client.Deps{Rand: rand.New(rand.NewPCG(1, 2))})
+	_, err := client.New(t.Context(), cfg, client.Deps{Rand: rand.New(rand.NewPCG(1, 2))})
 	require.ErrorContains(t, err, "Agent has 257 bytes")
-}
-
-func TestTimeoutsCountFromTheTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{})
-		c.Leader()
-		network, _ := c.Client("operator")
-		cfg := client.DefaultConfig(c.Addresses()...)
-		deps := client.Deps{Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2))}
-		open, ended := make(chan struct{}), make(chan bool, 10)
-		deps.Turn = func(ctx context.Context, _ bool) (func(bool), error) {
-			select {
-			case <-open:
-				return func(connected bool) { ended <- connected }, nil
-			case <-ctx.Done():
-				return nil, context.Cause(ctx)
-			}
-		}
-		mono.AfterFunc(10*cfg.RequestTimeout, func() { close(open) })
-		cl, err := client.Open(t.Context(), cfg, deps)
-		require.NoError(t, err)
-		assert.True(t, <-ended)
-		cl.Close()
-		<-mono.After(time.Second)
-
-		deps.Turn = func(ctx context.Context, _ bool) (func(bool), error) {
-			<-ctx.Done()
-			return nil, context.Cause(ctx)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_, err = client.Open(ctx, cfg, deps)
-		require.ErrorIs(t, err, client.ErrUnavailable)
-		require.ErrorContains(t, err, "many connections at once")
-	})
 }
 
 // searches is a log handler that counts how often a client looks for another node.
@@ -246,7 +211,7 @@ func TestNodesThatHaveBecomeDistantAreNotTakenForDeadAgainAndAgain(t *testing.T)
 		c.Leader()
 		network, host := c.Client("operator")
 		searches := &searches{Handler: slog.DiscardHandler}
-		cl, err := client.Open(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
+		cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(searches),
 		})
 		require.NoError(t, err)

@@ -60,7 +60,7 @@ func (s *service) connect(t *testing.T, host string, change ...func(*Config)) *p
 	for _, f := range change {
 		f(&cfg)
 	}
-	c, err := Open(t.Context(), cfg, Deps{
+	c, err := New(t.Context(), cfg, Deps{
 		Network: s.net.Host(host, simnet.AsClient(host)), Clocks: p.bent.clocks(),
 		Rand: rand.New(rand.NewPCG(1, uint64(len(host)))), Logger: slog.New(slog.DiscardHandler),
 	})

@@ -19,7 +19,7 @@ import (
 func BenchmarkAcquireRelease(b *testing.B) {
 	for _, sessions := range []int{1, 64} {
 		b.Run(map[int]string{1: "1 session", 64: "64 sessions"}[sessions], func(b *testing.B) {
-			c, err := Open(b.Context(), DefaultConfig("bench"), Deps{
+			c, err := New(b.Context(), DefaultConfig("bench"), Deps{
 				Network: echoNetwork{}, Clocks: realClocks(), Rand: rand.New(rand.NewPCG(1, 2)),
 			})
 			if err != nil {

@@ -17,7 +17,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/cmd/lockstepd/pki"
 	"lockstep/e2e/harness"
@@ -96,9 +95,9 @@ func attacked(b *testing.B, a attack) *harness.Cluster {
 }
 
 // as returns the options of a client with the certificate of a principal.
-func as(c *harness.Cluster, principal string) []lockstep.Option {
+func as(c *harness.Cluster, principal string) []client.Option {
 	file := func(name string) string { return filepath.Join(c.Data, principal, name) }
-	return []lockstep.Option{lockstep.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile))}
+	return []client.Option{client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile))}
 }
 
 // attacker starts a process that attacks until it is killed. cores is for the harmless one.
@@ -126,7 +125,7 @@ type suffered struct {
 }
 
 // measure takes and releases locks for a while, one every few milliseconds.
-func measure(b *testing.B, c *harness.Cluster, others *lockstep.Client, span time.Duration) (s suffered) {
+func measure(b *testing.B, c *harness.Cluster, others *client.Client, span time.Duration) (s suffered) {
 	b.Helper()
 	session, err := others.NewSession(b.Context())
 	require.NoError(b, err)
@@ -151,7 +150,7 @@ func measure(b *testing.B, c *harness.Cluster, others *lockstep.Client, span tim
 }
 
 // afterwards fails if others cannot do everything right after the attack, or if a node has ended.
-func afterwards(b *testing.B, c *harness.Cluster, others *lockstep.Client) {
+func afterwards(b *testing.B, c *harness.Cluster, others *client.Client) {
 	b.Helper()
 	for _, n := range c.Nodes {
 		require.False(b, n.Process.Ended(), "%s has ended: %s", n.Name, n.Process.Output())

@@ -22,7 +22,6 @@ import (
 
 	quicgo "github.com/quic-go/quic-go"
 
-	"lockstep"
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
 	"lockstep/cmd/lockstepd/pki"
@@ -154,10 +153,10 @@ func networkOf(dir string) (transport.Network, error) {
 }
 
 // client returns a client as users have it, with the attacker's certificate.
-func (h *hostile) client(ctx context.Context) (*lockstep.Client, error) {
+func (h *hostile) client(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
-	return lockstep.Open(ctx, lockstep.WithEndpoints(h.nodes...), lockstep.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
+	return client.Open(ctx, client.WithEndpoints(h.nodes...), client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
 // floods opens sessions and lists locks as fast as the nodes take the requests, reads half of the answers, and sends

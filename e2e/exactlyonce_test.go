@@ -14,7 +14,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -32,7 +31,7 @@ func TestEachCommandTakesEffectOnceWhileConnectionsAreCut(t *testing.T) {
 	var wg sync.WaitGroup
 	var counters [clients]*counter
 	for i := range counters {
-		cl := c.Client(t, lockstep.WithRequestTimeout(0))
+		cl := c.Client(t, client.WithRequestTimeout(0))
 		session, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel(fmt.Sprintf("counter %d", i)))
 		require.NoError(t, err)
 		counters[i] = &counter{client: cl, session: session, path: fmt.Sprintf("/e2e/count/%d", i)}
@@ -95,10 +94,10 @@ func cutAtRandom(t *testing.T, c *harness.Cluster, least int) {
 // counter acquires and releases one lock for one owner, and knows how many acquisitions must
 // remain.
 type counter struct {
-	client  *lockstep.Client
-	session *lockstep.Session
+	client  *client.Client
+	session *client.Session
 	path    string
-	grants  []*lockstep.Grant
+	grants  []*client.Grant
 	held    int
 	rounds  int
 }

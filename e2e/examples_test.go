@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
+	"lockstep/client"
 	"lockstep/docs/snippet"
 	"lockstep/e2e/harness"
 )
@@ -66,16 +66,16 @@ func TestClientPageRuns(t *testing.T) {
 	blocks := snippet.Blocks(clientPage, page)
 	require.Len(t, blocks, len(clientExamples), "clientExamples must say what each example prints")
 	commands := buildExamples(t, blocks)
-	client := c.Client(t)
+	other := c.Client(t)
 	for i, e := range clientExamples {
 		t.Run(e.name, func(t *testing.T) {
 			prints := regexp.MustCompile("^" + e.prints + "$")
 			command := commands[i]
 			// The page names certificates by their file names alone.
-			command.Dir, command.Env = filepath.Join(c.Data, "client"), []string{lockstep.EnvData + "=" + c.Data}
-			var held *lockstep.Grant
+			command.Dir, command.Env = filepath.Join(c.Data, "client"), []string{client.EnvData + "=" + c.Data}
+			var held *client.Grant
 			if e.held != "" {
-				held, err = client.Acquire(t.Context(), e.held)
+				held, err = other.Acquire(t.Context(), e.held)
 				require.NoError(t, err)
 			}
 			p := harness.Start(t, command)

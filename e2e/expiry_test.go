@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -43,7 +42,7 @@ func TestClientKilled(t *testing.T) {
 }
 
 type granted struct {
-	grant *lockstep.Grant
+	grant *client.Grant
 	at    time.Time
 }
 

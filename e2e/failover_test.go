@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -28,9 +27,9 @@ func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 
-	var shared [connections]*lockstep.Client
+	var shared [connections]*client.Client
 	for i := range shared {
-		shared[i] = c.Client(t, lockstep.WithRequestTimeout(0))
+		shared[i] = c.Client(t, client.WithRequestTimeout(0))
 	}
 	var validities harness.Validities
 	var over atomic.Bool
@@ -71,11 +70,11 @@ func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 // worker is one client, with a session that repeatedly acquires one lock.
 type worker struct {
 	name       string
-	client     *lockstep.Client
+	client     *client.Client
 	path       string
 	validities *harness.Validities
 	lost       *atomic.Int32
-	session    *lockstep.Session
+	session    *client.Session
 }
 
 // round acquires the lock, holds it briefly and releases it. If the lock or the session is lost,
@@ -118,13 +117,13 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cl := c.Client(t, lockstep.WithRequestTimeout(0))
+	cl := c.Client(t, client.WithRequestTimeout(0))
 	first, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel("first"))
 	require.NoError(t, err)
 	second, err := cl.NewSession(ctx, client.WithTTL(time.Minute), client.WithLabel("second"))
 	require.NoError(t, err)
 
-	var grants []*lockstep.Grant
+	var grants []*client.Grant
 	for i := range 8 {
 		lock := first.Lock(fmt.Sprintf("/e2e/%d", i))
 		if i%2 == 1 {
@@ -138,7 +137,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 	require.NoError(t, err)
 	_, err = first.Lock("/e2e/twice", client.WithOwner(7)).Acquire(ctx)
 	require.NoError(t, err)
-	waited := make(chan *lockstep.Grant, 4)
+	waited := make(chan *client.Grant, 4)
 	for i := range 4 {
 		go func() {
 			g, err := second.Lock(fmt.Sprintf("/e2e/%d", i)).Acquire(ctx)
@@ -163,7 +162,7 @@ func TestAllNodesKilledAtOnceAndRestarted(t *testing.T) {
 	after := picture(t, cl)
 	require.Equal(t, before, after)
 
-	require.True(t, again.Held() || first.State() != lockstep.StateAlive)
+	require.True(t, again.Held() || first.State() != client.StateAlive)
 	for i := range 4 {
 		require.NoError(t, grants[i].Release(ctx))
 	}
@@ -202,7 +201,7 @@ func TestNodesDown(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cl := c.Client(t, lockstep.WithRequestTimeout(3*time.Second))
+	cl := c.Client(t, client.WithRequestTimeout(3*time.Second))
 	session, err := cl.NewSession(ctx, client.WithTTL(time.Minute))
 	require.NoError(t, err)
 	lock := session.Lock("/e2e/down")

@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -71,7 +70,7 @@ func runHolder() error {
 	if err != nil {
 		return err
 	}
-	c, err := lockstep.Open(ctx)
+	c, err := client.Open(ctx)
 	if err != nil {
 		return err
 	}
@@ -95,7 +94,7 @@ func runHolder() error {
 }
 
 // observe reports the grant's validity, and never returns.
-func observe(grant *lockstep.Grant, commands <-chan string) {
+func observe(grant *client.Grant, commands <-chan string) {
 	tick := time.NewTicker(2 * time.Millisecond)
 	var valid time.Time
 	last := time.Now()
@@ -122,7 +121,7 @@ func observe(grant *lockstep.Grant, commands <-chan string) {
 }
 
 // put writes to the resource without checking the grant's validity.
-func put(grant *lockstep.Grant) string {
+func put(grant *client.Grant) string {
 	body := strings.NewReader(fmt.Sprintf("%v %v late", grant.Token(), grant.Floor()))
 	response, err := http.Post(os.Getenv(envResource), "text/plain", body)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -80,7 +79,7 @@ func hold(b *testing.B, c *harness.Cluster, n int) {
 	cl := c.Client(b)
 	const most = 100_000 // locks of one session
 	for first := 0; first < n; first += most {
-		session, err := cl.NewSession(b.Context(), lockstep.WithTTL(24*time.Hour))
+		session, err := cl.NewSession(b.Context(), client.WithTTL(24*time.Hour))
 		require.NoError(b, err)
 		var next atomic.Int64
 		next.Store(int64(first))
@@ -110,7 +109,7 @@ func hold(b *testing.B, c *harness.Cluster, n int) {
 
 // waits repeats do until a client has made enough requests meanwhile. It returns how long each of them took, in
 // ascending order.
-func waits(b *testing.B, session *lockstep.Session, do func()) (took []time.Duration) {
+func waits(b *testing.B, session *client.Session, do func()) (took []time.Duration) {
 	b.Helper()
 	var made atomic.Int64
 	var over atomic.Bool

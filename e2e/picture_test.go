@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -21,11 +20,11 @@ type state struct {
 	Locks     []client.LockInfo
 	Waiters   []client.WaiterInfo
 	Sessions  []client.SessionInfo
-	LastToken lockstep.Token
+	LastToken client.Token
 }
 
 // picture reads the state linearizably, without values that merely change with time.
-func picture(t *testing.T, c *lockstep.Client) state {
+func picture(t *testing.T, c *client.Client) state {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
+	"lockstep/client"
 	"lockstep/client/fence"
 )
 
@@ -32,7 +32,7 @@ func startResource(t *testing.T) *resource {
 	r := &resource{guard: fence.New(&fence.Memory{})}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		body, _ := io.ReadAll(q.Body)
-		var token, floor lockstep.Token
+		var token, floor client.Token
 		fields := strings.Fields(string(body))
 		if len(fields) != 3 || token.UnmarshalText([]byte(fields[0])) != nil || floor.UnmarshalText([]byte(fields[1])) != nil {
 			http.Error(w, "token floor value", http.StatusBadRequest)
@@ -49,7 +49,7 @@ func startResource(t *testing.T) *resource {
 	return r
 }
 
-func (r *resource) put(ctx context.Context, token, floor lockstep.Token, value string) error {
+func (r *resource) put(ctx context.Context, token, floor client.Token, value string) error {
 	return r.guard.Do(ctx, "the resource", token, floor, func(context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -65,7 +65,7 @@ func (r *resource) content() string {
 }
 
 // write writes to the resource as a client in this process.
-func (r *resource) write(t *testing.T, g *lockstep.Grant, value string) {
+func (r *resource) write(t *testing.T, g *client.Grant, value string) {
 	t.Helper()
 	require.NoError(t, r.put(t.Context(), g.Token(), g.Floor(), value))
 }

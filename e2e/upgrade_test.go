@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/e2e/harness"
 )
@@ -257,7 +256,7 @@ func (u *upgrade) load(t *testing.T) (stop func()) {
 	var validities harness.Validities
 	var workers sync.WaitGroup
 	for i := range 4 {
-		cl := u.Client(t, lockstep.WithRequestTimeout(0))
+		cl := u.Client(t, client.WithRequestTimeout(0))
 		session, err := cl.NewSession(ctx, client.WithTTL(ttl))
 		require.NoError(t, err)
 		w := worker{name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), validities: &validities, lost: &lost, session: session}

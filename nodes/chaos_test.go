@@ -111,7 +111,7 @@ func runChaos(t *testing.T, seed uint64) {
 	for i := range chaosWorkers {
 		network, host := c.Client("worker")
 		hosts = append(hosts, host)
-		cl, err := client.Open(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
+		cl, err := client.New(ctx, client.DefaultConfig(c.Addresses()...), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(seed, uint64(100+i))),
 			Logger: slog.New(slog.DiscardHandler),
 		})

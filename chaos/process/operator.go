@@ -80,7 +80,7 @@ func (w *Cluster) operate(ctx context.Context) (*client.Client, func(), error) {
 	}
 	settings := client.DefaultConfig(endpoints...)
 	settings.Cluster, settings.Agent = clusterName, operator
-	c, err := client.Open(ctx, settings, client.Deps{
+	c, err := client.New(ctx, settings, client.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, 0), Logger: logger,
 	})
 	if err != nil {

@@ -124,7 +124,7 @@ func Example() {
 	double := barrier.NewDouble("/example/steps", 2)
 	var both sync.WaitGroup
 	for range 2 {
-		c, _ := cluster.Connect(clienttest.Outside{}) // programs call lockstep.Open
+		c, _ := cluster.Connect(clienttest.Outside{}) // programs call client.Open
 		session, _ := c.NewSession(ctx)
 		both.Go(func() {
 			defer session.End(ctx)

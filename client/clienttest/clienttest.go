@@ -38,7 +38,7 @@ func (c *Cluster) Connect(tb testing.TB) (*client.Client, string) {
 func (c *Cluster) ConnectAs(tb testing.TB, principal string) (*client.Client, string) {
 	tb.Helper()
 	network, host := c.Client(principal)
-	cl, err := client.Open(context.Background(), client.DefaultConfig(c.Addresses()...), client.Deps{
+	cl, err := client.New(context.Background(), client.DefaultConfig(c.Addresses()...), client.Deps{
 		Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, c.clients.Add(1))),
 	})
 	if err != nil {

@@ -112,7 +112,7 @@ func TestCampaignThatFailsLeavesNobodyInLeadership(t *testing.T) {
 func Example() {
 	ctx := context.Background()
 	cluster := clienttest.Start(clienttest.Outside{}, nodestest.Config{})
-	c, _ := cluster.Connect(clienttest.Outside{}) // programs call lockstep.Open
+	c, _ := cluster.Connect(clienttest.Outside{}) // programs call client.Open
 	session, err := c.NewSession(ctx)
 	if err != nil {
 		fmt.Println(err)

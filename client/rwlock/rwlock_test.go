@@ -99,7 +99,7 @@ func TestErrorsOfTheFunctionsComeBack(t *testing.T) {
 // Read, and write only if what was read demands it.
 func Example() {
 	ctx := context.Background()
-	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // programs call lockstep.Open
+	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // programs call client.Open
 	defer session.End(ctx)
 	price := 17
 

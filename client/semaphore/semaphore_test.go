@@ -89,7 +89,7 @@ func TestWhatCanNeverBe(t *testing.T) {
 // At most two downloads at a time, on whichever machines they run.
 func Example() {
 	ctx := context.Background()
-	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // programs call lockstep.Open
+	session := clienttest.Start(clienttest.Outside{}, nodestest.Config{}).Session(clienttest.Outside{}) // programs call client.Open
 	defer session.End(ctx)
 	downloads := semaphore.New(session, "/downloads", 2)
 

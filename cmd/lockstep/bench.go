@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/bench"
 	"lockstep/cmd/lockstep/latency"
@@ -183,7 +182,7 @@ func (a *app) startCluster(ctx context.Context, binary string) (stop func(), err
 		_ = os.RemoveAll(dir)
 	}
 	a.data, a.endpoints, a.ca, a.cert, a.key = data, nil, "", "", ""
-	for _, name := range []string{lockstep.EnvEndpoints, lockstep.EnvCA, lockstep.EnvCert, lockstep.EnvKey} {
+	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey} {
 		_ = os.Unsetenv(name) // they point to another cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep"
+	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/internal/clientfile"
@@ -123,7 +123,7 @@ func (a *app) clusters() (*clientfile.Clusters, error) {
 
 // edit changes the configuration file, and reports what change has done.
 func (a *app) edit(change func(*clientfile.Edit) (done string, err error)) error {
-	name := cmp.Or(a.config, os.Getenv(lockstep.EnvConfig), clientfile.User())
+	name := cmp.Or(a.config, os.Getenv(client.EnvConfig), clientfile.User())
 	if name == "" {
 		return usage("lockstep config: this user has no home directory: name the file with --config")
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/lockstepd/pki"
@@ -23,12 +22,12 @@ import (
 // valid for the given time. No variable names a cluster.
 func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	t.Helper()
-	for _, name := range []string{lockstep.EnvEndpoints, lockstep.EnvCA, lockstep.EnvCert, lockstep.EnvKey, lockstep.EnvData, lockstep.EnvCluster} {
+	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey, client.EnvData, client.EnvCluster} {
 		t.Setenv(name, "")
 	}
 	home := t.TempDir()
 	// The machine may have a file for all users.
-	t.Setenv(lockstep.EnvConfig, filepath.Join(home, "client.yaml"))
+	t.Setenv(client.EnvConfig, filepath.Join(home, "client.yaml"))
 	t.Chdir(home)
 	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
 	authority, err := pki.Authority("pki")
@@ -147,6 +146,6 @@ func TestBenchUsesTheDataDirectoryOfItsCluster(t *testing.T) {
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
 	assert.Equal(t, "data", (&app{data: "data"}).dataDir())
 	assert.Empty(t, (&app{}).dataDir(), "the configuration file names another cluster")
-	t.Setenv(lockstep.EnvConfig, os.DevNull)
+	t.Setenv(client.EnvConfig, os.DevNull)
 	assert.Equal(t, "data", (&app{}).dataDir())
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/socket"
 )
@@ -29,11 +28,11 @@ func TestEnvironmentReplacesLockVariables(t *testing.T) {
 		{"LOCKSTEP_FLOOR_100", false},
 		{"LOCKSTEP_MODE", false},
 		{"LOCKSTEP_PERMIT", false},
-		{lockstep.EnvEndpoints, true},
-		{lockstep.EnvCA, true},
-		{lockstep.EnvCert, true},
-		{lockstep.EnvKey, true},
-		{lockstep.EnvData, true},
+		{client.EnvEndpoints, true},
+		{client.EnvCA, true},
+		{client.EnvCert, true},
+		{client.EnvKey, true},
+		{client.EnvData, true},
 		{"LOCKSTEP_PATHS", true},
 		{"LOCKSTEP_TOKEN_FILE", true},
 		{"MY_LOCKSTEP_TOKEN", true},

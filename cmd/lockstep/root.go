@@ -16,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep"
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/manual"
@@ -197,26 +196,26 @@ func (a *app) openWith(ctx context.Context, connections int) (*client.Client, er
 	if a.timeout <= 0 {
 		return nil, usage("lockstep: --timeout %v is not positive: want a time such as 10s", a.timeout)
 	}
-	options := []lockstep.Option{lockstep.WithAgent(cmp.Or(a.label, version.Agent("lockstep"))), lockstep.WithRequestTimeout(a.timeout), lockstep.WithConnections(connections)}
+	options := []client.Option{client.WithAgent(cmp.Or(a.label, version.Agent("lockstep"))), client.WithRequestTimeout(a.timeout), client.WithConnections(connections)}
 	if a.data != "" {
-		options = append(options, lockstep.WithDataDir(a.data))
+		options = append(options, client.WithDataDir(a.data))
 	}
 	if a.ca != "" || a.cert != "" || a.key != "" {
-		options = append(options, lockstep.WithTLSFiles(a.ca, a.cert, a.key))
+		options = append(options, client.WithTLSFiles(a.ca, a.cert, a.key))
 	}
 	if a.config != "" {
-		options = append(options, lockstep.WithConfigFile(a.config))
+		options = append(options, client.WithConfigFile(a.config))
 	}
 	if a.cluster != "" {
-		options = append(options, lockstep.WithCluster(a.cluster))
+		options = append(options, client.WithCluster(a.cluster))
 	}
 	if a.anyNode && len(a.endpoints) > 0 {
-		options = append(options, lockstep.WithPreferredEndpoints())
+		options = append(options, client.WithPreferredEndpoints())
 	}
 	if a.verbose {
-		options = append(options, lockstep.WithLogger(slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+		options = append(options, client.WithLogger(slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))))
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	return lockstep.Open(ctx, append(options, lockstep.WithEndpoints(a.endpoints...))...)
+	return client.Open(ctx, append(options, client.WithEndpoints(a.endpoints...))...)
 }

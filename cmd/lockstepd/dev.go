@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"lockstep"
+	"lockstep/client"
 	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/version"
@@ -41,9 +41,9 @@ halted because its disk is full is not, and "lockstep status" says why it is dow
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	def := os.Getenv(lockstep.EnvData)
+	def := os.Getenv(client.EnvData)
 	if def == "" {
-		def = lockstep.DefaultDataDir
+		def = client.DefaultDataDir
 	}
 	cmd.Flags().StringVar(&cfg.Data, "data", def, "directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
@@ -73,11 +73,11 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 }
 
 // asker requests the cluster's health through an ordinary client.
-type asker struct{ client *lockstep.Client }
+type asker struct{ client *client.Client }
 
 func (a *asker) ask(ctx context.Context, l dev.Layout, p *dev.Plan) dev.Health {
 	if a.client == nil {
-		c, err := lockstep.Open(ctx, lockstep.WithDataDir(l.Root), lockstep.WithAgent(version.Agent("lockstepd-dev")))
+		c, err := client.Open(ctx, client.WithDataDir(l.Root), client.WithAgent(version.Agent("lockstepd-dev")))
 		if err != nil {
 			return dev.Health{}
 		}

@@ -18,13 +18,13 @@ var (
 
 // available are the packages that statements may use without an import.
 var available = map[string]string{
-	"client": "lockstep/client", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
+	"election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
 	"fmt": "fmt", "probe": "lockstep/internal/probe", "time": "time",
 }
 
 // Parameters are the variables that statements may use. A function made by File has them as
 // parameters, in this order.
-const Parameters = "ctx context.Context, c *lockstep.Client, session *lockstep.Session, lock *lockstep.Lock, grant *lockstep.Grant, requested []lockstep.LockRequest"
+const Parameters = "ctx context.Context, c *client.Client, session *client.Session, lock *client.Lock, grant *client.Grant, requested []client.LockRequest"
 
 // Snippet is Go code in a page: a whole program, or statements.
 type Snippet struct {
@@ -52,7 +52,7 @@ func (s Snippet) File(pkg, function string) string {
 	if s.Program() {
 		return fmt.Sprintf("//line %s:%d\n%s", s.Page, s.Line, s.Code)
 	}
-	imports := `import "context"; import "lockstep"`
+	imports := `import "context"; import "lockstep/client"`
 	for _, name := range slices.Sorted(maps.Keys(available)) {
 		if regexp.MustCompile(`\b` + name + `\.[A-Z]`).MatchString(s.Code) {
 			imports += "; import " + strconv.Quote(available[name])

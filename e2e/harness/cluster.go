@@ -18,7 +18,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
 	"lockstep/cmd/lockstepd/dev"
@@ -55,7 +54,7 @@ type Cluster struct {
 	Relay   *relay.Relay
 	options Options
 	// status is a client without a session, which asks nodes for their status.
-	status *lockstep.Client
+	status *client.Client
 }
 
 // Node is one node of a cluster.
@@ -194,11 +193,11 @@ func (n *Node) Kill(t testing.TB) {
 
 // Client opens a client of the cluster, and closes it at the end of the test. The given options
 // override those that locate the cluster.
-func (c *Cluster) Client(t testing.TB, options ...lockstep.Option) *lockstep.Client {
+func (c *Cluster) Client(t testing.TB, options ...client.Option) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	opened, err := lockstep.Open(ctx, append([]lockstep.Option{lockstep.WithDataDir(c.Data)}, options...)...)
+	opened, err := client.Open(ctx, append([]client.Option{client.WithDataDir(c.Data)}, options...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = opened.Close() })
 	return opened

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"lockstep"
+	"lockstep/client"
 )
 
 // Validity is an interval of true time in which a client considered an exclusive grant valid. One
@@ -17,8 +17,8 @@ import (
 type Validity struct {
 	Path       string
 	Client     string
-	Token      lockstep.Token
-	Floor      lockstep.Token
+	Token      client.Token
+	Floor      client.Token
 	Begin, End time.Time
 }
 
@@ -31,8 +31,8 @@ type Validities struct {
 // Hold watches a grant for d, and records how long the client could consider it valid: until now,
 // or until its validity ended. Call it right after the acquire, and release the lock right after
 // it.
-func (b *Validities) Hold(client string, g *lockstep.Grant, d time.Duration) (held bool) {
-	record := Validity{Path: g.Path(), Client: client, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
+func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held bool) {
+	record := Validity{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
 	until := g.HeldUntil()
 	release := time.NewTimer(d)
 	defer release.Stop()
@@ -72,7 +72,7 @@ func (b *Validities) All() []Validity {
 // token that was granted twice, or a later holder with a smaller token.
 func (b *Validities) Check() error {
 	all := b.All()
-	seen := map[lockstep.Token]Validity{}
+	seen := map[client.Token]Validity{}
 	for _, x := range all {
 		if y, twice := seen[x.Token]; twice {
 			return fmt.Errorf("token %v was given twice: %v and %v", x.Token, y, x)

@@ -108,7 +108,7 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 // open creates a client of the process.
 func (c *process) open(ctx context.Context, g *gate.Gate, net transport.Network, incarnation uint64) (*client.Client, error) {
 	w := c.world
-	return client.Open(ctx, w.clientConfig(), client.Deps{
+	return client.New(ctx, w.clientConfig(), client.Deps{
 		Network:  net,
 		Clocks:   c.clocks.Clocks(g),
 		Rand:     random.New(w.plan.Seed, random.ForClients, c.number<<16+2*incarnation+1),

@@ -57,7 +57,7 @@ func (w *World) operate(ctx context.Context, observed bool) (*client.Client, fun
 	if observed {
 		deps.Observer = observe.New(w.operator.name, incarnation, w.deps.Record, w.Now)
 	}
-	c, err := client.Open(ctx, cfg, deps)
+	c, err := client.New(ctx, cfg, deps)
 	if err != nil {
 		leave()
 		return nil, nil, err

@@ -140,7 +140,7 @@ func (a *agent) work(ctx context.Context) error {
 		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation, Resume: a.begin.Resume,
 	}, workload.Deps{
 		Open: func(ctx context.Context) (*client.Client, error) {
-			return client.Open(ctx, a.config(), client.Deps{
+			return client.New(ctx, a.config(), client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
 				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.page.True),
 			})

@@ -138,7 +138,7 @@ func open(ctx context.Context, cfg Config) (*client.Client, *tap, error) {
 	clientConfig := client.DefaultConfig(strings.Split(strings.TrimSpace(string(files[0])), ",")...)
 	clientConfig.Agent = cfg.Agent
 	release := func() { _ = network.Close() } // every connection is closed already
-	c, err := client.Open(ctx, clientConfig, client.Deps{Network: noted, Clocks: clocks, Rand: random(), Closed: release})
+	c, err := client.New(ctx, clientConfig, client.Deps{Network: noted, Clocks: clocks, Rand: random(), Closed: release})
 	if err != nil {
 		release()
 		return nil, nil, err

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"log"
 
-	"lockstep"
+	"lockstep/client"
 )
 
 func main() {
@@ -16,12 +16,12 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	c, err := lockstep.Open(ctx) // uses the cluster that `make run` started
+	c, err := client.Open(ctx) // uses the cluster that `make run` started
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return c.Do(ctx, "/orders/eu/42", func(ctx context.Context, g *lockstep.Grant) error {
+	return c.Do(ctx, "/orders/eu/42", func(ctx context.Context, g *client.Grant) error {
 		// ctx is cancelled when the lock is no longer valid. Send token and floor with each write,
 		// so that the resource can reject writes of earlier holders: see client/fence.
 		fmt.Printf("holding %s with token %v, floor %v\n", g.Path(), g.Token(), g.Floor())

@@ -10,17 +10,17 @@ import (
 	"os"
 	"os/signal"
 
-	"lockstep"
+	"lockstep/client"
 )
 
 // opened is the client that the examples use.
-var opened *lockstep.Client
+var opened *client.Client
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	var err error
-	if opened, err = lockstep.Open(ctx); err != nil {
+	if opened, err = client.Open(ctx); err != nil {
 		log.Fatal(err)
 	}
 	defer opened.Close()
@@ -37,15 +37,15 @@ func use(results ...any) {
 		case nil:
 		case error:
 			fmt.Println("error:", r)
-		case *lockstep.Client:
+		case *client.Client:
 			if r != nil {
 				fmt.Println("connected to", r.Members())
 				r.Close()
 			}
-		case *lockstep.Lock:
+		case *client.Lock:
 			fmt.Println("session with TTL", r.Session().TTL())
 			use(r.Acquire(context.Background()))
-		case *lockstep.Grant:
+		case *client.Grant:
 			if r != nil {
 				useGrant(r)
 			}
@@ -56,7 +56,7 @@ func use(results ...any) {
 }
 
 // useGrant prints what the service knows about a grant, and releases it.
-func useGrant(g *lockstep.Grant) {
+func useGrant(g *client.Grant) {
 	for l, err := range opened.ListLocks(context.Background(), g.Path()).All() {
 		if err != nil {
 			log.Fatal(err)

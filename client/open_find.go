@@ -1,4 +1,6 @@
-package lockstep
+//go:build !wasip1
+
+package client
 
 import (
 	"errors"
@@ -10,13 +12,13 @@ import (
 
 // find returns endpoints and certificates from the options, the environment, the configuration files
 // or the data directory.
-func (o *options) find(clocks clocks.Clocks) (*locate.Found, *credentials, error) {
+func (o *openOptions) find(clocks clocks.Clocks) (*locate.Found, *credentials, error) {
 	if o.pem != nil && (o.ca != "" || o.cert != "" || o.key != "") {
-		return nil, nil, invalid(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
+		return nil, nil, unusable(nil, "certificates are given as bytes and as files: leave out WithTLS or WithTLSFiles")
 	}
 	found, err := locate.Find(o.request())
 	if err != nil {
-		return nil, nil, invalid(err, "")
+		return nil, nil, unusable(err, "")
 	}
 	credentials, err := newCredentials(o.pem, found, clocks, o.logger)
 	if err != nil {
@@ -25,7 +27,7 @@ func (o *options) find(clocks clocks.Clocks) (*locate.Found, *credentials, error
 	return found, credentials, nil
 }
 
-func (o *options) request() locate.Request {
+func (o *openOptions) request() locate.Request {
 	return locate.Request{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
 		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile,
@@ -33,7 +35,7 @@ func (o *options) request() locate.Request {
 }
 
 // findAgain returns the endpoints of the same cluster as they are configured now, or nil.
-func (o *options) findAgain(before *locate.Found) []string {
+func (o *openOptions) findAgain(before *locate.Found) []string {
 	now, err := locate.Find(o.request())
 	if err != nil || now.Cluster.Value != before.Cluster.Value {
 		return nil
@@ -41,8 +43,8 @@ func (o *options) findAgain(before *locate.Found) []string {
 	return now.Endpoints
 }
 
-// invalid returns the error for options, variables or files that Open cannot use.
-func invalid(cause error, format string, args ...any) error {
+// unusable returns the error for options, variables or files that Open cannot use.
+func unusable(cause error, format string, args ...any) error {
 	return &Error{Op: opOpen, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...), Cause: cause}
 }
 

@@ -1,4 +1,4 @@
-package lockstep_test
+package client_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep"
+	"lockstep/client"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
@@ -89,10 +89,10 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 // isolated keeps a test from finding the developer's own cluster.
 func isolated(t *testing.T) {
 	t.Helper()
-	for _, name := range []string{lockstep.EnvEndpoints, lockstep.EnvCA, lockstep.EnvCert, lockstep.EnvKey, lockstep.EnvData, lockstep.EnvCluster} {
+	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey, client.EnvData, client.EnvCluster} {
 		t.Setenv(name, "")
 	}
-	t.Setenv(lockstep.EnvConfig, os.DevNull)
+	t.Setenv(client.EnvConfig, os.DevNull)
 	t.Chdir(t.TempDir())
 }
 
@@ -106,66 +106,66 @@ func TestOpenFindsItsCluster(t *testing.T) {
 	}
 	endpoint := string(read("endpoints"))
 	file := func(name string) string { return filepath.Join(dir, "client", name) }
-	for name, open := range map[string]func(t *testing.T) (*lockstep.Client, error){
-		"data directory by option": func(t *testing.T) (*lockstep.Client, error) {
-			return lockstep.Open(t.Context(), lockstep.WithDataDir(dir))
+	for name, open := range map[string]func(t *testing.T) (*client.Client, error){
+		"data directory by option": func(t *testing.T) (*client.Client, error) {
+			return client.Open(t.Context(), client.WithDataDir(dir))
 		},
-		"data directory by environment": func(t *testing.T) (*lockstep.Client, error) {
-			t.Setenv(lockstep.EnvData, dir)
-			return lockstep.Open(t.Context())
+		"data directory by environment": func(t *testing.T) (*client.Client, error) {
+			t.Setenv(client.EnvData, dir)
+			return client.Open(t.Context())
 		},
-		"nil for no options": func(t *testing.T) (*lockstep.Client, error) {
-			t.Setenv(lockstep.EnvData, dir)
-			return lockstep.Open(t.Context(), nil)
+		"nil for no options": func(t *testing.T) (*client.Client, error) {
+			t.Setenv(client.EnvData, dir)
+			return client.Open(t.Context(), nil)
 		},
-		"data directory by default": func(t *testing.T) (*lockstep.Client, error) {
+		"data directory by default": func(t *testing.T) (*client.Client, error) {
 			home := t.TempDir()
 			t.Chdir(home)
 			require.NoError(t, os.Symlink(dir, "data"))
-			return lockstep.Open(t.Context())
+			return client.Open(t.Context())
 		},
-		"everything by environment": func(t *testing.T) (*lockstep.Client, error) {
-			t.Setenv(lockstep.EnvEndpoints, " , "+endpoint)
-			t.Setenv(lockstep.EnvCA, file("ca.pem"))
-			t.Setenv(lockstep.EnvCert, file("client.pem"))
-			t.Setenv(lockstep.EnvKey, file("client-key.pem"))
-			return lockstep.Open(t.Context())
+		"everything by environment": func(t *testing.T) (*client.Client, error) {
+			t.Setenv(client.EnvEndpoints, " , "+endpoint)
+			t.Setenv(client.EnvCA, file("ca.pem"))
+			t.Setenv(client.EnvCert, file("client.pem"))
+			t.Setenv(client.EnvKey, file("client-key.pem"))
+			return client.Open(t.Context())
 		},
-		"configuration file": func(t *testing.T) (*lockstep.Client, error) {
+		"configuration file": func(t *testing.T) (*client.Client, error) {
 			config := filepath.Join(dir, "client", "client.yaml")
 			require.NoError(t, os.WriteFile(config, []byte("clusters:\n  test:\n    endpoints: ['"+strings.TrimSpace(endpoint)+"']\n"+
 				"    ca: ca.pem\n    cert: client.pem\n    key: client-key.pem\n"), 0o600))
-			t.Setenv(lockstep.EnvConfig, "/no/such/file")
-			return lockstep.Open(t.Context(), lockstep.WithConfigFile(config))
+			t.Setenv(client.EnvConfig, "/no/such/file")
+			return client.Open(t.Context(), client.WithConfigFile(config))
 		},
-		"files by option": func(t *testing.T) (*lockstep.Client, error) {
-			return lockstep.Open(t.Context(), lockstep.WithEndpoints(endpoint),
-				lockstep.WithTLSFiles(file("ca.pem"), file("client.pem"), file("client-key.pem")))
+		"files by option": func(t *testing.T) (*client.Client, error) {
+			return client.Open(t.Context(), client.WithEndpoints(endpoint),
+				client.WithTLSFiles(file("ca.pem"), file("client.pem"), file("client-key.pem")))
 		},
-		"bytes by option": func(t *testing.T) (*lockstep.Client, error) {
-			return lockstep.Open(t.Context(), lockstep.WithEndpoints(endpoint),
-				lockstep.WithTLS(read("ca.pem"), read("client.pem"), read("client-key.pem")),
-				lockstep.WithCluster("test"), lockstep.WithAgent("test"), lockstep.WithConnections(2),
-				lockstep.WithRequestTimeout(5*time.Second), lockstep.WithLogger(slog.New(slog.DiscardHandler)))
+		"bytes by option": func(t *testing.T) (*client.Client, error) {
+			return client.Open(t.Context(), client.WithEndpoints(endpoint),
+				client.WithTLS(read("ca.pem"), read("client.pem"), read("client-key.pem")),
+				client.WithCluster("test"), client.WithAgent("test"), client.WithConnections(2),
+				client.WithRequestTimeout(5*time.Second), client.WithLogger(slog.New(slog.DiscardHandler)))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, err := open(t)
 			require.NoError(t, err)
 			defer c.Close()
-			session, err := c.NewSession(t.Context(), lockstep.WithTTL(10*time.Second), lockstep.WithLabel(name))
+			session, err := c.NewSession(t.Context(), client.WithTTL(10*time.Second), client.WithLabel(name))
 			require.NoError(t, err)
-			err = session.Lock("/a").Do(t.Context(), func(ctx context.Context, g *lockstep.Grant) error {
+			err = session.Lock("/a").Do(t.Context(), func(ctx context.Context, g *client.Grant) error {
 				assert.True(t, g.Held())
 				return g.Validate(ctx)
-			}, lockstep.WithWait(time.Second))
+			}, client.WithWait(time.Second))
 			require.NoError(t, err)
 			require.NoError(t, session.End(t.Context()))
 		})
 	}
 	t.Run("another cluster", func(t *testing.T) {
-		_, err := lockstep.Open(t.Context(), lockstep.WithDataDir(dir), lockstep.WithCluster("other"))
-		require.ErrorIs(t, err, lockstep.ReasonWrongCluster)
+		_, err := client.Open(t.Context(), client.WithDataDir(dir), client.WithCluster("other"))
+		require.ErrorIs(t, err, client.ReasonWrongCluster)
 		assert.ErrorContains(t, err, "endpoints and certificate of cluster other from "+filepath.Join(dir, "client"))
 	})
 }
@@ -174,7 +174,7 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 	isolated(t)
 	dir := node(t)
 	for name, c := range map[string]struct {
-		opts      []lockstep.Option
+		opts      []client.Option
 		endpoints []string
 		prepare   func(t *testing.T)
 		says      string
@@ -182,24 +182,24 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 		"nothing is known": {says: "lockstepd dev"},
 		"no certificates":  {endpoints: []string{"localhost:1"}, says: "ca.pem"},
 		"only an authority": {
-			endpoints: []string{"localhost:1"}, opts: []lockstep.Option{lockstep.WithTLSFiles("ca.pem", "", "")}, says: "all three files",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("ca.pem", "", "")}, says: "all three files",
 		},
 		"no such files": {
-			endpoints: []string{"localhost:1"}, opts: []lockstep.Option{lockstep.WithTLSFiles("no-ca", "no-cert", "no-key")}, says: "no-ca",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("no-ca", "no-cert", "no-key")}, says: "no-ca",
 		},
 		"no certificates at all": {
-			endpoints: []string{"localhost:1"}, opts: []lockstep.Option{lockstep.WithTLS([]byte("x"), []byte("y"), []byte("z"))}, says: "certificates from the given bytes",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLS([]byte("x"), []byte("y"), []byte("z"))}, says: "certificates from the given bytes",
 		},
 		"certificates twice": {
 			endpoints: []string{"localhost:1"}, says: "WithTLS or WithTLSFiles",
-			opts: []lockstep.Option{lockstep.WithTLSFiles("a", "b", "c"), lockstep.WithTLS([]byte("x"), []byte("y"), []byte("z"))},
+			opts: []client.Option{client.WithTLSFiles("a", "b", "c"), client.WithTLS([]byte("x"), []byte("y"), []byte("z"))},
 		},
 		"no connections": {
-			endpoints: []string{"localhost:1"}, says: "Connections is 0", opts: []lockstep.Option{lockstep.WithConnections(0)},
+			endpoints: []string{"localhost:1"}, says: "Connections is 0", opts: []client.Option{client.WithConnections(0)},
 			prepare: func(t *testing.T) { require.NoError(t, os.CopyFS("data", os.DirFS(dir))) },
 		},
 		"no such configuration file": {
-			opts: []lockstep.Option{lockstep.WithConfigFile("no-config")}, says: "no-config",
+			opts: []client.Option{client.WithConfigFile("no-config")}, says: "no-config",
 		},
 		"a list without endpoints": {
 			prepare: func(t *testing.T) {
@@ -214,10 +214,10 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 			if c.prepare != nil {
 				c.prepare(t)
 			}
-			_, err := lockstep.Open(t.Context(), append(c.opts, lockstep.WithEndpoints(c.endpoints...))...)
-			require.ErrorIs(t, err, lockstep.ErrInvalid)
+			_, err := client.Open(t.Context(), append(c.opts, client.WithEndpoints(c.endpoints...))...)
+			require.ErrorIs(t, err, client.ErrInvalid)
 			assert.ErrorContains(t, err, c.says)
-			var details *lockstep.Error
+			var details *client.Error
 			require.ErrorAs(t, err, &details)
 			assert.Equal(t, "open", details.Op)
 		})
@@ -229,8 +229,8 @@ func TestOpenTellsThatNobodyAnswers(t *testing.T) {
 	dir := node(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
-	_, err := lockstep.Open(ctx, lockstep.WithEndpoints("127.0.0.1:9"), lockstep.WithDataDir(dir))
-	require.ErrorIs(t, err, lockstep.ErrUnavailable)
+	_, err := client.Open(ctx, client.WithEndpoints("127.0.0.1:9"), client.WithDataDir(dir))
+	require.ErrorIs(t, err, client.ErrUnavailable)
 }
 
 // writer is called for each line of a log.
@@ -250,7 +250,7 @@ func TestOpenReadsItsConfigurationAgain(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(file, []byte("127.0.0.1:9\n"), 0o600))
 	correct := writer(func() { assert.NoError(t, os.WriteFile(file, right, 0o600)) }) // when the client says that nobody answers
-	c, err := lockstep.Open(t.Context(), lockstep.WithDataDir(dir), lockstep.WithLogger(slog.New(slog.NewTextHandler(correct, nil))))
+	c, err := client.Open(t.Context(), client.WithDataDir(dir), client.WithLogger(slog.New(slog.NewTextHandler(correct, nil))))
 	require.NoError(t, err)
 	require.NoError(t, c.Close())
 }
@@ -266,7 +266,7 @@ func TestOpenManyAtOnce(t *testing.T) {
 	failed := make(chan error, clients)
 	for range clients {
 		go func() {
-			c, err := lockstep.Open(ctx, lockstep.WithDataDir(dir), lockstep.WithRequestTimeout(0))
+			c, err := client.Open(ctx, client.WithDataDir(dir), client.WithRequestTimeout(0))
 			if err == nil {
 				t.Cleanup(func() { c.Close() })
 			}
@@ -286,8 +286,8 @@ func TestCertificateOfANodeIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	own, err := authority.IssueNode("n1", []string{"127.0.0.1"}, validity)
 	require.NoError(t, err)
-	_, err = lockstep.Open(t.Context(), lockstep.WithEndpoints("127.0.0.1:9"), lockstep.WithTLS(root.Cert, own.Cert, own.Key))
-	require.ErrorIs(t, err, lockstep.ErrInvalid)
+	_, err = client.Open(t.Context(), client.WithEndpoints("127.0.0.1:9"), client.WithTLS(root.Cert, own.Cert, own.Key))
+	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorIs(t, err, certs.ErrKind)
 	require.ErrorContains(t, err, "node n1")
 }
@@ -295,7 +295,7 @@ func TestCertificateOfANodeIsRefused(t *testing.T) {
 func TestRenewedCertificates(t *testing.T) {
 	isolated(t)
 	dir, authority := nodeAndAuthority(t)
-	c, err := lockstep.Open(t.Context(), lockstep.WithDataDir(dir))
+	c, err := client.Open(t.Context(), client.WithDataDir(dir))
 	require.NoError(t, err)
 	defer c.Close()
 	endpoint, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
@@ -327,5 +327,5 @@ func TestRenewedCertificates(t *testing.T) {
 	require.NoError(t, connect())
 	require.NoError(t, os.Remove(filepath.Join(dir, "client", "client.pem")))
 	require.NoError(t, connect())
-	require.NoError(t, c.Do(t.Context(), "/a", func(context.Context, *lockstep.Grant) error { return nil }))
+	require.NoError(t, c.Do(t.Context(), "/a", func(context.Context, *client.Grant) error { return nil }))
 }

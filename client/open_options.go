@@ -1,4 +1,6 @@
-package lockstep
+//go:build !wasip1
+
+package client
 
 import (
 	"log/slog"
@@ -27,9 +29,9 @@ const (
 const DefaultDataDir = locate.DefaultDataDir
 
 // Option configures Open.
-type Option func(*options)
+type Option func(*openOptions)
 
-type options struct {
+type openOptions struct {
 	endpoints         []string
 	preferEndpoints   bool
 	pem               *locate.PEM
@@ -47,56 +49,56 @@ type options struct {
 // WithEndpoints names nodes of the cluster, such as "10.0.0.7:7411". One node that answers is
 // enough.
 func WithEndpoints(addresses ...string) Option {
-	return func(o *options) { o.endpoints = addresses }
+	return func(o *openOptions) { o.endpoints = addresses }
 }
 
 // WithPreferredEndpoints makes the client stay with the nodes of WithEndpoints, as long as one of them
 // answers. It is meant for programs that only watch, or that read with ReadStale. Replicas, which have no
 // vote, can serve them. Without this option, the client prefers the leader.
-func WithPreferredEndpoints() Option { return func(o *options) { o.preferEndpoints = true } }
+func WithPreferredEndpoints() Option { return func(o *openOptions) { o.preferEndpoints = true } }
 
 // WithTLS sets the CA certificate of the cluster, and the certificate and key of this client,
 // all PEM encoded.
 func WithTLS(ca, cert, key []byte) Option {
-	return func(o *options) { o.pem = &locate.PEM{CA: ca, Cert: cert, Key: key} }
+	return func(o *openOptions) { o.pem = &locate.PEM{CA: ca, Cert: cert, Key: key} }
 }
 
 // WithTLSFiles names the PEM files that have the CA certificate of the cluster, and the
 // certificate and key of this client.
 func WithTLSFiles(ca, cert, key string) Option {
-	return func(o *options) { o.ca, o.cert, o.key = ca, cert, key }
+	return func(o *openOptions) { o.ca, o.cert, o.key = ca, cert, key }
 }
 
 // WithDataDir names the data directory of a `lockstepd dev` cluster. Open reads endpoints and
 // certificates from its folder client/.
-func WithDataDir(dir string) Option { return func(o *options) { o.dataDir = dir } }
+func WithDataDir(dir string) Option { return func(o *openOptions) { o.dataDir = dir } }
 
 // WithConfigFile names the configuration file that Open reads instead of the usual ones. It must exist,
 // but /dev/null stands for no file.
-func WithConfigFile(name string) Option { return func(o *options) { o.configFile = name } }
+func WithConfigFile(name string) Option { return func(o *openOptions) { o.configFile = name } }
 
 // WithCluster sets the name of the cluster. Open takes endpoints and certificates from the
 // configuration file that has this cluster, unless other options set them. The client rejects nodes of
 // other clusters.
-func WithCluster(name string) Option { return func(o *options) { o.cluster = name } }
+func WithCluster(name string) Option { return func(o *openOptions) { o.cluster = name } }
 
 // WithBackgroundConnect lets Open return at once, also while the service is down. The client connects in the background, and
 // requests wait for that. So a program can start before the cluster.
-func WithBackgroundConnect() Option { return func(o *options) { o.inBackground = true } }
+func WithBackgroundConnect() Option { return func(o *openOptions) { o.inBackground = true } }
 
 // WithAgent sets the name by which people see this client: in the logs of the nodes, and in the lists of holders and
 // sessions if WithLabel does not set another one. By default it has the user, the host, the process and the program, such as
 // "app@web3[4711] worker".
-func WithAgent(agent string) Option { return func(o *options) { o.agent = agent } }
+func WithAgent(agent string) Option { return func(o *openOptions) { o.agent = agent } }
 
-// WithConnections distributes sessions over n connections, 1 to client.MaxConnections.
-func WithConnections(n int) Option { return func(o *options) { o.connections = n } }
+// WithConnections distributes sessions over n connections, 1 to MaxConnections.
+func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }
 
 // WithRequestTimeout limits how long a request waits for an answer. With 0, only the context
-// of the request limits it. See client.Config.
+// of the request limits it. See Config.
 func WithRequestTimeout(d time.Duration) Option {
-	return func(o *options) { o.requestTimeout, o.requestTimeoutSet = d, true }
+	return func(o *openOptions) { o.requestTimeout, o.requestTimeoutSet = d, true }
 }
 
 // WithLogger sets the logger. By default the client logs nothing.
-func WithLogger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
+func WithLogger(l *slog.Logger) Option { return func(o *openOptions) { o.logger = l } }

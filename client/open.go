@@ -1,4 +1,6 @@
-package lockstep
+//go:build !wasip1
+
+package client
 
 import (
 	"cmp"
@@ -12,16 +14,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"lockstep/client"
 	"lockstep/internal/locate"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"
 )
 
-// opOpen is the operation of Open's errors.
-const opOpen = "open"
-
-// Open connects to a cluster. It fails if no node answers before ctx or the request
+// Open connects to a cluster over QUIC with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.
 //
 // Open looks for the endpoints and certificates that the options leave out, in this order:
@@ -42,7 +40,7 @@ const opOpen = "open"
 // Every error is an *Error. It is ErrInvalid if something is missing or unreadable, ErrUnavailable if no
 // node answers, and ErrNotPermitted, ReasonWrongCluster or ReasonVersion if all nodes refuse this client.
 func Open(ctx context.Context, opts ...Option) (*Client, error) {
-	o := &options{connections: 1}
+	o := &openOptions{connections: 1}
 	for _, opt := range opts {
 		if opt != nil { // Open(ctx, nil) means no option
 			opt(o)
@@ -68,8 +66,8 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		stop()
 		_ = network.Close() // the client has closed all connections
 	}
-	c, err := client.Open(ctx, o.config(found), client.Deps{
-		Network: network, Clocks: clocks, Rand: random(), Logger: o.logger, Closed: release, Turn: connecting.take,
+	c, err := New(ctx, o.config(found), Deps{
+		Network: network, Clocks: clocks, Rand: random(), Logger: o.logger, Closed: release,
 		Endpoints: func() []string { return o.findAgain(found) },
 	})
 	if err != nil {
@@ -79,8 +77,8 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	return c, nil
 }
 
-func (o *options) config(found *locate.Found) client.Config {
-	cfg := client.DefaultConfig(found.Endpoints...)
+func (o *openOptions) config(found *locate.Found) Config {
+	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
 	if o.requestTimeoutSet {

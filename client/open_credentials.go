@@ -1,4 +1,6 @@
-package lockstep
+//go:build !wasip1
+
+package client
 
 import (
 	"context"
@@ -10,7 +12,6 @@ import (
 	"lockstep/internal/locate"
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks"
-	"lockstep/transport/quic"
 	"lockstep/transport/renewal"
 )
 
@@ -49,7 +50,7 @@ func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks
 	}
 	first, err := read()
 	if err != nil {
-		return nil, invalid(err, "")
+		return nil, unusable(err, "")
 	}
 	keeper, err := renewal.New(first, renewal.Deps{
 		Read:   read,
@@ -58,7 +59,7 @@ func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks
 		Logger: logger,
 	})
 	if err != nil {
-		return nil, invalid(err, "certificates from %s", from)
+		return nil, unusable(err, "certificates from %s", from)
 	}
 	return &credentials{keeper: keeper, fixed: given != nil}, nil
 }
@@ -90,7 +91,7 @@ func (c *credentials) current() *certs.Credentials {
 
 // follow closes connections of the network to nodes that are no longer trusted, and logs when a certificate
 // expires soon, until the returned function is called.
-func (c *credentials) follow(network *quic.Network) (stop func()) {
+func (c *credentials) follow(network renewal.Connections) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	go c.keeper.Follow(ctx, certificateInterval, network)
 	return cancel
