@@ -228,8 +228,12 @@ func (p *pump) advance() error {
 		return p.flush()
 	}
 	p.heed() // after reading: the events may have followed a change of the rights
-	for i := range events {
-		p.distribute(p.cursor+uint64(i), &events[i])
+	for i, given := 0, 0; i < len(events); i++ {
+		if given >= givenPerTurn {
+			next, through = p.cursor+uint64(i), events[i-1].Position
+			break
+		}
+		given += p.distribute(p.cursor+uint64(i), &events[i])
 	}
 	p.cursor, p.through = next, through
 	p.sendTouched(through)
@@ -253,13 +257,14 @@ func (p *pump) skip() (next uint64, through engine.Position, nothing bool) {
 	return p.hub.Skip(p.cursor, p.marks)
 }
 
-// distribute gives an event to every watch that covers it.
-func (p *pump) distribute(number uint64, e *engine.Event) {
+// distribute gives an event to every watch that covers it, and returns their number.
+func (p *pump) distribute(number uint64, e *engine.Event) (given int) {
 	if !visible(p.of, e) {
-		return
+		return 0
 	}
 	var message *lockstepv1.Event
 	give := func(watches []*watch) {
+		given += len(watches)
 		for _, w := range watches {
 			if number >= w.from {
 				message = p.give(w, e, message)
@@ -270,6 +275,7 @@ func (p *pump) distribute(number uint64, e *engine.Event) {
 	if len(p.under) > 0 {
 		ancestors(e.Path, func(prefix string) { give(p.under[prefix]) })
 	}
+	return given
 }
 
 // send adds a frame to the next write.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -534,4 +535,28 @@ func TestWatchesOfOnePrincipalPause(t *testing.T) {
 		synctest.Wait()
 		assert.Greater(t, many.written.Load()-began, int64(events*400*100), "it gets everything later")
 	})
+}
+
+// A turn that gave each of many events to each of many watches would keep a processor for tens of milliseconds.
+func TestManyWatchesGetEventsInSmallParts(t *testing.T) {
+	hub := newHub(t, watch.DefaultConfig())
+	c := connect(t, hub, newState(hub), clockwork.NewRealClock())
+	const watches, events = 256, 100
+	for id := range uint64(watches) {
+		c.start(&lockstepv1.StartWatch{Watch: id + 1, Prefix: "/"})
+		c.started(id + 1)
+	}
+	feed(hub, 1, slices.Repeat([]string{"/a"}, events)...)
+	got := map[uint64]uint32{}
+	for left := watches * events; left > 0; {
+		f := c.next()
+		part := f.GetEvents().GetEvents()
+		require.LessOrEqual(t, len(part), 8192/watches)
+		for _, e := range part {
+			got[f.GetWatch()]++
+			require.Equal(t, got[f.GetWatch()], e.GetPosition().GetN(), "none is missing, and none comes twice")
+		}
+		require.Equal(t, got[f.GetWatch()], f.GetEvents().GetThrough().GetN(), "the watch may resume from here")
+		left -= len(part)
+	}
 }
