@@ -244,7 +244,7 @@ func (o *opsStream) admit(t *leadership.Leadership, q wire.Request, f *lockstepv
 
 // propose submits a command to the leadership. It has reported the error to the client.
 func (o *opsStream) propose(t *leadership.Leadership, id uint64, command engine.Command) (err error) {
-	from := propose.Caller{Principal: o.conn.key.principal, Relay: o.conn.key.node}
+	from := propose.Caller{Principal: o.conn.key.principal, Relay: o.conn.key.node, Quota: o.conn.lookUp(o.server).quota.Requests}
 	if err = t.Submit(o.ctx, from, command, &completion{stream: o, leadership: t, id: id, command: command}); err != nil {
 		o.problem(id, o.server.problem(err))
 	}

@@ -61,6 +61,8 @@ type Caller struct {
 	Principal string
 	// Relay is the node that relayed the command, or empty.
 	Relay string
+	// Quota is how many requests the principal may send in a second, or 0 if there is no bound.
+	Quota uint32
 }
 
 // Tracker is the leadership that a Proposer belongs to.
@@ -231,8 +233,8 @@ func (p *Proposer) run() {
 			if err == nil {
 				p.settle(flying, index)
 			}
-			n := len(flying.batch)
 			took := p.clock.Now().Sub(flying.closed)
+			n := awaited(flying.batch, took)
 			p.tell(flying, response, err)
 			if err == nil {
 				p.linger(n, took)

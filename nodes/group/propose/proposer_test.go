@@ -420,3 +420,31 @@ func BenchmarkProposer(b *testing.B) {
 		})
 	}
 }
+
+func TestEntryDoesNotWaitForThoseWhomTheirQuotaHoldsBack(t *testing.T) {
+	for quota, lingers := range map[uint32]bool{1000: false, 100_000: true} {
+		clock := clockwork.NewFakeClock()
+		p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
+		submit(t, p, 1)
+		first := <-l.entries
+		for range 10 {
+			require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "eager", Quota: quota}, &engine.Tick{}, make(waiter, 1)))
+		}
+		l.commit(first, term)
+		second := <-l.entries
+		submit(t, p, 1)
+		clock.Advance(time.Millisecond)
+		l.commit(second, term)
+		if lingers {
+			require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
+			require.Empty(t, l.entries)
+			continue
+		}
+		select {
+		case third := <-l.entries:
+			require.Len(t, third.Commands, 1)
+		case <-time.After(10 * time.Second):
+			t.Fatal("the command of another principal waits for ten commands, of which the quota allows one")
+		}
+	}
+}
