@@ -11,7 +11,8 @@ const (
 	plainPlaces     = 8
 	placesPerWeight = 4
 	bytesPerWeight  = 1024
-	looksPerWeight  = 64
+	// looksPerWeight is low for the time that looks take, because all nodes search at once, and all requests wait meanwhile.
+	looksPerWeight = 16
 	// weightOfCancel is for a request that may have stood in many queues, and weightOfRules for a command that makes
 	// the next entries look at all waiting requests.
 	weightOfCancel = 4
