@@ -285,15 +285,18 @@ func (a *acquire) deliverLocked(h *held) {
 	a.heardLocked()
 }
 
-// missedLocked handles a grant that has already ended.
+// missedLocked handles a grant that has already ended. An abandoned acquire must remember it, too: the service
+// forgets what the client has seen, so the answer to the cancellation may not mention the grant.
 func (a *acquire) missedLocked(path string) {
-	if a.unheard == 0 || a.abandoned {
-		return // the answer to its cancellation reports the grants
+	if a.unheard == 0 || a.at(path).disposed {
+		return
 	}
 	if a.failure == nil {
 		a.failure = a.missed(path)
 	}
-	a.heardLocked()
+	if !a.abandoned {
+		a.heardLocked()
+	}
 }
 
 // heardLocked is called for each part that was granted. After the last one it returns the grants to

@@ -210,6 +210,36 @@ func TestUnknownOutcomeLeavesNothingBehind(t *testing.T) {
 	})
 }
 
+// The service forgets how a wait ended once the client has seen that. So the answer to a late cancellation does not
+// mention the grant, and the client itself must remember it.
+func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		inTheWay := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
+		session := s.connect(t, "c").session(t)
+		s.with(func() {
+			s.mute = true
+			s.swallow = func(f *lockstepv1.NodeFrame) bool { return f.GetQueued() != nil }
+			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil }
+		})
+		ctx, giveUp := context.WithCancel(t.Context())
+		done := inBackground(ctx, session.Lock("/a", WithHold(100*time.Millisecond)))
+		require.NoError(t, inTheWay.Release(t.Context()))
+		pass(time.Second)
+		giveUp()
+		synctest.Wait()
+		s.net.CutConnections("c", "n1") // the client fetches the state
+		pass(cancelPatience / 3)
+		acquired(t, session.Lock("/b")) // and says that it has seen it
+		s.with(func() {
+			assert.Empty(t, s.sessions[uint64(session.ID())].ended)
+			s.intercept = nil
+		})
+		s.net.CutConnections("c", "n1") // the cancellation arrives
+		require.ErrorIs(t, (<-done).err, ErrLost)
+	})
+}
+
 func TestNoQuorumIsSaidClearly(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

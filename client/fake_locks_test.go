@@ -193,8 +193,8 @@ func (s *service) cancel(x *fakeSession, target uint64) *lockstepv1.NodeFrame {
 			c.Outcome = lockstepv1.Cancelled_OUTCOME_ENDED
 		}
 	}
-	if a := x.answers[target]; a.GetGranted() != nil {
-		token = a.GetGranted().GetGrant().GetToken()
+	if a := x.answers[target]; a != nil {
+		token = max(token, a.GetGranted().GetGrant().GetToken())
 		c.Outcome = lockstepv1.Cancelled_OUTCOME_ENDED
 	}
 	for path := range s.locks {
