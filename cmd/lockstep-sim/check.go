@@ -51,8 +51,8 @@ A history does not pass if its end is missing, if it contains nothing to check, 
 could not decide in time. FILE may be - for standard input.
 
 --page draws the run on an HTML page: the findings, the events that explain them, and a timeline
-of faults, nodes, locks and clients. From there you can open the operations on a lock in
-Porcupine's view, in a valid linearization or the longest valid part of one.
+of faults, nodes, locks and clients. From there you can open Porcupine's view of a lock or value
+whose operations have no linearization.
 
 Exit codes: 0 no violation found; 10 safety violated; 11 liveness violated; 14 too little to
 judge; 15 an oracle could not decide; 64 wrong usage, or a damaged line, which is named; 66 no

@@ -58,32 +58,30 @@ func TestNamespacesAreJudgedWhole(t *testing.T) {
 	r.keeps(oracle.Porcupine{}.Oracle())
 	r.keeps(oracle.Validity)
 	r.keeps(oracle.Fence)
-	locks := oracle.Locks(&r.log)
-	require.Len(t, locks, 2)
-	require.Equal(t, "/t", locks[0].Path)
+	r.keeps(oracle.Witness)
 }
 
-func TestPorcupineCatchesInNamespaces(t *testing.T) {
+func TestWitnessCatchesInNamespaces(t *testing.T) {
 	cases := map[string]struct {
 		spoil func(r *run, a, b *person)
 		says  string
 	}{
 		"a part beside the whole": {func(_ *run, a, _ *person) {
 			a.acquireTold(2, "/t/deep/down", history.Exclusive, ok(50, 49))
-		}, "granted /t/deep/down exclusive token 50"},
+		}, "which the log has not granted"},
 		"the whole beside a part": {func(_ *run, a, b *person) {
 			a.acquire(1, "/v/a/b", history.Exclusive)
 			b.acquireTold(5, "/v", history.Shared, ok(50, 49))
-		}, "granted /v shared token 50"},
+		}, "which the log has not granted"},
 		"a neighbour that is refused": {func(_ *run, a, b *person) {
 			a.acquire(1, "/v/a", history.Exclusive)
 			b.acquireTold(5, "/v/ab", history.Exclusive, refused("ErrHeld"))
-		}, "held by others /v/ab exclusive"},
+		}, "no request of it that answer"},
 		"a floor that lets a part write": {func(_ *run, a, b *person) {
 			g := a.acquire(1, "/v/a", history.Exclusive)
 			a.release(g)
 			b.acquireTold(5, "/v", history.Exclusive, ok(50, g.Token-1))
-		}, "granted /v exclusive token 50"},
+		}, "which the log has not granted"},
 		"a part that overtakes who waits for the whole": {func(r *run, a, b *person) {
 			a.acquire(1, "/v/a", history.Shared)
 			b.queue(5, "/v", history.Exclusive)
@@ -92,16 +90,16 @@ func TestPorcupineCatchesInNamespaces(t *testing.T) {
 			op := c.call(callOf(q))
 			c.told(c.ask(q), history.Result{Kind: history.ResultGranted, Grant: history.Grant{Token: 50}})
 			c.returned(op, ok(50, 0))
-		}, "granted /v/b shared token 50"},
+		}, "which the log has not granted"},
 		"hierarchy that changes over a holder": {func(_ *run, a, b *person) {
 			a.acquire(1, "/v/a", history.Shared)
 			op := b.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off})
 			b.returned(op, history.Return{Outcome: history.OutcomeOK})
-		}, "rules set /v hierarchy off"},
+		}, "no request of it that answer"},
 		"a namespace that nobody uses": {func(_ *run, _, b *person) {
 			op := b.call(history.Call{Operation: history.OpSetRules, Path: "/v", Hierarchy: history.Off})
 			b.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrNamespaceInUse"})
-		}, "in use /v hierarchy off"},
+		}, "no request of it that answer"},
 		"a low priority that goes first": {func(_ *run, a, b *person) {
 			a.rule(history.Command{Path: "/v", Policy: history.Priority})
 			g := a.acquire(1, "/v/a", history.Exclusive)
@@ -111,7 +109,7 @@ func TestPorcupineCatchesInNamespaces(t *testing.T) {
 			b.queueAs(high)
 			a.release(g)
 			b.returned(w.op, ok(50, 49))
-		}, "granted /v/a exclusive token 50"},
+		}, "which the log has not granted"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -119,9 +117,9 @@ func TestPorcupineCatchesInNamespaces(t *testing.T) {
 			require.False(t, a.rule(history.Command{Path: "/v", Hierarchy: history.On}))
 			v := a.acquire(9, "/v/x", history.Exclusive)
 			a.release(v)
-			r.keeps(oracle.Porcupine{}.Oracle())
+			r.keeps(oracle.Witness)
 			c.spoil(r, a, b)
-			r.breaks(oracle.Porcupine{}.Oracle(), c.says)
+			r.breaks(oracle.Witness, c.says)
 		})
 	}
 }

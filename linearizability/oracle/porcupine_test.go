@@ -1,10 +1,11 @@
 package oracle_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/linearizability/history"
@@ -30,131 +31,106 @@ func (p *person) releaseTold(owner uint64, path string, token uint64, e history.
 	p.returned(op, e)
 }
 
-func TestPorcupineFindsAnOrderForWhatIsRight(t *testing.T) {
-	r := ordinary(t)
-	r.keeps(oracle.Porcupine{}.Oracle())
-	locks := oracle.Locks(&r.log)
-	require.Len(t, locks, 2)
-	assert.Equal(t, "/x", locks[0].Path)
-	assert.Equal(t, []string{"c1/w1", "c2/w1", "possible"}, locks[0].Clients)
+func (p *person) validateTold(owner uint64, path string, token uint64, e history.Return) {
+	op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Owner: owner, Path: path, Token: token})
+	p.returned(op, e)
+}
+
+var done = history.Return{Outcome: history.OutcomeOK}
+
+func TestPorcupineNeedsOnlyCallsAndReturns(t *testing.T) {
+	for _, r := range []*run{ordinary(t), valued(t)} {
+		whole := oracle.Porcupine{}.Check(&r.log)
+		require.True(t, whole.OK())
+		r.log.Lines = slices.DeleteFunc(r.log.Lines, func(l history.Line) bool {
+			return l.Kind() != history.KindCall && l.Kind() != history.KindReturn
+		})
+		require.Equal(t, whole, oracle.Porcupine{}.Check(&r.log))
+	}
 }
 
 func TestPorcupineCatches(t *testing.T) {
+	// In each case c1 holds /p with token 1 at first.
 	cases := map[string]struct {
-		spoil func(r *run, a, b *person)
+		spoil func(a, b *person)
 		says  string
 	}{
-		"a lock that two hold": {func(_ *run, a, b *person) {
-			a.acquire(1, "/p", history.Exclusive)
+		"a lock that two hold": {func(a, b *person) {
 			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a lock that two owners of a session hold": {func(_ *run, a, _ *person) {
-			a.acquire(1, "/p", history.Exclusive)
+			a.releaseTold(1, "/p", 1, done)
+		}, "c2/w1 acquires token 50: that cannot be true at any moment between events 27 and 28; " +
+			"the longest order ends with: held with token 1, count 1"},
+		"a lock that two owners of a session hold": {func(a, _ *person) {
 			a.acquireTold(2, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a first release that frees what is held twice": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
+			a.validateTold(1, "/p", 1, done)
+		}, "c1/w1 acquires token 50"},
+		"a first release that frees what is held twice": {func(a, b *person) {
+			a.acquireTold(1, "/p", history.Exclusive, ok(1, 0))
+			a.releaseTold(1, "/p", 1, done)
 			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a retried acquire that counts twice": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
-			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
-		}, "held by others exclusive"},
-		"tokens that begin anew": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
-			b.acquireTold(1, "/p", history.Exclusive, ok(g.Token, g.Floor))
-		}, "granted exclusive token"},
-		"a floor that lets the last writer write": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
-			b.acquireTold(1, "/p", history.Exclusive, ok(50, g.Token-1))
-		}, "granted exclusive token 50"},
-		"a session that expires early": {func(r *run, a, b *person) {
-			a.beat()
-			a.acquire(1, "/p", history.Exclusive)
-			r.pass(ttl - 300*time.Millisecond)
+			a.releaseTold(1, "/p", 1, done)
+		}, "c2/w1 acquires token 50"},
+		"a retried acquire that counts twice": {func(a, _ *person) {
+			a.releaseTold(1, "/p", 1, done)
+			a.releaseTold(1, "/p", 1, done)
+		}, "c1/w1 releases token 1"},
+		"a token that is used again": {func(a, b *person) {
+			a.releaseTold(1, "/p", 1, done)
+			b.acquireTold(1, "/p", history.Exclusive, ok(1, 0))
+		}, "c2/w1 acquires token 1"},
+		"a token that falls": {func(_, b *person) {
 			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a lock-delay that is forgotten": {func(r *run, a, b *person) {
-			c := acquireOf(1, "/p", history.Exclusive, -1)
-			c.Delay = 20 * time.Second
-			a.acquireAs(c)
-			r.pass(2 * ttl)
-			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a hold that ends early": {func(r *run, a, b *person) {
-			c := acquireOf(1, "/p", history.Exclusive, -1)
-			c.Hold = 3 * time.Second
-			a.acquireAs(c)
-			r.pass(2900 * time.Millisecond)
-			b.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
-		}, "granted exclusive token 50"},
-		"a reader that overtakes a writer": {func(r *run, a, b *person) {
-			a.acquire(1, "/p", history.Shared)
-			b.queue(1, "/p", history.Exclusive)
-			c := r.join("c3")
-			q := c.request(acquireOf(1, "/p", history.Shared, 0))
-			op := c.call(callOf(q))
-			call := c.ask(q)
-			c.told(call, history.Result{Kind: history.ResultGranted, Grant: history.Grant{Token: 50}})
-			c.returned(op, ok(50, 0))
-		}, "granted shared token 50"},
-		"a release that does nothing": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
-			b.list("/")
-			spoil(b.run, 1, func(e *history.Return) bool {
-				e.View.Locks = []history.Lock{{Path: "/p", Holders: []history.Grant{g}}}
-				return e.View.Linearizable
-			})
-		}, "shown"},
-		"a listing that leaves a holder out": {func(r *run, a, b *person) {
-			a.acquire(1, "/p", history.Exclusive)
-			b.list("/p")
-			spoil(r, 1, func(e *history.Return) bool { e.View.Locks = nil; return e.View.Linearizable })
-		}, "shown free"},
-		"a grant that is denied": {func(_ *run, a, _ *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.validate(g)
-			spoil(a.run, 1, func(e *history.Return) bool {
-				held := e.View.Held
-				e.View.Held, e.Outcome, e.Error = false, history.OutcomeRefused, "ErrNotHeld"
-				return held
-			})
-		}, "does not stand token"},
-		"a validation of what was released": {func(_ *run, a, b *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.release(g)
-			op := a.call(history.Call{Operation: history.OpValidate, Session: a.session, Owner: 1, Path: "/p", Token: g.Token})
-			a.returned(op, history.Return{Outcome: history.OutcomeOK})
-		}, "stands token"},
-		"a release that fails though it held": {func(_ *run, a, _ *person) {
-			g := a.acquire(1, "/p", history.Exclusive)
-			a.releaseTold(1, "/p", g.Token, refused("ErrNotHeld"))
-		}, "does not stand token"},
-		"an unknown acquire that was withdrawn": {func(r *run, a, b *person) {
-			unknown(r, a, b)
-			call := a.ask(a.request(history.Command{Kind: history.CommandCancel, Target: 2}))
-			a.told(call, history.Result{Kind: history.ResultCancelled, Cancel: history.CancelWithdrawn})
-			b.acquireTold(2, "/p", history.Exclusive, refused("ErrHeld"))
-		}, "held by others"},
+			b.acquireTold(2, "/p", history.Exclusive, ok(40, 39))
+		}, "c2/w1 acquires token 50"},
+		"a validation of what was released": {func(a, _ *person) {
+			a.releaseTold(1, "/p", 1, done)
+			a.validateTold(1, "/p", 1, done)
+		}, "c1/w1 validates token 1"},
+		"one of several locks that another holds": {func(a, b *person) {
+			b.toldOfAll(together(acquireOf(5, "/o", history.Exclusive, -1), exclusively("/p")), 50, 51)
+			a.releaseTold(1, "/p", 1, done)
+		}, "/p: c2/w1 acquires token 51"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			r := newRun(t)
 			a, b := r.join("c1"), r.join("c2")
-			g := a.acquire(1, "/q", history.Exclusive)
-			a.validate(g)
-			a.list("/")
+			a.acquire(1, "/p", history.Exclusive)
 			r.keeps(oracle.Porcupine{}.Oracle())
-			c.spoil(r, a, b)
+			c.spoil(a, b)
 			r.breaks(oracle.Porcupine{}.Oracle(), c.says)
 		})
 	}
+}
+
+// A long history is searched in parts, and no two successive grants escape the comparison.
+func TestPorcupineComparesAllGrantsOfALongHistory(t *testing.T) {
+	for _, late := range []uint64{499, 500, 501} {
+		r := newRun(t)
+		a := r.join("c1")
+		for token := uint64(1); token <= 600; token++ {
+			a.acquireTold(token, "/p", history.Exclusive, ok(token, 0))
+			if token == late+1 {
+				a.validateTold(late, "/p", late, done)
+			}
+		}
+		r.breaks(oracle.Porcupine{}.Oracle(), fmt.Sprint("acquires token ", late+1))
+	}
+}
+
+// Many waiters whose grants end unnoticed have many orders to try, unless the tokens decide.
+func TestPorcupineOrdersManyWaitersInFewSteps(t *testing.T) {
+	const waiters = 100
+	r := newRun(t)
+	a := r.join("c1")
+	var ops []uint64
+	for owner := range uint64(waiters) {
+		ops = append(ops, a.call(history.Call{Operation: history.OpAcquire, Session: a.session, Owner: owner, Path: "/p", Mode: history.Exclusive}))
+	}
+	for i, op := range ops {
+		a.returned(op, ok(uint64(waiters-i), 0))
+	}
+	r.keeps(oracle.Porcupine{Steps: 2 * waiters}.Oracle())
 }
 
 // unknown lets a wait for /p end with an unknown outcome. From then on, others may find the lock
@@ -242,6 +218,18 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 			a.returned(late.op, refused("ErrTimeout"))
 			b.acquire(1, "/p", history.Exclusive)
 		},
+		"an acquisition that its caller was not told of": func(_ *run, a, _ *person) {
+			a.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
+			a.acquireTold(1, "/p", history.Exclusive, history.Return{Outcome: history.OutcomeUnknown})
+			a.releaseTold(1, "/p", 50, done)
+			a.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
+		},
+		"a grant that was converted": func(_ *run, a, b *person) {
+			a.acquireTold(1, "/p", history.Exclusive, ok(50, 49))
+			a.call(history.Call{Operation: history.OpConvert, Session: a.session, Owner: 1, Path: "/p", Mode: history.Shared, Token: 50})
+			b.acquireTold(1, "/p", history.Shared, ok(52, 50))
+			a.releaseTold(1, "/p", 50, done)
+		},
 		"a session that its client ends": func(_ *run, a, b *person) {
 			a.acquire(1, "/p", history.Exclusive)
 			a.call(history.Call{Operation: history.OpEndSession, Session: a.session})
@@ -283,13 +271,14 @@ func TestPorcupineNeverPassesWhatItCannotDecide(t *testing.T) {
 
 // undecidable has too many orders to try, and none is valid.
 func undecidable(a, b *person) {
-	a.acquire(1, "/p", history.Exclusive)
+	g := a.acquire(1, "/p", history.Exclusive)
 	var ops []uint64
 	for range 40 { // concurrent calls, in any order
-		ops = append(ops, b.call(history.Call{Operation: history.OpTry, Session: b.session, Owner: 1, Path: "/p", Mode: history.Shared}))
+		ops = append(ops, a.call(history.Call{Operation: history.OpValidate, Session: a.session, Owner: 1, Path: "/p", Token: g.Token}))
 	}
 	for _, op := range ops {
-		b.returned(op, refused("ErrHeld"))
+		a.returned(op, done)
 	}
 	b.acquireTold(2, "/p", history.Exclusive, ok(50, 49))
+	a.release(g)
 }

@@ -59,29 +59,40 @@ func TestPorcupineFollowsValues(t *testing.T) {
 	valued(t).keeps(oracle.Witness)
 }
 
-// A value that ends with its grant is gone after the grant was revoked.
-func TestPorcupineLetsValuesGoWithGrantsThatAreRevoked(t *testing.T) {
-	for name, revoked := range map[string]bool{"revoked": true, "left alone": false} {
+// What a read may return depends on what else may have changed the value, or may hide it.
+func TestPorcupineAllowsOnlyValuesWithACause(t *testing.T) {
+	none, first, newer := history.Value{}, history.Value{Data: "one", Version: 5}, history.Value{Data: "two", Version: 9}
+	nothing := func(*person) {}
+	unknownWrite := func(p *person) {
+		p.returned(p.call(history.Call{Operation: history.OpSetValue, Path: "/x", Data: "two"}), history.Return{Outcome: history.OutcomeUnknown})
+	}
+	rights := func(p *person) { p.ask(history.Command{Kind: history.CommandSetACL}) }
+	ephemeral := history.Value{Data: "one", Version: 5, Grant: 4}
+	for name, c := range map[string]struct {
+		written history.Value
+		then    func(*person)
+		read    []history.Value
+		right   bool
+	}{
+		"a value ends with its grant":       {ephemeral, nothing, []history.Value{ephemeral, none}, true},
+		"it comes back":                     {ephemeral, nothing, []history.Value{none, ephemeral}, false},
+		"another value ends":                {first, nothing, []history.Value{none}, false},
+		"nobody has written it":             {first, nothing, []history.Value{newer}, false},
+		"an unknown write takes effect":     {first, unknownWrite, []history.Value{first, newer}, true},
+		"it is undone":                      {first, unknownWrite, []history.Value{newer, first}, false},
+		"it takes effect twice":             {first, unknownWrite, []history.Value{newer, {Data: "two", Version: 10}}, false},
+		"rights hide the value for a while": {first, rights, []history.Value{none, first}, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRun(t)
-			a, b := r.join("c1"), r.join("c2")
-			g := a.acquire(1, "/x", history.Exclusive)
-			c := a.request(history.Command{Kind: history.CommandSetValue, Path: "/x", Data: "mine", Token: g.Token, GoesWithGrant: true})
-			op := a.call(history.Call{
-				Operation: history.OpSetValue, Session: a.session, Path: "/x", Data: "mine", Token: g.Token, GoesWithGrant: true,
-			})
-			set := a.commit(c)[0]
-			a.returned(op, history.Return{Outcome: history.OutcomeOK, Value: history.Value{Data: "mine", Version: set.Version, Grant: g.Token}})
-			if revoked {
-				c := b.request(history.Command{Kind: history.CommandRevoke, Path: "/x", Token: g.Token, Now: true})
-				b.told(b.ask(c), b.commit(c)[0])
-				b.read("/x")
-				r.keeps(oracle.Porcupine{}.Oracle())
-				return
+			a := r.join("c1")
+			op := a.call(history.Call{Operation: history.OpSetValue, Path: "/x", Data: c.written.Data})
+			a.returned(op, history.Return{Outcome: history.OutcomeOK, Value: c.written})
+			c.then(a)
+			for _, v := range c.read {
+				a.returned(a.call(history.Call{Operation: history.OpReadValue, Path: "/x"}), history.Return{Outcome: history.OutcomeOK, Value: v})
 			}
-			op = b.call(history.Call{Operation: history.OpReadValue, Path: "/x"})
-			b.returned(op, history.Return{Outcome: history.OutcomeOK})
-			r.breaks(oracle.Porcupine{}.Oracle(), "readings and writings")
+			require.Equal(t, c.right, oracle.Porcupine{}.Check(&r.log).OK())
 		})
 	}
 }
@@ -113,7 +124,7 @@ func TestPorcupineCatchesWrongValues(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := valued(t)
 			spoiled(r)
-			r.breaks(oracle.Porcupine{}.Oracle(), "readings and writings")
+			r.breaks(oracle.Porcupine{}.Oracle(), "the value of /x: ")
 		})
 	}
 }

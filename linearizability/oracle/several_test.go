@@ -116,7 +116,7 @@ func TestRefusedWaitForSeveralLocksHasAnOrder(t *testing.T) {
 	r.keeps(oracle.Porcupine{}.Oracle())
 }
 
-func TestPorcupineCatchesSeveralLocks(t *testing.T) {
+func TestWitnessCatchesSeveralLocks(t *testing.T) {
 	cases := map[string]struct {
 		spoil func(r *run, a, b *person)
 		says  string
@@ -124,7 +124,7 @@ func TestPorcupineCatchesSeveralLocks(t *testing.T) {
 		"one that somebody else has": {func(_ *run, a, b *person) {
 			a.acquire(5, "/w/b", history.Exclusive)
 			b.toldOfAll(together(acquireOf(5, "/w/a", history.Exclusive, -1), exclusively("/w/b")), 50, 51)
-		}, "granted /w/a exclusive token 50 floor 49 and 2/5: granted /w/b exclusive token 51"},
+		}, "which the log has not granted"},
 		"one after the other": {func(_ *run, a, b *person) {
 			// Each lock is free at some moment of the request, but never both at the same time.
 			first := a.acquire(5, "/w/a", history.Exclusive)
@@ -134,22 +134,22 @@ func TestPorcupineCatchesSeveralLocks(t *testing.T) {
 			a.acquire(6, "/w/b", history.Exclusive)
 			a.release(first)
 			b.returned(op, toldAll(b.session, []history.Grant{{Token: 50, Floor: 49}, {Token: 51, Floor: 49}}))
-		}, "granted /w/a exclusive token 50"},
+		}, "which the log has not granted"},
 		"refused though all are free": {func(_ *run, _, b *person) {
 			op := b.call(callOf(b.request(together(acquireOf(5, "/w/a", history.Exclusive, 0), exclusively("/w/b")))))
 			b.returned(op, refused("ErrHeld"))
-		}, "held by others /w/a exclusive and 2/5: held by others /w/b exclusive"},
+		}, "no request of it that answer"},
 		"somebody who passes them": {func(_ *run, a, b *person) {
 			a.acquire(5, "/w/a", history.Exclusive)
 			b.queueAs(together(acquireOf(5, "/w/a", history.Exclusive, -1), exclusively("/w/b")))
 			a.toldOfAll(together(acquireOf(6, "/w/b", history.Exclusive, -1), exclusively("/w/c")), 50, 51)
-		}, "granted /w/b exclusive token 50"},
+		}, "which the log has not granted"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
 			r, a, b := atOnce(t)
 			c.spoil(r, a, b)
-			r.breaks(oracle.Porcupine{}.Oracle(), c.says)
+			r.breaks(oracle.Witness, c.says)
 		})
 	}
 }

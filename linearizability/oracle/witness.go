@@ -80,7 +80,7 @@ type witness struct {
 	// Operations by number, and the acquires that have not returned.
 	calls map[uint64]*operation
 	open  map[ownerName]*operation
-	// changing holds the conversions that have not returned.
+	// changing holds the conversions and changes of rules that have not returned.
 	changing map[ownerName]*operation
 	// slowest is the rate of the slowest clock.
 	slowest float64

@@ -19,6 +19,12 @@ type operation struct {
 	result history.Return
 }
 
+func (op *operation) acquires() bool {
+	return op.call.Operation == history.OpAcquire || op.call.Operation == history.OpTry
+}
+
+func (op *operation) succeeded() bool { return op.result.Outcome == history.OutcomeOK }
+
 // ownerName identifies an owner of a client with the locks that it requests.
 type ownerName struct {
 	client         string
@@ -52,6 +58,8 @@ type stand struct {
 type tallies struct {
 	acquired, released         int
 	toldAcquired, toldReleased int
+	// givenUp means that a caller has begun a release. The client denies that acquisition without asking from then on.
+	givenUp bool
 }
 
 // follow processes a change of the grant.
@@ -73,6 +81,9 @@ func (g *stand) follow(l history.Line, c history.Change) {
 func (w *witness) call(l history.Line, e history.Call) {
 	op := &operation{call: e, seq: l.Seq}
 	w.calls[e.Op] = op
+	if g := w.grants[e.Token]; g != nil && e.Operation == history.OpRelease {
+		g.givenUp = true
+	}
 	under := w.underWay(e.Operation)
 	if under == nil {
 		return
@@ -90,14 +101,14 @@ func (w *witness) underWay(o history.Operation) map[ownerName]*operation {
 	switch o { //nolint:exhaustive // the other requests need not be told apart
 	case history.OpAcquire, history.OpTry:
 		return w.open
-	case history.OpConvert:
+	case history.OpConvert, history.OpSetRules:
 		return w.changing
 	default:
 		return nil
 	}
 }
 
-// attach assigns the request of an acquire or a conversion to the operation that sent it.
+// attach assigns the request of an acquire, a conversion or a change of rules to the operation that sent it.
 func (w *witness) attach(a *asked, e history.Request) {
 	c := &e.Command
 	operation := history.OpAcquire
@@ -105,6 +116,8 @@ func (w *witness) attach(a *asked, e history.Request) {
 	case history.CommandAcquire:
 	case history.CommandConvert:
 		operation = history.OpConvert
+	case history.CommandSetRules:
+		operation = history.OpSetRules
 	default:
 		return
 	}
@@ -126,13 +139,17 @@ func (w *witness) returned(l history.Line, e history.Return) {
 	if under := w.underWay(op.call.Operation); under[n] == op {
 		delete(under, n)
 	}
-	switch op.call.Operation { //nolint:exhaustive // listings are checked as reads
+	switch op.call.Operation { //nolint:exhaustive // the answers to the others are checked
 	case history.OpAcquire, history.OpTry, history.OpConvert:
 		w.requestReturned(l, op)
 	case history.OpRelease:
 		w.releaseReturned(l, op)
 	case history.OpValidate:
 		w.validateReturned(l, op)
+	case history.OpListLocks:
+		w.listingReturned(l, op)
+	case history.OpSetRules:
+		w.rulesReturned(l, op)
 	case history.OpSteal:
 		w.checked()
 		if e.Outcome == history.OutcomeOK {
@@ -148,6 +165,12 @@ func (w *witness) requestReturned(l history.Line, op *operation) {
 	}
 	if op.result.Outcome != history.OutcomeRefused || op.overlaps {
 		return
+	}
+	switch op.result.Error {
+	case "ErrHeld":
+		w.wasAnswered(l, op, refusedFor(history.ReasonHeld))
+	case "ErrTimeout":
+		w.changedNothing(l, op)
 	}
 	if op.result.Error == "ErrTimeout" || op.result.Error == "ErrDeadlock" || op.result.Error == "ErrNotPermitted" && w.lostRight(op) {
 		w.holdsNothing(l, op) // an ended wait had an effect, but it is over
@@ -173,13 +196,20 @@ func (w *witness) lostRight(op *operation) bool {
 func (w *witness) holdsNothing(l history.Line, op *operation) {
 	for _, a := range op.requests {
 		w.checked()
-		for _, g := range w.byWait[requestName{session: a.command.Session, number: a.command.Sequence}] {
-			if g.end == 0 && asksFor(&a.command, g.change.Path) && g.change.Owner == a.command.Owner {
+		for _, g := range w.waitedFor(a) {
+			if g.end == 0 {
 				w.broke([]uint64{op.seq, g.begun, l.Seq}, "%s is told %s for its %v of %s, and holds it by the log: %s",
 					op.call.Worker, op.result.Error, op.call.Operation, op.call.Path, g.change)
 			}
 		}
 	}
+}
+
+// waitedFor returns the grants that a request got after a wait.
+func (w *witness) waitedFor(a *asked) []*stand {
+	return slices.DeleteFunc(slices.Clone(w.byWait[nameOf(&a.command)]), func(g *stand) bool {
+		return !asksFor(&a.command, g.change.Path) || g.change.Owner != a.command.Owner
+	})
 }
 
 // asksFor reports whether a request names a lock.
@@ -230,6 +260,7 @@ func (w *witness) gotOne(l history.Line, asked uint64, c history.Call, e history
 
 // releaseReturned checks that the log contains the release that a caller was told of.
 func (w *witness) releaseReturned(l history.Line, op *operation) {
+	w.isOver(l, op)
 	g := w.grants[op.call.Token]
 	if g == nil || op.result.Outcome != history.OutcomeOK {
 		return
@@ -245,11 +276,14 @@ func (w *witness) releaseReturned(l history.Line, op *operation) {
 // validateReturned checks that a grant reported as existing existed at some moment of the
 // operation.
 func (w *witness) validateReturned(l history.Line, op *operation) {
+	g := w.grants[op.call.Token]
+	if g != nil && !g.givenUp {
+		w.isOver(l, op)
+	}
 	if op.result.Outcome != history.OutcomeOK {
 		return
 	}
 	w.checked()
-	g := w.grants[op.call.Token]
 	if g == nil || g.end != 0 && g.end < op.seq {
 		w.broke([]uint64{op.seq, l.Seq}, "%s is told that token %d of %s stands; by the log it did not at any moment of the question",
 			op.call.Worker, op.call.Token, op.call.Path)

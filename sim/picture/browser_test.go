@@ -50,5 +50,5 @@ func TestPagesDrawThemselvesInABrowser(t *testing.T) {
 	require.Contains(t, document, fmt.Sprintf(`data-drawn="%d"`, len(d.all("i"))), "the script did not come to its end")
 	require.Regexp(t, `<time style="--f: \d+;">\d+ s</time>`, document)
 
-	require.Contains(t, open(t, d.orders()[0]), "c1/w1: granted exclusive token 1")
+	require.Contains(t, open(t, draw(t, grantedTwice(t, "c2/w2")).orders()[0]), "c2/w2 acquires token 2")
 }

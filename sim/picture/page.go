@@ -27,8 +27,9 @@ var templates = template.Must(template.ParseFS(files, "page/*"))
 // replay command uses. The swarm writes the plan next to the page under the same name.
 const PlanFile = "shrunk.plan"
 
-// mostEvents bounds the events before the finding that the page lists, mostFindings the findings.
-const mostEvents, mostFindings = 200, 50
+// mostEvents bounds the events before the finding that the page lists, mostFindings the findings,
+// and mostOrders Porcupine's pages.
+const mostEvents, mostFindings, mostOrders = 200, 50, 4
 
 // page is the input of the template.
 type page struct {
@@ -49,13 +50,13 @@ type page struct {
 	End, From, To float64
 	Found         []moment
 	Groups        []*group
-	// Orders holds the pages that Porcupine generates.
-	Orders []string
+	// Unordered names the locks and values whose operations have no order. Orders holds Porcupine's page of each.
+	Unordered, Orders []string
 }
 
 // Page writes a run as one self-contained HTML page. It shows the findings, the command that
-// replays the run, the summary and a timeline. From the timeline the reader can open Porcupine's page
-// of each relevant lock. Page returns only errors of the writer.
+// replays the run, the summary and a timeline. The reader can open Porcupine's page of a lock or
+// value whose operations have no order. Page returns only errors of the writer.
 func Page(w io.Writer, j *judge.Judged) error {
 	r := newRun(j.History)
 	p := page{
@@ -82,8 +83,12 @@ func Page(w io.Writer, j *judge.Judged) error {
 	for _, l := range r.lines[max(0, int(until)-mostEvents):until] {
 		p.Events = append(p.Events, r.moment(l.Seq, r.say(l.Event), first))
 	}
-	if err := p.draw(r, first); err != nil {
-		return err
+	p.draw(r, first)
+	for name, order := range (oracle.Porcupine{}).Pages(&history.Log{Lines: r.lines}) {
+		p.Unordered, p.Orders = append(p.Unordered, name), append(p.Orders, order)
+		if len(p.Orders) == mostOrders {
+			break
+		}
 	}
 	if err := templates.ExecuteTemplate(w, "page.html", p); err != nil {
 		return fmt.Errorf("picture: write the page: %w", err)
@@ -115,7 +120,7 @@ func (p *page) found(r *run, f judge.Finding) {
 }
 
 // draw draws the timeline, beginning with the subjects of the finding.
-func (p *page) draw(r *run, f judge.Finding) error {
+func (p *page) draw(r *run, f judge.Finding) {
 	t := newTimeline(r, f.Seqs)
 	about := namesIn(f.Says)
 	for _, m := range p.Summary {
@@ -129,19 +134,6 @@ func (p *page) draw(r *run, f judge.Finding) error {
 	}
 	slices.SortStableFunc(t.groups, func(a, b *group) int { return cmp.Compare(a.rank(), b.rank()) })
 	p.Groups = t.groups
-	for i, o := range t.orders() {
-		var b strings.Builder
-		if err := t.writeOrder(&b, o, r.shows(f)); err != nil {
-			return fmt.Errorf("picture: draw the operations on %s: %w", o.Path, err)
-		}
-		p.Orders = append(p.Orders, b.String())
-		for _, g := range t.groups {
-			if o.Has(g.lock()) {
-				g.Order = i + 1
-			}
-		}
-	}
-	return nil
 }
 
 // replay returns the command that plays the run again from the plan that the page offers. With real
@@ -160,9 +152,9 @@ func replay(j *judge.Judged, r *run) string {
 // numbers matches the events that a finding names.
 var numbers = regexp.MustCompile(`\bevents? \d+( and \d+)?`)
 
-// timed adds the names of workers and the times of events to a finding.
+// timed adds the times of events to a finding.
 func (r *run) timed(says string) string {
-	return numbers.ReplaceAllStringFunc(r.named(says), func(s string) string {
+	return numbers.ReplaceAllStringFunc(says, func(s string) string {
 		words := strings.Fields(s)
 		for i, w := range words {
 			if seq, err := strconv.ParseUint(w, 10, 64); err == nil && r.line(seq) != nil {

@@ -159,9 +159,9 @@ func TestPageEscapesWhatTheRunSays(t *testing.T) {
 	require.Empty(t, d.all("img"))
 	require.Len(t, d.all("script"), 2)
 	require.Contains(t, d.all("h1")[0].FirstChild.Data, hostile)
-	for _, page := range d.orders() {
-		require.NotContains(t, page, "<img")
-	}
+	d = draw(t, grantedTwice(t, hostile))
+	require.Empty(t, d.all("img"))
+	require.NotContains(t, d.orders()[0], "<img")
 }
 
 func TestPageWithoutAFindingOrAHistory(t *testing.T) {

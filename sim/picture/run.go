@@ -1,7 +1,6 @@
 package picture
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/linearizability/history"
-	"lockstep/linearizability/lockview"
 )
 
 // run is a history with an index of facts that single events do not contain.
@@ -20,14 +18,12 @@ type run struct {
 	calls map[uint64]history.Call
 	// returned contains the operations that returned.
 	returned map[uint64]bool
-	// clients maps each session to its clients, and workers maps each owner in a session to its
-	// workers.
+	// clients maps each session to its clients.
 	clients map[uint64][]string
-	workers map[string]string
 }
 
 func newRun(log *history.Log) *run {
-	r := &run{calls: map[uint64]history.Call{}, returned: map[uint64]bool{}, clients: map[uint64][]string{}, workers: map[string]string{}}
+	r := &run{calls: map[uint64]history.Call{}, returned: map[uint64]bool{}, clients: map[uint64][]string{}}
 	if log == nil {
 		return r
 	}
@@ -37,7 +33,6 @@ func newRun(log *history.Log) *run {
 		switch e := l.Event.(type) {
 		case history.Call:
 			r.calls[e.Op] = e
-			r.workers[lockview.Who{Session: e.Session, Owner: e.Owner}.String()] = e.Worker
 		case history.Return:
 			r.returned[e.Op] = true
 		case history.Session:
@@ -97,21 +92,8 @@ func (r *run) say(event fmt.Stringer) string {
 	return owner.ReplaceAllString(says, "")
 }
 
-var (
-	// owner matches owners, which only the log needs: each is a worker.
-	owner = regexp.MustCompile(`, owner \d+`)
-	// owners matches the numbers by which oracles denote workers. The numbers in a path follow a
-	// slash.
-	owners = regexp.MustCompile(`(^|[ \[])\d+/\d+\b`)
-)
-
-// named replaces the numbers of owners in an oracle's text by the names of workers.
-func (r *run) named(says string) string {
-	return owners.ReplaceAllStringFunc(says, func(s string) string {
-		number := strings.TrimLeft(s, " [")
-		return strings.TrimSuffix(s, number) + cmp.Or(r.workers[number], number)
-	})
-}
+// owner matches owners, which only the log needs: each is a worker.
+var owner = regexp.MustCompile(`, owner \d+`)
 
 // parts splits an event into the parts that are described separately: the changes of an entry.
 func parts(e history.Event) []fmt.Stringer {

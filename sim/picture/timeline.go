@@ -43,17 +43,6 @@ type group struct {
 	Lanes []*lane
 	// Open is set if the lanes are visible at first.
 	Open bool
-	// Order is the number of the lock's Porcupine page, counted from 1, or 0 if there is none.
-	Order int
-}
-
-// lock returns the path of the group's lock, or "" if the group is not about a lock.
-func (g *group) lock() string {
-	path, is := strings.CutPrefix(g.Title, locks)
-	if !is {
-		return ""
-	}
-	return path
 }
 
 // rank defines the order of groups: open ones first, then by subject.

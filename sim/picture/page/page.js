@@ -45,8 +45,7 @@ document.addEventListener("click", (e) => {
   if (part) show(...part.split(" ").map(Number));
   if (by) zoom(scale * by, timeAt(room() / 2), room() / 2);
   if (order) {
-    e.preventDefault(); // the button is in a summary
-    const page = new Blob([JSON.parse($("orders").textContent)[order - 1]], { type: "text/html" });
+    const page = new Blob([JSON.parse($("orders").textContent)[order]], { type: "text/html" });
     open(URL.createObjectURL(page));
   }
 });

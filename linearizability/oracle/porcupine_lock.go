@@ -1,0 +1,128 @@
+package oracle
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// mutex is the model of a lock: flat, exclusive, reentrant, with fencing tokens.
+//
+// It has no queue, no other modes, no hierarchy and no clock. So it cannot tell whether a refusal is
+// right, or whether a grant was lost too early. Witness and Time check that, with the log.
+type mutex struct {
+	// token belongs to the latest grant. count is how often its owner holds it; 0 means that the lock is free.
+	token uint64
+	count int
+}
+
+// mutexOp is an operation that succeeded.
+type mutexOp struct {
+	actor string
+	verb  mutexVerb
+	token uint64
+	// follows is the next lower token that anybody was granted, or 0. Tokens must rise, so the lock has to
+	// be granted in this order. That spares the search all other orders of the waiters.
+	follows uint64
+}
+
+type mutexVerb string
+
+const (
+	acquires  mutexVerb = "acquires"
+	validates mutexVerb = "validates"
+	releases  mutexVerb = "releases"
+	// ends is the end of a grant that no caller was told of: an expiry, the end of a hold, a revocation, or a
+	// release of unknown outcome.
+	ends mutexVerb = "ends"
+)
+
+func (m mutex) step(op mutexOp) (mutex, bool) {
+	holds := m.count > 0 && m.token == op.token
+	switch op.verb {
+	case acquires:
+		if holds {
+			return mutex{m.token, m.count + 1}, true
+		}
+		return mutex{op.token, 1}, m.count == 0 && m.token == op.follows
+	case validates:
+		return m, holds
+	case releases:
+		return mutex{m.token, m.count - 1}, holds
+	case ends:
+		return mutex{m.token, 0}, holds
+	}
+	return m, false
+}
+
+func (m mutex) String() string {
+	if m.count == 0 {
+		return fmt.Sprintf("free after token %d", m.token)
+	}
+	return fmt.Sprintf("held with token %d, count %d", m.token, m.count)
+}
+
+func (op mutexOp) String() string { return fmt.Sprintf("%s %s token %d", op.actor, op.verb, op.token) }
+
+// mostGrants bounds the grants in one search, because Porcupine's memory grows with the square of the operations.
+const mostGrants = 500
+
+// locksOf translates the operations on a path for the model. A long history becomes several objects.
+//
+// Leaving out a whole grant is sound: the lock then seems free for longer, and the model has no
+// operation that needs it to be held by another.
+func locksOf(path string, ops []operation) (locks []object) {
+	grants := exclusiveGrants(ops)
+	tokens := slices.Sorted(maps.Keys(grants))
+	for first := 0; first < len(tokens); first += mostGrants - 1 { // each search begins with the last grant of the one before
+		lock := object{name: path, model: modelOf(mutex.step)}
+		some, follows := tokens[first:min(first+mostGrants, len(tokens))], uint64(0)
+		for i, token := range some {
+			count, lastCall := 0, uint64(0)
+			for _, op := range grants[token] {
+				verb := validates
+				if op.call.Operation == history.OpRelease {
+					verb, count = releases, count-1
+				} else if op.acquires() {
+					verb, count = acquires, count+1
+				}
+				lock.add(op.call.Worker, op.seq, op.ended, mutexOp{op.call.Worker, verb, token, follows})
+				lastCall = op.seq
+			}
+			if count > 0 && i+1 < len(some) {
+				// The grant ended at some moment after its last use and before the next grant.
+				const actor = "the service"
+				lock.add(actor, lastCall, max(lastCall, grants[some[i+1]][0].ended), mutexOp{actor: actor, verb: ends, token: token})
+			}
+			follows = token
+		}
+		locks = append(locks, lock)
+	}
+	return locks
+}
+
+// exclusiveGrants returns the successful acquires, validations and releases of each exclusive grant, by token and in
+// the order of their calls. It leaves out the owners for which calls do not show how often they hold which token: those
+// that convert, and those with an acquire that may have had an effect although it failed.
+func exclusiveGrants(ops []operation) map[uint64][]operation {
+	type owner struct{ session, number uint64 }
+	unclear := map[owner]bool{}
+	for _, op := range ops {
+		if op.call.Operation == history.OpConvert || op.acquires() && !op.succeeded() && op.result.Error != "ErrHeld" {
+			unclear[owner{op.call.Session, op.call.Owner}] = true
+		}
+	}
+	grants := map[uint64][]operation{}
+	for _, op := range ops {
+		switch c := op.call; {
+		case !op.succeeded() || unclear[owner{c.Session, c.Owner}]:
+		case op.acquires() && c.Mode == history.Exclusive:
+			grants[op.result.Token] = append(grants[op.result.Token], op)
+		case (c.Operation == history.OpValidate || c.Operation == history.OpRelease) && grants[c.Token] != nil:
+			grants[c.Token] = append(grants[c.Token], op)
+		}
+	}
+	return grants
+}

@@ -1,0 +1,119 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// The rules in this file catch a client that tells its caller something that the service never said.
+
+// wasAnswered checks that the log has given a request of the operation such an answer.
+func (w *witness) wasAnswered(l history.Line, op *operation, such func(history.Result) bool) {
+	if !w.observed || op.overlaps {
+		return
+	}
+	w.checked()
+	if !slices.ContainsFunc(w.resultsOf(op), such) {
+		w.broke([]uint64{op.seq, l.Seq}, "%s is told %s for its %v of %s, and the log gave no request of it that answer",
+			op.call.Worker, cmp.Or(op.result.Error, "ok"), op.call.Operation, op.call.Path)
+	}
+}
+
+// resultsOf returns the log's answers to the requests of an operation.
+func (w *witness) resultsOf(op *operation) (results []history.Result) {
+	for _, a := range op.requests {
+		for _, x := range w.executions[nameOf(&a.command)] {
+			if a.asks(&x.command) {
+				results = append(results, x.result)
+			}
+		}
+	}
+	return results
+}
+
+func refusedFor(reason history.Reason) func(history.Result) bool {
+	return func(r history.Result) bool { return r.Kind == history.ResultRefused && r.Reason == reason }
+}
+
+// rulesReturned checks that the log has set the rules, or has found the namespace in use, as the caller was told.
+func (w *witness) rulesReturned(l history.Line, op *operation) {
+	switch {
+	case op.succeeded():
+		w.wasAnswered(l, op, func(r history.Result) bool { return r.Kind != history.ResultRefused })
+	case op.result.Error == "ErrNamespaceInUse":
+		w.wasAnswered(l, op, refusedFor(history.ReasonNamespaceInUse))
+	}
+}
+
+// changedNothing checks a request whose caller was told ErrTimeout. If it was granted after all, the client must have
+// released the grant: any other end may begin a lock delay. A conversion cannot be given back.
+func (w *witness) changedNothing(l history.Line, op *operation) {
+	var grants []*stand
+	for _, a := range op.requests {
+		grants = append(grants, w.waitedFor(a)...)
+	}
+	for _, r := range w.resultsOf(op) {
+		for _, told := range r.Grants() {
+			if g := w.grants[told.Token]; g != nil && r.Kind == history.ResultGranted {
+				grants = append(grants, g)
+			}
+		}
+	}
+	w.checked()
+	for _, g := range grants {
+		if g.released == 0 || op.call.Operation == history.OpConvert && g.begun > op.seq {
+			w.broke([]uint64{min(op.seq, g.begun), max(op.seq, g.begun), l.Seq},
+				"%s is told ErrTimeout for its %v of %s, which was granted and not given back: %s",
+				op.call.Worker, op.call.Operation, op.call.Path, g.change)
+			return
+		}
+	}
+}
+
+// isOver checks that a grant has ended if its caller was told ErrNotHeld.
+func (w *witness) isOver(l history.Line, op *operation) {
+	if op.result.Error != "ErrNotHeld" || w.diverged {
+		return
+	}
+	w.checked()
+	c := op.call
+	if g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token); stands && g.Token == c.Token {
+		w.broke([]uint64{op.seq, l.Seq}, "%s is told ErrNotHeld for its %v of %s; by the log token %d still stands",
+			c.Worker, c.Operation, c.Path, c.Token)
+	}
+}
+
+// listingReturned checks that a linearizable listing shows its caller only holders that there were at some moment of
+// the operation, and all that there were throughout. The caller's page may consist of several answers.
+func (w *witness) listingReturned(l history.Line, op *operation) {
+	c, view := op.call, op.result.View
+	if !op.succeeded() || c.Stale != 0 || w.diverged {
+		return
+	}
+	w.checked()
+	shown := map[uint64]bool{}
+	for _, row := range view.Locks {
+		for _, h := range row.Holders {
+			shown[h.Token] = true
+			if g := w.grants[h.Token]; g == nil || g.end != 0 && g.end < op.seq {
+				w.broke([]uint64{op.seq, l.Seq}, "%s is shown token %d of %s; by the log it did not stand at any moment of the listing",
+					c.Worker, h.Token, row.Path)
+			}
+		}
+	}
+	rows, _ := w.model.For(w.sights.principals[c.Client]).Locks(c.Path, c.After, page(c.Limit))
+	for _, row := range rows {
+		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
+		if onLaterPage || !w.sights.always(c.Client, row.Path, w.sights.known(op.seq), l.Seq) {
+			continue
+		}
+		for _, h := range row.Holders {
+			if g := w.grants[h.Token]; g != nil && g.begun < op.seq && !shown[h.Token] {
+				w.broke([]uint64{g.begun, op.seq, l.Seq}, "%s is not shown token %d of %s, which stood throughout the listing",
+					c.Worker, h.Token, row.Path)
+			}
+		}
+	}
+}

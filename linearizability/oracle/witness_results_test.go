@@ -1,0 +1,108 @@
+package oracle_test
+
+import (
+	"testing"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// briefly returns a request for /p with a short hold and a lock delay.
+func briefly() history.Command {
+	c := acquireOf(1, "/p", history.Exclusive, -1)
+	c.Hold, c.Delay = 100*time.Millisecond, 20*time.Second
+	return c
+}
+
+// listTold records a listing as its caller saw it, whatever the service did.
+func (p *person) listTold(rows ...history.Lock) {
+	op := p.call(history.Call{Operation: history.OpListLocks, Path: "/"})
+	p.returned(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Linearizable: true, Locks: rows}})
+}
+
+func TestWitnessCatchesWhatClientsMakeUp(t *testing.T) {
+	// In each case c1 holds /p as g at first.
+	cases := map[string]struct {
+		spoil func(a, b *person, g history.Grant)
+		says  string
+	}{
+		"a try that is refused from memory": {func(_, b *person, _ history.Grant) {
+			b.try(1, "/p", history.Exclusive)
+			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))
+		}, "is told ErrHeld for its try of /p, and the log gave no request of it that answer"},
+		"a try that is refused before the log has it": {func(_, b *person, _ history.Grant) {
+			c := b.request(acquireOf(1, "/p", history.Exclusive, 0))
+			op := b.call(callOf(c))
+			b.ask(c)
+			b.returned(op, refused("ErrHeld"))
+		}, "no request of it that answer"},
+		"a timeout although the wait ended with a grant": {func(a, b *person, g history.Grant) {
+			w := b.queueAs(briefly())
+			a.release(g)
+			b.pass(time.Second)
+			b.tick()
+			b.returned(w.op, refused("ErrTimeout"))
+		}, "is told ErrTimeout for its acquire of /p, which was granted and not given back"},
+		"a timeout although the lock was granted at once": {func(a, b *person, g history.Grant) {
+			a.release(g)
+			c := b.request(briefly())
+			op := b.call(callOf(c))
+			b.ask(c)
+			b.commit(c)
+			b.pass(time.Second)
+			b.tick()
+			b.returned(op, refused("ErrTimeout"))
+		}, "granted and not given back"},
+		"a timeout although the grant was converted": {func(a, _ *person, g history.Grant) {
+			a.release(a.acquire(1, "/p", history.Exclusive))
+			c := a.request(history.Command{Kind: history.CommandConvert, Owner: 1, Path: "/p", Mode: history.Shared, Token: g.Token})
+			op := a.call(history.Call{Operation: history.OpConvert, Session: a.session, Owner: 1, Path: "/p", Mode: c.Mode, Token: g.Token})
+			a.ask(c)
+			a.commit(c)
+			a.returned(op, refused("ErrTimeout"))
+		}, "is told ErrTimeout for its convert of /p"},
+		"a grant that is denied": {func(a, _ *person, g history.Grant) {
+			a.validateTold(1, "/p", g.Token, refused("ErrNotHeld"))
+		}, "is told ErrNotHeld for its validate of /p"},
+		"a release that fails though it held": {func(a, _ *person, g history.Grant) {
+			a.releaseTold(1, "/p", g.Token, refused("ErrNotHeld"))
+		}, "is told ErrNotHeld for its release of /p"},
+		"a listing with a holder that has left": {func(a, b *person, g history.Grant) {
+			a.release(g)
+			b.listTold(history.Lock{Path: "/p", Holders: []history.Grant{g}})
+		}, "is shown token 1 of /p"},
+		"a listing that leaves a holder out": {func(_, b *person, _ history.Grant) { b.listTold() }, "is not shown token 1 of /p"},
+	}
+	for name, c := range cases {
+		t.Run(name, func(t *testing.T) {
+			r := newRun(t)
+			a, b := r.join("c1"), r.join("c2")
+			g := a.acquire(1, "/p", history.Exclusive)
+			r.keeps(oracle.Witness)
+			c.spoil(a, b, g)
+			r.breaks(oracle.Witness, c.says)
+		})
+	}
+}
+
+func TestWitnessAllowsATimeoutAfterTheGrantWasGivenBack(t *testing.T) {
+	r := newRun(t)
+	a, b := r.join("c1"), r.join("c2")
+	g := a.acquire(1, "/p", history.Exclusive)
+	w := b.queueAs(briefly())
+	a.release(g)
+	back := b.request(history.Command{Kind: history.CommandRelease, Owner: 1, Path: "/p", Token: g.Token + 1})
+	b.told(b.ask(back), b.commit(back)[0])
+	b.returned(w.op, refused("ErrTimeout"))
+	r.keeps(oracle.Witness)
+}
+
+func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
+	r := newRun(t)
+	a := r.join("c1")
+	g := a.acquire(1, "/p", history.Exclusive)
+	a.release(a.acquire(1, "/p", history.Exclusive))
+	a.validateTold(1, "/p", g.Token, refused("ErrNotHeld"))
+	r.keeps(oracle.Witness)
+}
