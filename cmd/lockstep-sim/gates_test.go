@@ -226,8 +226,12 @@ func TestBugsThatLiveFail(t *testing.T) {
 		o.Steps, o.Silent = 1, slices.DeleteFunc(catalog.Oracles(), func(o string) bool { return o == catalog.PORC })
 	})))
 
-	// PORC and WIT find the same violations, so neither is needed to catch the mutant.
-	needs, err := mutants.Needs(t.Context(), cfg, nil, playing(taken, same), func(mutants.Need) {})
+	// PORC and WIT both notice a lock that is granted twice, so neither is needed to catch this mutant.
+	both := cfg
+	both.Bugs = slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool { return d.Name != "one-free-lock-is-enough" })
+	text, err := os.ReadFile("../../sim/testdata/plans/one_of_two_locks_is_granted_twice.plan")
+	require.NoError(t, err)
+	needs, err := mutants.Needs(t.Context(), both, nil, playing(string(text), same), func(mutants.Need) {})
 	require.NoError(t, err)
 	assert.ErrorContains(t, verdictOf(mutants.Report{Oracles: needs}), fmt.Sprintf("no mutant needs these oracles: %s", strings.Join(catalog.Oracles(), ", ")))
 
