@@ -8,7 +8,7 @@ import (
 
 // Do acquires the lock, runs fn and releases the lock. fn's context ends with ctx, or when the grant is
 // no longer valid, with the cause that Grant.Context has. Do releases the lock even if fn panics or
-// ctx has ended. Concurrent calls exclude each other.
+// ctx has ended. Concurrent calls exclude each other. Client.Do says what happens to nested ones.
 //
 // The error is that of Acquire, or fn's error joined with ErrLost if the lock was lost while fn ran,
 // and with that of the release. A release whose
@@ -35,9 +35,13 @@ func (l *Locks) Do(ctx context.Context, fn func(context.Context, *Grants) error,
 // holding is a Grant or Grants.
 type holding interface {
 	Context() context.Context
+	all() []*Grant
 	// finish releases the lock. An outstanding answer is not an error.
 	finish(ctx context.Context) error
 }
+
+func (g *Grant) all() []*Grant  { return []*Grant{g} }
+func (g *Grants) all() []*Grant { return g.grants }
 
 func (g *Grant) finish(ctx context.Context) error {
 	if err := g.Release(ctx); !errors.Is(err, ErrOutcomeUnknown) {
@@ -52,7 +56,7 @@ func (g *Grants) finish(ctx context.Context) error {
 
 // during runs fn while g is held, and then releases g.
 func during[G holding](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
-	held, cancel := context.WithCancelCause(ctx)
+	held, cancel := context.WithCancelCause(withOuterGrants(ctx, g.all()))
 	validity := g.Context()
 	stop := context.AfterFunc(validity, func() { cancel(context.Cause(validity)) })
 	defer func() {

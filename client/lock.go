@@ -66,8 +66,8 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 	return l.Acquire(ctx, WithWait(0))
 }
 
-// check refuses requests that would not fit into a frame or are obviously wrong. The service checks
-// the rest.
+// check refuses requests that would not fit into a frame, are obviously wrong or would wait for their own caller.
+// The service checks the rest.
 func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	detail := o.wrong
 	if detail == "" {
@@ -87,7 +87,7 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	if detail != "" {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}
 	}
-	return nil
+	return l.refuseNested(ctx, o)
 }
 
 // Grant is one acquisition of a lock. It is safe for concurrent use.

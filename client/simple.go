@@ -19,11 +19,13 @@ type ownSession struct {
 // Do acquires the lock at path, runs fn and releases the lock. fn's context ends when ctx
 // ends or when the lock can no longer be relied on, with the cause that Grant.Context has.
 //
-// Two calls exclude each other, also within one process and if one is nested in the other: a call
-// inside fn for this lock, or one above or below it, would wait for fn for ever. Pass it WithOwner(g.Owner()).
-// The error is that of Acquire, or
-// fn's joined with ErrLost if the lock was lost while fn ran. Do releases the lock also after a
-// panic.
+// Two calls exclude each other, also within one process and if one is nested in the other. A request of this client with
+// fn's context fails at once with ErrInvalid if it would wait for this grant: for the same lock, or one above or below it,
+// in a mode that conflicts. Give nested calls WithOwner(g.Owner()). They then share the grant, and the service finds
+// deadlocks in which they take part. Work that shall get the lock after fn needs a context that does not come from fn's.
+//
+// The error is that of Acquire, or fn's joined with ErrLost if the lock was lost while fn ran. Do releases the lock also
+// after a panic.
 func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
 	g, err := c.Acquire(ctx, path, opts...)
 	if err != nil {

@@ -1,0 +1,95 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// outerGrantsKey is the key under which the context of a function of Do has the grants that the function runs under.
+type outerGrantsKey struct{}
+
+// outerGrants returns the grants of all calls of Do that ctx comes from, the outermost first.
+func outerGrants(ctx context.Context) []*Grant {
+	grants, _ := ctx.Value(outerGrantsKey{}).([]*Grant)
+	return grants
+}
+
+// withOuterGrants returns the context for a function that runs under the grants.
+func withOuterGrants(ctx context.Context, grants []*Grant) context.Context {
+	return context.WithValue(ctx, outerGrantsKey{}, slices.Concat(outerGrants(ctx), grants))
+}
+
+// refuseNested returns an ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
+// succeeds, because ctx ends with that grant.
+func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
+	outers := outerGrants(ctx)
+	// A try does not wait. A context that never ends was detached from Do's, for work that may outlive the grant.
+	if len(outers) == 0 || o.wait == 0 || ctx.Done() == nil {
+		return nil
+	}
+	permits := uint64(l.options.permits)
+	for i, g := range outers {
+		reentered := slices.ContainsFunc(outers[:i], func(before *Grant) bool { return before.held == g.held })
+		if reentered || g.session.client != l.session.client || l.sharesOwner(g) {
+			continue
+		}
+		outer := g.State()
+		if outer.HeldUntil.IsZero() {
+			continue
+		}
+		var blocks bool
+		switch wanted := l.options.mode; {
+		case below(l.path, g.Path()):
+			blocks = excludes(outer.Mode, intent(wanted)) && l.inHierarchy(ctx)
+		case below(g.Path(), l.path):
+			blocks = excludes(intent(outer.Mode), wanted) && l.inHierarchy(ctx)
+		case l.path != g.Path():
+		case outer.Mode != ModePermit && wanted != ModePermit:
+			blocks = excludes(outer.Mode, wanted)
+		case g.lock.options.of == l.options.of: // otherwise the service refuses with ReasonPermits
+			permits += uint64(outer.Permits)
+			blocks = permits > uint64(l.options.of)
+		}
+		if blocks {
+			return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: fmt.Sprintf(
+				"this call runs under %s, and would wait for itself: give it WithOwner with the Owner of that grant, or take another lock",
+				g.Path())}
+		}
+	}
+	return nil
+}
+
+// sharesOwner reports whether the handle's next request has the owner of a grant that is held.
+func (l *Lock) sharesOwner(g *Grant) bool {
+	lent := g.lock.loan == l.loan && !l.loan.shared // the request gets another owner
+	return g.session == l.session && g.Owner() == l.loan.owner && !lent
+}
+
+// inHierarchy asks the service whether locks cover those below them in the lock's namespace. The answer stays true while a
+// lock of the namespace is held. Without an answer the result is false, and the request goes its usual way.
+func (l *Lock) inHierarchy(ctx context.Context) bool {
+	rules, err := l.session.client.ListRules(ctx, l.path).Collect()
+	return err == nil && len(rules) == 1 && rules[0].Hierarchy
+}
+
+// below reports whether a path lies below another one.
+func below(path, upper string) bool { return strings.HasPrefix(path, upper+"/") }
+
+// intent returns the mode that announces a grant on the locks above it.
+func intent(m Mode) Mode {
+	if ModeShared.Covers(m) {
+		return ModeIntentShared
+	}
+	return ModeIntentExclusive
+}
+
+// excludes reports whether two owners cannot hold one lock in these modes. Permits admit the modes that
+// ModeIntentExclusive admits.
+func excludes(a, b Mode) bool {
+	disturbs := func(reader, writer Mode) bool {
+		return reader.Covers(ModeShared) && intent(writer) == ModeIntentExclusive
+	}
+	return a == ModeExclusive || b == ModeExclusive || disturbs(a, b) || disturbs(b, a)
+}

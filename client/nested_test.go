@@ -1,0 +1,113 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/nodes/nodestest"
+)
+
+func requireWaitsForItself(t *testing.T, err error, under string, about ...any) {
+	t.Helper()
+	require.ErrorIs(t, err, client.ErrInvalid, about...)
+	require.ErrorContains(t, err, "this call runs under "+under+", and would wait for itself", about...)
+}
+
+func nothing(context.Context, *client.Grant) error { return nil }
+
+// The client refuses exactly those nested calls that the service would let wait.
+func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
+	ways := map[string]client.LockOption{"1/3": client.WithPermits(1, 3), "2/3": client.WithPermits(2, 3), "2/2": client.WithPermits(2, 2)}
+	for m := client.ModeIntentShared; m <= client.ModeExclusive; m++ {
+		ways[m.String()] = client.WithMode(m)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		cl, _ := start(t, nodestest.Config{}).connect(t)
+		require.NoError(t, cl.Admin().SetRules(t.Context(), "/flat", client.RuleHierarchy(false)))
+		refused := 0
+		for _, paths := range [][2]string{
+			{"/a", "/a"}, {"/a", "/a/b/c"}, {"/a/b/c", "/a"}, {"/a", "/ab"}, {"/a/b", "/a/c"},
+			{"/flat/a", "/flat/a"}, {"/flat/a", "/flat/a/b"}, {"/flat/a/b", "/flat/a"},
+		} {
+			for outerName, outer := range ways {
+				require.NoError(t, cl.Do(t.Context(), paths[0], func(ctx context.Context, _ *client.Grant) error {
+					for innerName, inner := range ways {
+						about := fmt.Sprintf("%s %s under %s %s", paths[1], innerName, paths[0], outerName)
+						tried := cl.Do(ctx, paths[1], nothing, inner, client.WithWait(0))
+						err := cl.Do(ctx, paths[1], nothing, inner, client.WithWait(time.Second))
+						if errors.Is(tried, client.ErrHeld) {
+							requireWaitsForItself(t, err, paths[0], about)
+							refused++
+						} else {
+							require.Equal(t, fmt.Sprint(tried), fmt.Sprint(err), about)
+						}
+					}
+					return nil
+				}, outer))
+			}
+		}
+		assert.Greater(t, refused, 50)
+	})
+}
+
+func TestNestedCallsOfAllKinds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		cl, _ := c.connect(t)
+		s := session(t, cl)
+		elsewhere, _ := start(t, nodestest.Config{}).connect(t)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+
+		later := make(chan error, 1)
+		require.NoError(t, cl.Do(ctx, "/a", func(ctx context.Context, g *client.Grant) error {
+			requireWaitsForItself(t, cl.Do(ctx, "/a", nothing), "/a", "without a limit")
+			requireWaitsForItself(t, s.Lock("/a").Do(ctx, nothing), "/a", "in another session")
+			requireWaitsForItself(t, s.Lock("/a", client.WithOwner(g.Owner())).Do(ctx, nothing), "/a", "owners belong to sessions")
+			_, err := s.Locks([]client.LockRequest{{Path: "/0"}, {Path: "/a/b"}}).Acquire(ctx)
+			requireWaitsForItself(t, err, "/a", "as one of several")
+			requireWaitsForItself(t, cl.Do(ctx, "/b", func(ctx context.Context, _ *client.Grant) error {
+				return cl.Do(ctx, "/a", nothing)
+			}), "/a", "two levels down")
+			require.NoError(t, cl.Do(ctx, "/a", nothing, client.WithOwner(g.Owner())), "the same owner")
+			require.NoError(t, cl.Do(ctx, "/a/b", nothing, client.WithOwner(g.Owner())), "the same owner below")
+			require.NoError(t, elsewhere.Do(ctx, "/a", nothing), "in another cluster")
+			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing) }()
+			<-mono.After(time.Second)
+			return nil
+		}))
+		require.NoError(t, <-later, "work that outlives the function waits for its turn")
+
+		handle := s.Lock("/a")
+		require.NoError(t, handle.Do(ctx, func(ctx context.Context, _ *client.Grant) error {
+			requireWaitsForItself(t, handle.Do(ctx, nothing), "/a", "a handle is not reentrant")
+			return nil
+		}))
+		reentrant := s.Lock("/a", client.WithOwner(1))
+		require.NoError(t, reentrant.Do(ctx, func(ctx context.Context, _ *client.Grant) error { return reentrant.Do(ctx, nothing) }))
+
+		require.NoError(t, s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Do(ctx, func(ctx context.Context, g *client.Grants) error {
+			requireWaitsForItself(t, cl.Do(ctx, "/b", nothing), "/b", "under several")
+			require.NoError(t, g.At("/b").Downgrade(ctx))
+			return cl.Do(ctx, "/b", nothing, client.WithMode(client.ModeShared))
+		}))
+
+		one := client.WithPermits(1, 2)
+		require.NoError(t, cl.Do(ctx, "/pool", func(ctx context.Context, g *client.Grant) error {
+			return cl.Do(ctx, "/pool", func(ctx context.Context, _ *client.Grant) error { // takes no second permit
+				return cl.Do(ctx, "/pool", func(ctx context.Context, _ *client.Grant) error {
+					requireWaitsForItself(t, cl.Do(ctx, "/pool", nothing, one), "/pool", "permits add up")
+					return nil
+				}, one)
+			}, one, client.WithOwner(g.Owner()))
+		}, one))
+	})
+}
