@@ -44,9 +44,9 @@ type Reason string
 // Error returns the reason as a sentence, which may change between versions.
 func (r Reason) Error() string {
 	if r == "" {
-		return "lockstep: no reason"
+		return prefix + "no reason"
 	}
-	return "lockstep: " + string(r)
+	return prefix + string(r)
 }
 
 // Reasons that come with ErrHeld.
@@ -160,20 +160,22 @@ type Error struct {
 	Cause error
 }
 
-// Error implements error.
-func (e *Error) Error() string {
+// Error implements error. The text begins with "lockstep: ", and does not repeat it.
+func (e *Error) Error() string { return prefix + e.text() }
+
+// text is Error without the prefix.
+func (e *Error) text() string {
 	var b strings.Builder
-	b.WriteString(e.Op)
-	if e.Path != "" {
-		b.WriteString(" " + e.Path)
-	}
-	for _, text := range []string{e.what(), e.Detail} {
+	add := func(separator, text string) {
 		if text != "" && b.Len() > 0 {
-			b.WriteString(": " + strings.TrimPrefix(text, prefix))
-		} else {
-			b.WriteString(text)
+			b.WriteString(separator)
 		}
+		b.WriteString(text)
 	}
+	b.WriteString(e.Op)
+	add(" ", e.Path)
+	add(": ", unprefixed(e.what()))
+	add(": ", e.Detail)
 	if e.Holder != nil {
 		where := ""
 		if e.Holder.Path != "" && e.Holder.Path != e.Path {
@@ -184,27 +186,48 @@ func (e *Error) Error() string {
 	if e.RetryAfter > 0 {
 		fmt.Fprintf(&b, " (try again in %v)", e.RetryAfter)
 	}
-	if e.Cause != nil {
-		b.WriteString(": " + strings.TrimPrefix(e.Cause.Error(), prefix))
-	}
+	add(": ", unprefixed(e.Cause))
 	return b.String()
 }
 
 // prefix begins the texts of this package's errors. Within another text it says nothing.
 const prefix = "lockstep: "
 
-// what says in general what happened, unless the detail or the cause says the same more precisely.
-func (e *Error) what() string {
+// unprefixed returns the text of an error for use within another text: without the prefix, also where the error quotes
+// those that it wraps. The same word in a path or a file's name stays. The text of nil is empty.
+func unprefixed(err error) string {
+	var wrapped []error
+	switch err := err.(type) { //nolint:errorlint // this walks the tree of errors
+	case nil:
+		return ""
+	case *Error:
+		return err.text()
+	case interface{ Unwrap() error }:
+		wrapped = []error{err.Unwrap()}
+	case interface{ Unwrap() []error }:
+		wrapped = err.Unwrap()
+	}
+	text := err.Error()
+	for _, inner := range wrapped {
+		if inner != nil {
+			text = strings.Replace(text, inner.Error(), unprefixed(inner), 1)
+		}
+	}
+	return strings.TrimPrefix(text, prefix)
+}
+
+// what says in general what happened. It is nil if the detail or the cause says the same more precisely.
+func (e *Error) what() error {
 	var narrower *Error
 	switch {
 	case e.Reason == "" && e.Err == ErrInvalid && (e.Detail != "" || e.Cause != nil): //nolint:errorlint // no other error is meant
-		return ""
+		return nil
 	case e.Reason != "" && errors.As(e.Cause, &narrower) && narrower.Op == "" && errors.Is(narrower, e.Err) && narrower.Reason != "":
-		return ""
+		return nil
 	case e.Reason != "":
-		return e.Reason.Error()
+		return e.Reason
 	}
-	return e.Err.Error()
+	return e.Err
 }
 
 // Unwrap returns Err, and Reason and Cause if they are set.

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
 // Every error of the package is an *Error, also if no request was made.
@@ -43,11 +46,45 @@ func TestErrorsDoNotRepeatThemselves(t *testing.T) {
 		"release /b: the lock is not held":               {Op: "release", Path: "/b", Err: ErrLost, Reason: ReasonNotHeld},
 		"open: no cluster is known":                      {Op: "open", Err: ErrInvalid, Detail: "no cluster is known"},
 		"open: invalid request":                          {Op: "open", Err: ErrInvalid},
-		"lockstep: the lock is lost":                     {Err: ErrLost},
+		"the lock is lost":                               {Err: ErrLost},
 		"acquire /b: the lock is lost: context canceled": {Op: "acquire", Path: "/b", Err: ErrLost, Cause: context.Canceled},
 	} {
-		assert.Equal(t, want, err.Error())
+		assert.Equal(t, "lockstep: "+want, err.Error())
 	}
+}
+
+// Whatever an error wraps, and however, its text names the package once, at the front.
+func TestErrorsNameThePackageOnce(t *testing.T) {
+	all := []error{
+		ErrHeld, ErrTimeout, ErrLost, ErrSessionExpired, ErrOutcomeUnknown, ErrUnavailable, ErrNotPermitted, ErrInvalid,
+		Reason(""), ReasonReleased, errReleased, &CompactedError{}, invalid("", "no such mode"),
+	}
+	for reason := range lockstepv1.Reason_name {
+		all = append(all, refused("acquire", "/a", &lockstepv1.Refusal{Reason: lockstepv1.Reason(reason)}))
+	}
+	for code := range lockstepv1.Code_name {
+		_, err := judge(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
+		all = append(all, ofOperation("acquire", "/a", err))
+	}
+	once := func(err error) {
+		assert.Zero(t, strings.LastIndex(err.Error(), "lockstep: "), err.Error())
+	}
+	for _, err := range all {
+		once(err)
+		ended, cancel := context.WithCancelCause(t.Context())
+		cancel(err)
+		atNode := fmt.Errorf("n1: %w", err)
+		for _, why := range []error{
+			err, atNode, errors.Join(err, err), joined(ErrOutcomeUnknown, atNode), &roundError{errs: []error{atNode, atNode}},
+			cause(ended), fmt.Errorf("%w (%w)", unavailable(atNode), err),
+		} {
+			once(&Error{Err: ErrInvalid, Cause: why})
+			once(&Error{Op: "release", Path: "/b", Err: ErrLost, Reason: ReasonNotHeld, Detail: "more", Cause: why})
+		}
+	}
+	named := &Error{Op: "open", Path: "/lockstep", Err: ErrInvalid, Cause: errors.New("read /etc/lockstep: is a directory")}
+	assert.EqualError(t, unavailable(fmt.Errorf("n1: %w", named)),
+		"lockstep: the service is not available: n1: open /lockstep: read /etc/lockstep: is a directory")
 }
 
 func TestErrorsAreOneLineAndNameSilentNodesOnce(t *testing.T) {
@@ -56,7 +93,7 @@ func TestErrorsAreOneLineAndNameSilentNodesOnce(t *testing.T) {
 	}
 	round := &roundError{errs: []error{silent("10.0.0.1:7411"), errors.New("db2: the name is not resolved yet"), silent("10.0.0.3:7411")}}
 	late := undecided("acquire", "/b", true /* uncertain */, round, context.DeadlineExceeded)
-	assert.Equal(t, "acquire /b: the service is not available: the client withdraws the request in the background: "+
+	assert.Equal(t, "lockstep: acquire /b: the service is not available: the client withdraws the request in the background: "+
 		"it is not known whether the request took effect: db2: the name is not resolved yet; no answer from 10.0.0.1:7411, 10.0.0.3:7411", late.Error())
 	for _, is := range []error{ErrUnavailable, ErrOutcomeUnknown, context.DeadlineExceeded} {
 		require.ErrorIs(t, late, is)

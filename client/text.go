@@ -28,7 +28,7 @@ func cause(ctx context.Context) error {
 	why := context.Cause(ctx)
 	var e *Error
 	if errors.As(why, &e) {
-		return fmt.Errorf("%w: %s", ctx.Err(), why.Error())
+		return fmt.Errorf("%w: %s", ctx.Err(), unprefixed(why))
 	}
 	return why
 }
@@ -50,7 +50,7 @@ func (c causes) Error() string {
 	var texts []string
 	for _, err := range c {
 		if err != context.DeadlineExceeded { //nolint:errorlint // one that wraps it says more
-			texts = append(texts, strings.TrimPrefix(err.Error(), prefix))
+			texts = append(texts, unprefixed(err))
 		}
 	}
 	if len(texts) == 0 {

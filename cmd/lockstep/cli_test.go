@@ -208,6 +208,7 @@ func TestMessages(t *testing.T) {
 func TestNamesOfPackagesAreLeftOut(t *testing.T) {
 	for text, want := range map[string]string{
 		"lockstep: open: engine: disk: no session":                                                            "no session",
+		"lockstep: acquire /apps/lockstep: the lock is not free":                                              "acquire /apps/lockstep: the lock is not free",
 		"first: gone\ntransport: second":                                                                      "first: gone\nsecond",
 		"only a majority can do it: list locks /: the service is not available: no leader":                    "only a majority can do it: no leader",
 		"list locks /: the service is not available: no answer from 10.0.0.1:7411: context deadline exceeded": "no answer from 10.0.0.1:7411",

@@ -23,7 +23,7 @@ func ending(session *client.Session, all *client.Grants) string {
 		return "its --hold ends"
 	}
 	if refused := session.Refusal(); refused != nil {
-		return refused.Error()
+		return plain(refused)
 	}
 	return "the service does not answer"
 }

@@ -88,7 +88,7 @@ func (a *app) await(ctx context.Context, c *client.Client, node string, g goal, 
 			now = node + " is connected and catching up..."
 		default:
 			if why := a.stranger(ctx, c, m.Address); why != nil {
-				now = fmt.Sprintf("%s runs, but cannot join: %v", node, why)
+				now = fmt.Sprintf("%s runs, but cannot join: %s", node, plain(why))
 			}
 		}
 		if now != told {
