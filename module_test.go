@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 )
 
 // TestClientWorksInAnotherModule follows "Add the module" and "The first lock" of
-// docs/client.md in an empty folder. README.md has the same commands.
+// docs/client.md in an empty folder. README.md has the same commands. The program needs few other modules.
 func TestClientWorksInAnotherModule(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: builds a program")
@@ -39,4 +40,16 @@ func TestClientWorksInAnotherModule(t *testing.T) {
 	cmd.Dir = folder
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
+
+	// Every program that uses the client gets these modules, and must keep them up to date. Think twice before you add one.
+	mod, err := os.ReadFile(filepath.Join(folder, "go.mod"))
+	require.NoError(t, err)
+	var indirect []string
+	for _, m := range regexp.MustCompile(`(\S+) \S+ // indirect`).FindAllStringSubmatch(string(mod), -1) {
+		indirect = append(indirect, m[1])
+	}
+	require.ElementsMatch(t, []string{
+		"github.com/jonboulle/clockwork", "github.com/quic-go/quic-go", "go.yaml.in/yaml/v4",
+		"golang.org/x/crypto", "golang.org/x/net", "golang.org/x/sys", "google.golang.org/protobuf",
+	}, indirect)
 }

@@ -35,8 +35,9 @@ func (l *Lock) Session() *Session { return l.session }
 // uses it at that time. Pass it to WithOwner for a second handle that shares the grants of this one.
 func (l *Lock) Owner() OwnerID { return l.loan.owner }
 
-// Acquire waits in fair order until the lock is granted and the grant is valid. It keeps waiting
-// through reconnects and changes of leader.
+// Acquire waits for the lock: without a limit once the request is queued, but it fails with ErrUnavailable if no node
+// answers within the request timeout, 10 s by default. It waits in fair order until the lock is granted and the grant is
+// valid, and keeps waiting through reconnects and changes of leader.
 //
 // If ctx ends first, the client withdraws the request, and the error wraps the context's error. The
 // error is ErrTimeout if the service has confirmed that nothing is held. Otherwise it is

@@ -17,7 +17,8 @@ type sessionOptions struct {
 }
 
 // WithTTL sets how long after the last heartbeat the service releases the session's locks: 3 s to 24 h,
-// by default 10 s. With less than 5 s, a change of leader may put the session in jeopardy.
+// by default 10 s. With less than 5 s, a change of leader may put the session in jeopardy. For a lock that
+// ends sooner than 3 s, use WithHold, which goes down to 1 ms.
 func WithTTL(d time.Duration) SessionOption { return func(o *sessionOptions) { o.ttl = d } }
 
 // WithGrace sets the grace period: the last part of the TTL, in which the session is no longer valid

@@ -34,6 +34,9 @@ type release struct {
 // ReasonNotHeld means that the acquisition was released before, or that the grant had ended. If ctx or
 // the RequestTimeout ends first, the error is ErrOutcomeUnknown and the release continues in the
 // background. Call Release again to learn the outcome.
+//
+// Release a grant in one place: after a Release that succeeded, a deferred one only reports ReasonNotHeld. Do releases
+// the grant for its function.
 func (g *Grant) Release(ctx context.Context) error { return g.awaitRelease(ctx, g.beginRelease()) }
 
 // beginRelease ends the validity and sends the release. The channel delivers the outcome, or why it

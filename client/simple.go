@@ -34,8 +34,9 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 	return during(ctx, g, fn)
 }
 
-// Acquire waits until the lock at path is granted, in fair order. The caller must release
-// the grant. Each call is an owner of its own, so two calls exclude each other, also within
+// Acquire waits for the lock at path: without a limit once the request is queued, but it fails with ErrUnavailable if no
+// node answers within the request timeout, 10 s by default. WithWait or ctx limits the time in the queue, whose order is
+// fair. The caller must release the grant. Each call is an owner of its own, so two calls exclude each other, also within
 // one process; the option WithOwner makes calls reentrant.
 //
 // The client keeps one session for all calls of Acquire and Do. It opens the session with
