@@ -63,7 +63,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 	code, out := c.Run(t, "set", "/config", "precious")
 	require.Zero(t, code, out)
 	file := filepath.Join(t.TempDir(), "x.backup")
-	code, out = c.Run(t, "snapshot", "save", file)
+	code, out = c.Run(t, "backup", "save", file)
 	require.Zero(t, code, out)
 	saved := highest.Load()
 	harness.Eventually(t, "the backup to be in the audit log", func() bool {
@@ -83,13 +83,13 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 			}
 		}
 		config := filepath.Join(c.Data, restored.Name, "node.yaml")
-		code, out = c.Run(t, "snapshot", "restore", file, "--node-config", config)
+		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
 		assert.Equal(t, 1, code, out)
 		assert.Contains(t, out, "nodes of the old cluster still run: "+left.Name+";")
 		left.Kill(t)
 		c.Wipe(t, left)
 		before = highest.Load()
-		code, out = c.Run(t, "snapshot", "restore", file, "--node-config", config)
+		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
 		require.Zero(t, code, out)
 		restored.Start(t)
 		harness.Eventually(t, "the restored node to wait for the others", func() bool {
@@ -113,7 +113,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 		code, out = c.Run(t, "get", "/config")
 		require.Zero(t, code, out)
 		assert.Equal(t, "precious", out)
-		code, out = c.Run(t, "snapshot", "restore", file, "--node-config", config)
+		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
 		assert.Equal(t, 1, code, out)
 		assert.Contains(t, out, "not empty")
 	}
@@ -144,7 +144,7 @@ func TestNodesWriteBackups(t *testing.T) {
 	assert.LessOrEqual(t, len(written()), 9, "a node has one more than it keeps, until it has removed the oldest")
 	harness.Eventually(t, "a look at the newest backup before it is removed, too", func() bool {
 		files := written()
-		code, out = c.Run(t, "snapshot", "inspect", files[len(files)-1])
+		code, out = c.Run(t, "backup", "inspect", files[len(files)-1])
 		return code == 0 && strings.Contains(out, "Rights: 0 rules, 1 quota, 0 revocations.")
 	})
 	code, out = c.Run(t, "status")

@@ -26,7 +26,7 @@ const envLocks = "LOCKSTEP_E2E_LOCKS"
 const enough = 20_000
 
 // BenchmarkMillionLocks measures how long a client waits for the answers to its acquires and releases while others
-// hold a million locks: before and during backups with `lockstep snapshot save`, and while a node that has lost its disk
+// hold a million locks: before and during backups with `lockstep backup save`, and while a node that has lost its disk
 // is replaced. It also measures how long a backup and the replacement take.
 func BenchmarkMillionLocks(b *testing.B) {
 	held := 1_000_000
@@ -44,7 +44,7 @@ func BenchmarkMillionLocks(b *testing.B) {
 	before := waits(b, session, func() { time.Sleep(10 * time.Millisecond) })
 	file, backups, began := filepath.Join(b.TempDir(), "x.backup"), 0, time.Now()
 	during := waits(b, session, func() {
-		code, out := c.Run(b, "snapshot", "save", file, "--replace")
+		code, out := c.Run(b, "backup", "save", file, "--replace")
 		require.Zero(b, code, out)
 		backups++
 	})

@@ -239,7 +239,7 @@ func TestStatusIsNotItsOwnAdvice(t *testing.T) {
 	}
 }
 
-// The certificate may be the right one, and lack a right: `lockstep snapshot save` is only for operators.
+// The certificate may be the right one, and lack a right: `lockstep backup save` is only for operators.
 func TestWhoIsNotPermittedLearnsWhereToLook(t *testing.T) {
 	var out bytes.Buffer
 	report(&out, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
@@ -269,6 +269,22 @@ func TestHelpTeaches(t *testing.T) {
 		}
 	}
 	visit(a.root())
+}
+
+// Only the commands about the program itself stand outside of the groups.
+func TestHelpListsCommandsInGroups(t *testing.T) {
+	var out bytes.Buffer
+	code, _ := run([]string{"--help"}, &out, &out)
+	require.Equal(t, exitOK, code)
+	assert.Regexp(t, `(?s)Use locks:.*\n  lock .*Look at locks:.*\n  locks .*Operate the cluster:.*\n  backup `, out.String())
+	assert.Regexp(t, `Additional Commands:\n  completion .*\n  config .*\n  help .*\n  version .*\n\n`, out.String())
+}
+
+// Scripts were written when the command was called snapshot.
+func TestBackupKeepsItsFirstName(t *testing.T) {
+	cmd, _, err := new(app).root().Find([]string{"snapshot", "save"})
+	require.NoError(t, err)
+	assert.Equal(t, "lockstep backup save", cmd.CommandPath())
 }
 
 func TestFolder(t *testing.T) {

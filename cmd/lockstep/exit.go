@@ -105,7 +105,7 @@ var exits = []struct {
 	{client.ErrLost, exitLost, ""},
 	{client.ReasonVersion, exitUnavailable, "install compatible versions of lockstep and lockstepd: lockstep version and lockstep status show them"},
 	{errConfig, exitUsage, ""},
-	{backup.ErrForeign, exitUsage, "name a file that \"lockstep snapshot save\" or a node has written"},
+	{backup.ErrForeign, exitUsage, "name a file that \"lockstep backup save\" or a node has written"},
 	{backup.ErrNewer, exitUsage, ""},
 	{backup.ErrDamaged, exitFailure, "use another backup; nothing was changed"},
 	{client.ErrInvalid, exitUsage, ""},

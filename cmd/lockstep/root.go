@@ -154,11 +154,24 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	flags.DurationVar(&a.timeout, "timeout", defaultTimeout, "how long to retry while the service does not answer")
 	flags.BoolVarP(&a.verbose, "verbose", "v", false, "log connections and retries to standard error")
 	_ = root.RegisterFlagCompletionFunc("cluster", a.completeCluster)
-	root.AddCommand(a.lockCommand(), a.acquireCommand(), a.renewCommand(), a.convertCommand(), a.validateCommand(), a.releaseCommand(), a.locksCommand(), a.sessionsCommand(), a.waitersCommand(), a.explainCommand(), a.historyCommand(), a.watchCommand(),
-		a.getCommand(), a.setCommand(), a.electCommand(), a.policyCommand(), a.deadlocksCommand(), a.aclCommand(),
-		a.statusCommand(), a.topCommand(), a.configCommand(), a.membersCommand(), a.snapshotCommand(), a.benchCommand(), a.versionCommand(), manual.Command("lockstep", version.String()))
+	addGroup(root, "Use locks:", a.lockCommand(), a.electCommand(), a.acquireCommand(), a.renewCommand(), a.releaseCommand(),
+		a.convertCommand(), a.validateCommand(), a.getCommand(), a.setCommand())
+	addGroup(root, "Look at locks:", a.locksCommand(), a.waitersCommand(), a.sessionsCommand(), a.explainCommand(),
+		a.deadlocksCommand(), a.historyCommand(), a.watchCommand(), a.topCommand())
+	addGroup(root, "Operate the cluster:", a.statusCommand(), a.membersCommand(), a.policyCommand(), a.aclCommand(),
+		a.backupCommand(), a.benchCommand())
+	root.AddCommand(a.configCommand(), a.versionCommand(), manual.Command("lockstep", version.String()))
 	span.Everywhere(root)
 	return root
+}
+
+// addGroup adds commands that the help lists together, under a title.
+func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.AddCommand(commands...)
 }
 
 // exactly requires exactly the named arguments.

@@ -30,7 +30,7 @@ spec:
       image: registry.example.org/lockstep:v1.0.0 # the same as that of the nodes
       # To go on from the disk of lockstep-0, the command is [/usr/bin/lockstepd, recover]. Write --config instead of
       # --node-config, and --accept-loss instead of --members=backup.
-      command: [/usr/bin/lockstep, snapshot, restore, /var/backups/lockstep]
+      command: [/usr/bin/lockstep, backup, restore, /var/backups/lockstep]
       args:
         - --node-config=/etc/lockstep/node.yaml
         - --node=lockstep-0

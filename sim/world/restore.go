@@ -19,7 +19,7 @@ import (
 	"lockstep/sim/neutral"
 )
 
-// Restore implements fault.Exchanges. It does what an operator does with `lockstep snapshot`, without
+// Restore implements fault.Exchanges. It does what an operator does with `lockstep backup`, without
 // taking any time.
 func (w *World) Restore(r fault.Restoration) error {
 	w.mu.Lock()

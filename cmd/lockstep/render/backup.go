@@ -12,7 +12,7 @@ import (
 	"lockstep/nodes/backup"
 )
 
-// Backup is the output of `lockstep snapshot inspect`.
+// Backup is the output of `lockstep backup inspect`.
 type Backup struct {
 	File     string          `json:"file"`
 	Bytes    int64           `json:"bytes"`

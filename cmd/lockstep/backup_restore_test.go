@@ -29,7 +29,7 @@ func TestRestoreOnARunningNodeIsNoReasonToMoveItsData(t *testing.T) {
 	require.NoError(t, os.WriteFile(config, []byte("node: n1\ncluster: orders\ndata: "+cfg.Directory+"\ntls: {ca: a, certificate: b, key: c}\n"), 0o600))
 	restore := func() string {
 		var out bytes.Buffer
-		code, _ := run([]string{"snapshot", "restore", "x.backup", "--node-config", config}, io.Discard, &out)
+		code, _ := run([]string{"backup", "restore", "x.backup", "--node-config", config}, io.Discard, &out)
 		assert.Equal(t, exitFailure, code)
 		assert.Contains(t, out.String(), "lockstep members replace")
 		return out.String()
@@ -91,7 +91,7 @@ func TestRestoreAsInKubernetes(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "node.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(config, "/var/lib/lockstep", filepath.Join(dir, "data"), 1)), 0o600))
-	args := []string{"snapshot", "restore", dir}
+	args := []string{"backup", "restore", dir}
 	for _, flag := range regexp.MustCompile(`- (--\S+)`).FindAllStringSubmatch(packaged("restore.yaml"), -1) {
 		args = append(args, strings.Replace(flag[1], "/etc/lockstep/node.yaml", file, 1))
 	}

@@ -40,7 +40,7 @@ var errDirectory = errors.New("the data directory cannot be used")
 // errOldCluster is returned if nodes run that a restored cluster would replace.
 var errOldCluster = errors.New("nodes of the old cluster still run")
 
-// inspectRows is how many rows of each kind `lockstep snapshot inspect` prints.
+// inspectRows is how many rows of each kind `lockstep backup inspect` prints.
 const inspectRows = 100
 
 func (a *app) inspectCommand() *cobra.Command {
@@ -52,9 +52,9 @@ rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. 
 standard input.
 
 With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
-		Example: `  lockstep snapshot inspect orders.backup
-  lockstep snapshot inspect orders.backup -o json | jq -r '.locks[].path'
-  lockstep snapshot inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
+		Example: `  lockstep backup inspect orders.backup
+  lockstep backup inspect orders.backup -o json | jq -r '.locks[].path'
+  lockstep backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
 		Args: exactly("FILE"),
 	}
 	format := render.OutputFlag(cmd)
@@ -141,10 +141,10 @@ func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[strin
 		if f.rename || maps.Equal(configured, saved) {
 			return configured, nil
 		}
-		return nil, usage("lockstep snapshot restore: which members is the restored cluster to have?\n  --members %s  %s\n  --members %s  %s, as in %s",
+		return nil, usage("lockstep backup restore: which members is the restored cluster to have?\n  --members %s  %s\n  --members %s  %s, as in %s",
 			fromBackup, addresses(saved), fromConfig, addresses(configured), f.config)
 	default:
-		return nil, usage("lockstep snapshot restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
+		return nil, usage("lockstep backup restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
 	}
 }
 
@@ -179,8 +179,8 @@ the start, so that their holders have noticed. Persistent locks, values, policie
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
 data directory. Then name the highest token that any resource has seen with --above-token.`,
-		Example: `  lockstep snapshot restore orders.backup --node-config /etc/lockstep/node.yaml
-  lockstep snapshot restore orders.backup --node-config staging.yaml --rename`,
+		Example: `  lockstep backup restore orders.backup --node-config /etc/lockstep/node.yaml
+  lockstep backup restore orders.backup --node-config staging.yaml --rename`,
 		Args: exactly("FILE"),
 	}
 	format := render.OutputFlag(cmd)
@@ -217,7 +217,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return err
 		}
 		if h.Cluster != s.Cluster && !f.rename {
-			return usage("lockstep snapshot restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename", file, h.Cluster, f.config, s.Cluster)
+			return usage("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename", file, h.Cluster, f.config, s.Cluster)
 		}
 		members, err := f.membersOf(s, h)
 		if err != nil {
@@ -260,7 +260,7 @@ func (a *app) nobodyRuns(ctx context.Context, s *settings.Loaded, h backup.Heade
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
 	}
-	run, err := survivors.Find(ctx, "lockstep snapshot restore", s.Cluster, func() (*certs.Credentials, error) {
+	run, err := survivors.Find(ctx, "lockstep backup restore", s.Cluster, func() (*certs.Credentials, error) {
 		files, err := s.TLS.Read()
 		if err != nil {
 			return nil, err

@@ -20,10 +20,11 @@ import (
 	"lockstep/nodes/disk/offline"
 )
 
-func (a *app) snapshotCommand() *cobra.Command {
+func (a *app) backupCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:        "snapshot",
-		SuggestFor: []string{"backup", "dump", "snapshots", "export"},
+		Use:        "backup",
+		Aliases:    []string{"snapshot"}, // its first name, and that of etcdctl
+		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
 		Short:      "Back up the cluster, look into a backup, or restore one",
 		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
 serves its clients meanwhile. A node can also write backups by itself: see backup.directory in its
@@ -31,9 +32,9 @@ configuration.
 
 After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
 and the clients' old sessions are over. docs/operations.md has the steps.`,
-		Example: `  lockstep snapshot save /var/backups/lockstep/
-  lockstep snapshot inspect orders-20260501T030000Z.backup
-  lockstep snapshot restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,
+		Example: `  lockstep backup save /var/backups/lockstep/
+  lockstep backup inspect orders-20260501T030000Z.backup
+  lockstep backup restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,
 		Args: suggest.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -65,10 +66,10 @@ ones: make a backup from each disk that is left, and restore the one with the hi
 index.
 
 Exit codes: 0 the backup is complete, 69 no node could send it.`,
-		Example: `  lockstep snapshot save /var/backups/lockstep/ --keep 14     # from cron
-  lockstep snapshot save before-upgrade.backup
-  lockstep snapshot save - | ssh backup1 'cat > orders.backup'
-  lockstep snapshot save last-resort.backup --from /var/lib/lockstep`,
+		Example: `  lockstep backup save /var/backups/lockstep/ --keep 14     # from cron
+  lockstep backup save before-upgrade.backup
+  lockstep backup save - | ssh backup1 'cat > orders.backup'
+  lockstep backup save last-resort.backup --from /var/lib/lockstep`,
 		Args: exactly("FILE"),
 	}
 	format := render.OutputFlag(cmd)
@@ -82,9 +83,9 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		directory := err == nil && info.IsDir()
 		switch {
 		case cmd.Flags().Changed("keep") && (f.keep < 1 || !directory):
-			return usage("lockstep snapshot save: --keep needs a number from 1 and an existing DIRECTORY")
+			return usage("lockstep backup save: --keep needs a number from 1 and an existing DIRECTORY")
 		case to == "-" && onTerminal(a.stdout):
-			return usage("lockstep snapshot save: standard output is a terminal: redirect it, or name a file")
+			return usage("lockstep backup save: standard output is a terminal: redirect it, or name a file")
 		}
 		cluster, write, err := a.source(cmd.Context(), f.from)
 		if err != nil {
@@ -102,7 +103,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 			saved, err = backups.Save(to, f.replace, write.to)
 		}
 		if errors.Is(err, backups.ErrExists) {
-			return usage("lockstep snapshot save: %w: choose another name, or add --replace", err)
+			return usage("lockstep backup save: %w: choose another name, or add --replace", err)
 		}
 		if err != nil {
 			return err
