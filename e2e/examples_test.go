@@ -101,7 +101,7 @@ func buildExamples(t *testing.T, blocks []snippet.Snippet) []harness.Command {
 	runner, err := os.ReadFile("testdata/examples/main.go")
 	require.NoError(t, err)
 	files := map[string]string{"main.go": string(runner)}
-	table := "package main\n\nimport (\"context\"; \"lockstep\")\n\nvar examples = map[string]func(" + snippet.Parameters + ") error{\n"
+	table := "package main\n\nimport (\"context\"; \"lockstep/client\")\n\nvar examples = map[string]func(" + snippet.Parameters + ") error{\n"
 	var commands []harness.Command
 	for _, b := range blocks {
 		line := strconv.Itoa(b.Line)
