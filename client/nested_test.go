@@ -94,7 +94,8 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 		reentrant := s.Lock("/a", client.WithOwner(1))
 		require.NoError(t, reentrant.Do(ctx, func(ctx context.Context, _ *client.Grant) error { return reentrant.Do(ctx, nothing) }))
 
-		require.NoError(t, s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}}).Do(ctx, func(ctx context.Context, g *client.Grants) error {
+		both := s.Locks([]client.LockRequest{{Path: "/a"}, {Path: "/b"}})
+		require.NoError(t, both.Do(ctx, func(ctx context.Context, g *client.Grants) error {
 			requireWaitsForItself(t, cl.Do(ctx, "/b", nothing), "/b", "under several")
 			require.NoError(t, g.At("/b").Downgrade(ctx))
 			return cl.Do(ctx, "/b", nothing, client.WithMode(client.ModeShared))
