@@ -13,8 +13,19 @@ import (
 var Witness = Oracle{"WIT", "Every answer follows from the committed log, which holds each request after it was sent and before it was answered, once in its effect; " +
 	"reads show the state at their place in the log, and all that was committed when they were asked; what failed for certain is not in the log; nobody speaks for a session without its secret.", checkWitness}
 
+// OnlyCalls reports whether a history was recorded from outside of the client: it has neither log entries nor requests.
+// Witness does not judge it, but Porcupine does.
+func OnlyCalls(log *history.Log) bool {
+	return !slices.ContainsFunc(log.Lines, func(l history.Line) bool {
+		return l.Kind() == history.KindEntry || l.Kind() == history.KindRequest
+	})
+}
+
 // checkWitness replays the log together with the rest of the history.
 func checkWitness(log *history.Log) Judgement {
+	if OnlyCalls(log) {
+		return Judgement{}
+	}
 	w := newWitness(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {

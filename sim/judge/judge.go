@@ -149,7 +149,7 @@ func (j *Judged) lacks(small bool) string {
 	if healed < 0 {
 		healed = len(lines)
 	}
-	c := countEvents(lines[:healed])
+	c, onlyCalls := countEvents(lines[:healed]), oracle.OnlyCalls(j.History)
 	switch {
 	case len(lines) == 0:
 		return "the history is empty"
@@ -159,9 +159,11 @@ func (j *Judged) lacks(small bool) string {
 		return "no client called anything"
 	case compared == 0:
 		return "no oracle compared anything that clients were told"
+	case len(j.Plan.Workers) > 0 && onlyCalls:
+		return "the run has recorded neither its log nor the requests of its clients"
 	case small:
 		return ""
-	case len(j.Plan.Workers) == 0 && (slices.Contains(idle, catalog.PORC) || slices.Contains(idle, catalog.WIT)):
+	case len(j.Plan.Workers) == 0 && (slices.Contains(idle, catalog.PORC) || slices.Contains(idle, catalog.WIT) && !onlyCalls):
 		return strings.Join(idle, ", ") + " had nothing to judge"
 	case c.Grants == 0 && acquires(j.Plan, func(*plan.Acquire) bool { return true }):
 		return "no lock was granted, though clients were to acquire some"

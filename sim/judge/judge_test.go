@@ -57,8 +57,8 @@ func TestThereIsOneWayToAVerdict(t *testing.T) {
 	}
 }
 
-// printing is a machine on which a client tries a lock many times at once, is refused each time,
-// and is granted it all the same. The operations have too many possible orders to try them all.
+// printing is a machine on which a client validates a grant many times at once, and again after
+// another owner was granted the lock. The operations have too many possible orders to try them all.
 type printing struct{}
 
 func (printing) Run(_ context.Context, r host.Run) (host.Outcome, error) {
@@ -83,18 +83,20 @@ func (printing) Run(_ context.Context, r host.Run) (host.Outcome, error) {
 		rec.Record(history.Return{Op: acquire, Outcome: history.OutcomeOK, Session: session, Token: token, Floor: token - 1})
 	}
 	granted(1, 1, 1)
+	validate := history.Call{Operation: history.OpValidate, Session: 1, Owner: 1, Path: "/p", Token: 1}
 	for range 40 {
-		call(history.Call{Operation: history.OpTry, Session: 2, Owner: 1, Path: "/p", Mode: history.Shared})
+		call(validate)
 	}
 	for i := range uint64(40) {
-		rec.Record(history.Return{Op: op - i, Outcome: history.OutcomeRefused, Error: "ErrHeld"})
+		rec.Record(history.Return{Op: op - i, Outcome: history.OutcomeOK})
 	}
 	granted(2, 2, 50)
+	rec.Record(history.Return{Op: call(validate), Outcome: history.OutcomeOK})
 	_, err := fmt.Fprintln(r.Stdout, program.ResultWord, "{}")
 	return host.Outcome{}, errors.Join(rec.Err(), err)
 }
 
-// An oracle may search for an order for half a minute or more. An interrupted program does not wait
+// An oracle may search for an order for seconds. An interrupted program does not wait
 // for it.
 func TestSearchingOracleHoldsNobodyUp(t *testing.T) {
 	p, err := plan.Parse(short)
@@ -103,6 +105,31 @@ func TestSearchingOracleHoldsNobodyUp(t *testing.T) {
 	defer cancel()
 	_, err = judge.Play(ctx, printing{}, p, judge.Options{})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
+}
+
+// Porcupine judges a history of calls and returns alone. A run of a plan must have recorded more.
+func TestHistoryWithoutALog(t *testing.T) {
+	only := func(kinds ...history.Kind) *history.Log {
+		var log history.Log
+		for _, l := range load(t).Lines {
+			if k := l.Kind(); k == history.KindHeader || k == history.KindPhase || slices.Contains(kinds, k) {
+				l.Seq = uint64(len(log.Lines)) + 1
+				log.Lines = append(log.Lines, l)
+			}
+		}
+		return &log
+	}
+	calls := only(history.KindCall, history.KindReturn)
+	j := stored(calls)
+	assert.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
+	assert.NotZero(t, j.Oracles[catalog.PORC].Checks)
+
+	p, err := plan.Parse(short + "step c1/w1 open\n")
+	require.NoError(t, err)
+	assert.Equal(t, judge.Vacuous, judge.Judge(calls, p, program.RunResult{}, judge.Options{SmallIsFine: true}).Verdict)
+
+	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindAnswer)
+	assert.Equal(t, judge.Safety, stored(lost).Verdict, "requests were answered, and the log has none of them")
 }
 
 func TestSeverityIsInOneOrder(t *testing.T) {
