@@ -35,6 +35,7 @@ var rules = []rule{
 	{"client/clienttest", []string{"client/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
 	{"client", []string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"}, "a client sees the service through its protocol only"},
 	{"linearizability", []string{"linearizability/..."}, "an oracle that shares code with what it checks proves nothing"},
+	{"linearizability/history/generate", []string{"api/..."}, "it turns the protocol's messages into types, which hold no logic"},
 	{"cmd/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{"chaos/...", "client/...", "transport/...", "api/...", "internal/probe/...", "linearizability/...", "cmd/procgroup"}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},

@@ -32,13 +32,13 @@ func (o *Observer) Now() time.Duration { return o.now() }
 // Request records a request that the client sends.
 func (o *Observer) Request(s traffic.Sending) {
 	o.record.Record(history.Request{
-		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Command: commandOf(s.Frame),
+		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Command: requestOf(s.Frame),
 	})
 }
 
 // Answer records the answer to a request.
 func (o *Observer) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
-	result, view := resultOf(f)
+	result, view := answerOf(f)
 	o.record.Record(history.Answer{
 		Client: o.process, Call: o.base + s.Call, Attempt: s.Attempt, Node: s.Node, Result: result, View: view,
 	})

@@ -60,17 +60,6 @@ const (
 
 var faultEdgeNames = names{FaultBegins: "begin", FaultHeals: "heal"}
 
-// String returns the name of the edge.
-func (e FaultEdge) String() string { return faultEdgeNames.print(uint8(e)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (e FaultEdge) MarshalText() ([]byte, error) { return faultEdgeNames.marshal(uint8(e)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (e *FaultEdge) UnmarshalText(text []byte) error {
-	return faultEdgeNames.unmarshal((*uint8)(e), text)
-}
-
 // Clock records that the wall clock of a process was set forward, or back if By is negative. It
 // precedes everything that the process does with the new time.
 type Clock struct {
@@ -110,15 +99,4 @@ const (
 var processFateNames = names{
 	ProcessStarted: "started", ProcessCrashed: "crashed", ProcessPaused: "paused",
 	ProcessResumed: "resumed", ProcessHalted: "halted", ProcessStopped: "stopped",
-}
-
-// String returns the name of the fate.
-func (f ProcessFate) String() string { return processFateNames.print(uint8(f)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (f ProcessFate) MarshalText() ([]byte, error) { return processFateNames.marshal(uint8(f)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (f *ProcessFate) UnmarshalText(text []byte) error {
-	return processFateNames.unmarshal((*uint8)(f), text)
 }

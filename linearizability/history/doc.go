@@ -13,6 +13,8 @@
 // Tokens are strings, because some languages cannot store 64 bits in a number. Zero fields are
 // omitted. The first line is the header.
 //
-// The package does not import the service's code. Its enumerations use the same numbers as the wire
-// format (lockstep.v1) and the log, so recorders can convert values by number.
+// Commands, results, changes and what they contain are the messages of the protocol (lockstep.v1),
+// as flat values that can be compared with ==. The program in the folder generate derives them from
+// the protocol, and the package imports none of the service's code. Modes, reasons and kinds of changes
+// have the same numbers as in the protocol and the log, so recorders can convert them by number.
 package history

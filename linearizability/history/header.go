@@ -99,15 +99,4 @@ const (
 	PhaseEnd PhaseName = 4
 )
 
-var phaseNames = names{PhaseSafety: "safety", PhaseHealed: "healed", PhaseSettled: "settled", PhaseEnd: "end"}
-
-// String returns the phase's name.
-func (p PhaseName) String() string { return phaseNames.print(uint8(p)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (p PhaseName) MarshalText() ([]byte, error) { return phaseNames.marshal(uint8(p)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (p *PhaseName) UnmarshalText(text []byte) error {
-	return phaseNames.unmarshal((*uint8)(p), text)
-}
+var phaseNameNames = names{PhaseSafety: "safety", PhaseHealed: "healed", PhaseSettled: "settled", PhaseEnd: "end"}

@@ -36,7 +36,7 @@ func samples(t testing.TB) []Event {
 		Part{},
 		Epoch{},
 	}
-	require.Len(t, zero, kindsAndZero-1)
+	require.Len(t, zero, len(kindNames)-1)
 	all := make([]Event, len(zero))
 	for i, e := range zero {
 		require.Equal(t, Kind(i+1), e.Kind())
@@ -155,9 +155,24 @@ func TestLineIsOneFlatObject(t *testing.T) {
 	require.Equal(t, `{"seq":3,"at":5,"kind":"act","client":"c1","path":"/a","token":"1152921504606846976","floor":"7","valid":false,"accepted":true}`+"\n", string(text))
 }
 
+func TestKeysMayComeInAnyOrder(t *testing.T) {
+	for _, text := range []string{
+		`{"seq":3,"at":5,"kind":"role","node":"a,b","term":2}`,
+		`{"node":"a,b","seq":3,"at":5,"kind":"role","term":2}`,
+		`{"seq":3,"at":5,"node":"a,b","kind":"role","term":2}`,
+		`{"seq":3,"at":5,"term":2,"kind":"role","node":"a,b"}`,
+		`{"seq":3,"term":2,"kind":"role","at":5,"node":"a,b"}`,
+		`{"term":2,"at":5,"kind":"role","seq":3,"node":"a,b"}`,
+	} {
+		l, err := ParseLine([]byte(text))
+		require.NoError(t, err, text)
+		require.Equal(t, Line{Seq: 3, At: 5, Event: Role{Node: "a,b", Term: 2}}, l, text)
+	}
+}
+
 func TestWordsAndNumbersAreInverses(t *testing.T) {
 	for _, n := range []names{
-		kindNames, phaseNames, operationNames, outcomeNames, modeNames, sessionStateNames, beatNames, commandKindNames,
+		kindNames, phaseNameNames, operationNames, outcomeNames, modeNames, sessionStateNames, beatNames, commandKindNames,
 		resultKindNames, cancelOutcomeNames, reasonNames, codeNames, changeKindNames, endReasonNames, watchStepNames,
 		faultEdgeNames, processFateNames,
 	} {
@@ -195,6 +210,7 @@ func TestDamageIsFoundAndNamed(t *testing.T) {
 	}{
 		"not an object":         {header + "x\n", 2, ErrSyntax},
 		"half a line":           {header + `{"seq":2,"at":1,"kind":"ph`, 2, ErrSyntax},
+		"a damaged end":         {header + `{"seq":2,"at":1,"kind":"phase","na`, 2, ErrSyntax},
 		"an empty line":         {header + "\n", 2, ErrSyntax},
 		"no kind":               {header + `{"seq":2,"at":1}`, 2, ErrSyntax},
 		"no seq":                {header + `{"at":1,"kind":"phase"}`, 2, ErrSyntax},

@@ -25,17 +25,6 @@ const (
 
 var diskHoldsNames = names{HoldsOwn: "own", HoldsNothing: "nothing", HoldsOldCopy: "old-copy", HoldsCopy: "copy"}
 
-// String returns the name of the content.
-func (h DiskHolds) String() string { return diskHoldsNames.print(uint8(h)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (h DiskHolds) MarshalText() ([]byte, error) { return diskHoldsNames.marshal(uint8(h)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (h *DiskHolds) UnmarshalText(text []byte) error {
-	return diskHoldsNames.unmarshal((*uint8)(h), text)
-}
-
 // Part records that a node's process takes part in a cluster. It occurs once for each way of doing
 // so.
 type Part struct {
@@ -61,12 +50,3 @@ const (
 )
 
 var partsAsNames = names{PartVotes: "votes", PartApplies: "applies", PartServes: "serves"}
-
-// String returns the name of the way.
-func (p PartsAs) String() string { return partsAsNames.print(uint8(p)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (p PartsAs) MarshalText() ([]byte, error) { return partsAsNames.marshal(uint8(p)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (p *PartsAs) UnmarshalText(text []byte) error { return partsAsNames.unmarshal((*uint8)(p), text) }

@@ -22,6 +22,13 @@ func ListOf[T any](items ...T) List[T] {
 	return List[T](text)
 }
 
+// Fill sets the list for a caller that does not know T. fill receives a pointer to an empty []T.
+func (l *List[T]) Fill(fill func(items any)) {
+	var items []T
+	fill(&items)
+	*l = ListOf(items...)
+}
+
 // Items returns the elements of the list.
 func (l List[T]) Items() []T {
 	var items []T

@@ -1,37 +1,5 @@
 package history
 
-// Mode is a lock mode, numbered as in lockstep.v1.Mode.
-type Mode uint8
-
-const (
-	// IntentShared (IS) announces shared locks below.
-	IntentShared Mode = 1
-	// IntentExclusive (IX) announces exclusive locks below.
-	IntentExclusive Mode = 2
-	// SharedIntentExclusive (SIX) is Shared and IntentExclusive combined.
-	SharedIntentExclusive Mode = 4
-	// Shared admits other shared holders.
-	Shared Mode = 3
-	// Exclusive admits no other holder.
-	Exclusive Mode = 5
-	// Permit is a share of a counting lock.
-	Permit Mode = 6
-)
-
-var modeNames = names{
-	IntentShared: "intent-shared", IntentExclusive: "intent-exclusive", Shared: "shared",
-	SharedIntentExclusive: "shared-intent-exclusive", Exclusive: "exclusive", Permit: "permit",
-}
-
-// String returns the mode as users write it.
-func (m Mode) String() string { return modeNames.print(uint8(m)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (m Mode) MarshalText() ([]byte, error) { return modeNames.marshal(uint8(m)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (m *Mode) UnmarshalText(text []byte) error { return modeNames.unmarshal((*uint8)(m), text) }
-
 // Valid reports whether the mode exists.
 func (m Mode) Valid() bool { return m >= IntentShared && m <= Permit }
 
@@ -92,34 +60,4 @@ func Join(a, b Mode) Mode {
 		}
 	}
 	return 0
-}
-
-// SessionState is the state of a session.
-type SessionState uint8
-
-const (
-	// SessionAlive: the session is valid for the client; in the log, no silence is recorded.
-	SessionAlive SessionState = 1
-	// SessionJeopardy: the session is not valid for the client, which may recover it; in the log,
-	// silence is recorded.
-	SessionJeopardy SessionState = 2
-	// SessionExpired: the session is over, and its grants are being freed.
-	SessionExpired SessionState = 3
-	// SessionEnded: the client ended the session.
-	SessionEnded SessionState = 4
-)
-
-var sessionStateNames = names{
-	SessionAlive: "alive", SessionJeopardy: "jeopardy", SessionExpired: "expired", SessionEnded: "ended",
-}
-
-// String returns the name of the state.
-func (s SessionState) String() string { return sessionStateNames.print(uint8(s)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (s SessionState) MarshalText() ([]byte, error) { return sessionStateNames.marshal(uint8(s)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (s *SessionState) UnmarshalText(text []byte) error {
-	return sessionStateNames.unmarshal((*uint8)(s), text)
 }

@@ -150,17 +150,6 @@ var operationNames = names{
 	OpSteal:        "steal",
 }
 
-// String returns the operation's name.
-func (o Operation) String() string { return operationNames.print(uint8(o)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (o Operation) MarshalText() ([]byte, error) { return operationNames.marshal(uint8(o)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (o *Operation) UnmarshalText(text []byte) error {
-	return operationNames.unmarshal((*uint8)(o), text)
-}
-
 // Outcome is how an operation ended for its caller.
 type Outcome uint8
 
@@ -179,12 +168,3 @@ const (
 var outcomeNames = names{
 	OutcomeOK: "ok", OutcomeRefused: "refused", OutcomeUnknown: "unknown", OutcomeClosed: "closed",
 }
-
-// String returns the outcome's name.
-func (o Outcome) String() string { return outcomeNames.print(uint8(o)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (o Outcome) MarshalText() ([]byte, error) { return outcomeNames.marshal(uint8(o)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (o *Outcome) UnmarshalText(text []byte) error { return outcomeNames.unmarshal((*uint8)(o), text) }

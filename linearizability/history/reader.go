@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -112,8 +113,11 @@ func decodeLine(text []byte) (Line, error) {
 		At   *time.Duration `json:"at"`
 		Kind Kind           `json:"kind"`
 	}
-	if err := unmarshal(text, &head); err != nil {
-		return Line{}, err
+	// A Writer puts the three keys first, so that the rest of a line need not be parsed twice.
+	if unmarshal(beginning(text), &head) != nil || head.Seq == nil || head.At == nil || head.Kind == 0 {
+		if err := unmarshal(text, &head); err != nil {
+			return Line{}, err
+		}
 	}
 	if head.Seq == nil || head.At == nil || *head.At < 0 {
 		return Line{}, fmt.Errorf("%w: seq or at is missing", ErrSyntax)
@@ -122,51 +126,13 @@ func decodeLine(text []byte) (Line, error) {
 	return Line{Seq: *head.Seq, At: *head.At, Event: e}, err
 }
 
-func decodeEvent(kind Kind, text []byte) (Event, error) {
-	switch kind {
-	case KindHeader:
-		return decode[Header](text)
-	case KindCall:
-		return decode[Call](text)
-	case KindReturn:
-		return decode[Return](text)
-	case KindRequest:
-		return decode[Request](text)
-	case KindAnswer:
-		return decode[Answer](text)
-	case KindValid:
-		return decode[Valid](text)
-	case KindAct:
-		return decode[Act](text)
-	case KindSession:
-		return decode[Session](text)
-	case KindSent:
-		return decode[Sent](text)
-	case KindWatch:
-		return decode[Watch](text)
-	case KindEntry:
-		return decode[Entry](text)
-	case KindApplied:
-		return decode[Applied](text)
-	case KindRole:
-		return decode[Role](text)
-	case KindFault:
-		return decode[Fault](text)
-	case KindProcess:
-		return decode[Process](text)
-	case KindPhase:
-		return decode[Phase](text)
-	case KindClock:
-		return decode[Clock](text)
-	case KindDisk:
-		return decode[Disk](text)
-	case KindPart:
-		return decode[Part](text)
-	case KindEpoch:
-		return decode[Epoch](text)
-	default:
-		return nil, fmt.Errorf("%w: kind is missing", ErrSyntax)
+// beginning returns the text before the third comma of a line, closed like an object; nil if there is no such comma.
+func beginning(text []byte) []byte {
+	parts := bytes.SplitN(text, []byte(","), 4)
+	if len(parts) < 4 {
+		return nil
 	}
+	return slices.Concat(text[:len(text)-len(parts[3])-1], []byte("}"))
 }
 
 func decode[E Event](text []byte) (Event, error) {

@@ -6,48 +6,6 @@ import (
 	"strings"
 )
 
-// ACL is an access control list: who may do what. Without rules, everybody may do everything.
-type ACL struct {
-	// Rules are ordered by path and principal.
-	Rules List[AccessRule] `json:"rules,omitzero"`
-	// Quotas are ordered by principal and namespace.
-	Quotas List[Quota] `json:"quotas,omitzero"`
-	// Revoked is ordered by principal and serial number.
-	Revoked List[RevokedCertificate] `json:"revoked,omitzero"`
-}
-
-// AccessRule gives rights to principals at a path and everywhere below it.
-type AccessRule struct {
-	// Principal may end with "*", which stands for any further characters.
-	Principal string `json:"principal"`
-	Path      string `json:"path"`
-	Rights    Rights `json:"rights"`
-}
-
-// Quota bounds what each matching principal uses, or the locks in use in a namespace. A bound of 0 is
-// no bound.
-type Quota struct {
-	Principal string `json:"principal,omitzero"`
-	// Namespace is "/" for every namespace without its own quota. Only Locks may be set with it.
-	Namespace string `json:"namespace,omitzero"`
-	Sessions  uint32 `json:"sessions,omitzero"`
-	Locks     uint32 `json:"locks,omitzero"`
-	Waiters   uint32 `json:"waiters,omitzero"`
-	// Watches and Requests apply at each node, and the log does not decide them.
-	Watches  uint32 `json:"watches,omitzero"`
-	Requests uint32 `json:"requests,omitzero"`
-	// PriorityBelow is higher than all priorities that the principal may ask for.
-	PriorityBelow uint32 `json:"priority_below,omitzero"`
-}
-
-// RevokedCertificate revokes one certificate, or those of a principal that were issued before a time.
-type RevokedCertificate struct {
-	Principal string `json:"principal,omitzero"`
-	Serial    string `json:"serial,omitzero"`
-	// Before is a time in seconds since 1970.
-	Before int64 `json:"before,omitzero"`
-}
-
 // Rights is a set of rights, numbered as in lockstep.v1.AccessRule.
 type Rights uint8
 

@@ -89,8 +89,8 @@ func (r Result) String() string {
 		"last sequence", r.LastSequence, "at", r.Position)
 }
 
-// changeWords are printed between the session, if any, and the path.
-var changeWords = names{
+// changeWords are printed between the session, if any, and the path. Other kinds print their names.
+var changeWords = map[ChangeKind]string{
 	ChangeLeadershipBegan:  "becomes leader",
 	ChangeSessionOpened:    "is opened",
 	ChangeSessionTakenOver: "is taken over",
@@ -124,7 +124,8 @@ func (c Change) String() string {
 	if c.Session != 0 {
 		who = fmt.Sprintf("session %d", c.Session)
 	}
-	return strings.TrimSpace(who+" "+changeWords.print(uint8(c.Kind))+" "+c.Path) + set("", c.Mode, "owner", c.Owner, "token", c.Token,
+	does := cmp.Or(changeWords[c.Kind], c.Kind.String())
+	return strings.TrimSpace(who+" "+does+" "+c.Path) + set("", c.Mode, "owner", c.Owner, "token", c.Token,
 		"previous token", c.Previous, "floor", c.Floor, "count", c.Count, "permits", c.Permits, "waiter", c.Waiter, "until", lasting(c.Until),
 		"", c.Reason, "term", c.Term, "revocation", c.Revocation, "incarnation", c.Incarnation, "TTL", lasting(c.TTL), "data", c.Value.Data,
 		"version", c.Value.Version, "at", c.Position)

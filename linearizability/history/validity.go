@@ -93,12 +93,3 @@ const (
 )
 
 var beatNames = names{BeatHeartbeat: "heartbeat", BeatOpen: "open", BeatTakeOver: "take-over"}
-
-// String returns the name of the message kind.
-func (b Beat) String() string { return beatNames.print(uint8(b)) }
-
-// MarshalText implements encoding.TextMarshaler.
-func (b Beat) MarshalText() ([]byte, error) { return beatNames.marshal(uint8(b)) }
-
-// UnmarshalText implements encoding.TextUnmarshaler.
-func (b *Beat) UnmarshalText(text []byte) error { return beatNames.unmarshal((*uint8)(b), text) }

@@ -94,7 +94,7 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 		out := e.Apply(entry)
 		n := history.Entry{Index: entry.Index, Term: entry.Term, Time: time.Duration(entry.Time)}
 		for _, c := range entry.Commands {
-			n.Commands = append(n.Commands, neutral.Command(c))
+			n.Commands = append(n.Commands, neutral.To[history.Command](c))
 		}
 		results, changes := m.Apply(n)
 		where := func(what string, i int) string {
@@ -105,7 +105,7 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 			return s
 		}
 		for i, r := range out.Results {
-			want := neutral.Result(r)
+			want := neutral.To[history.Result](r)
 			want.Detail = "" // the model has no error texts
 			want.Links, results[i].Links = history.VictimOf(want.Links), history.VictimOf(results[i].Links)
 			if want.Reason == history.ReasonLockout {
@@ -123,8 +123,8 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 			}
 		}
 		for i := range max(len(out.Events), len(changes)) {
-			if i >= len(out.Events) || i >= len(changes) || neutral.Change(out.Events[i]) != changes[i] {
-				require.Equal(t, neutral.All(out.Events, neutral.Change), changes, where("change", i))
+			if i >= len(out.Events) || i >= len(changes) || neutral.To[history.Change](out.Events[i]) != changes[i] {
+				require.Equal(t, neutral.To[[]history.Change](out.Events), changes, where("change", i))
 			}
 			happened[changes[i].Kind.String()]++
 			happened[changes[i].Kind.String()+" for "+changes[i].Reason.String()]++
@@ -177,7 +177,7 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var locks []history.Lock
 	for l := range v.Locks(prefix, after) {
-		locks = append(locks, neutral.Lock(l))
+		locks = append(locks, neutral.To[history.Lock](l))
 	}
 	seen, _ := m.Locks(prefix, after, 0)
 	require.Equal(t, locks, seen, where)
@@ -188,24 +188,24 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	}
 	var waiters []history.Waiter
 	for x := range v.Waiters(prefix, after, engine.WaiterID(afterWaiter)) {
-		waiters = append(waiters, neutral.Waiter(x))
+		waiters = append(waiters, neutral.To[history.Waiter](x))
 	}
 	seenWaiters, _ := m.Waiters(prefix, after, afterWaiter, 0)
 	require.Equal(t, waiters, seenWaiters, where)
 
 	var sessions []history.SessionInfo
 	for s := range v.Sessions(0) {
-		sessions = append(sessions, neutral.Session(s))
+		sessions = append(sessions, neutral.To[history.SessionInfo](s))
 		info, grants, waits, ended, found := m.Session(uint64(s.ID))
 		require.True(t, found)
-		require.Equal(t, neutral.Session(s), info, where)
-		require.Equal(t, neutral.All(e.SessionGrants(s.ID), neutral.Grant), grants, where)
-		require.Equal(t, neutral.All(e.SessionWaiters(s.ID), neutral.Waiter), waits, where)
-		require.Equal(t, neutral.All(e.SessionEnded(s.ID), neutral.Outcome), append([]history.WaitOutcome(nil), ended...), where)
+		require.Equal(t, neutral.To[history.SessionInfo](s), info, where)
+		require.Equal(t, neutral.To[[]history.Grant](e.SessionGrants(s.ID)), grants, where)
+		require.Equal(t, neutral.To[[]history.Waiter](e.SessionWaiters(s.ID)), waits, where)
+		require.Equal(t, neutral.To[[]history.WaitOutcome](e.SessionEnded(s.ID)), append([]history.WaitOutcome(nil), ended...), where)
 	}
 	seenSessions, _ := m.Sessions(0, 0)
 	require.Equal(t, sessions, seenSessions, where)
-	deadlocks, seenDeadlocks := neutral.All(v.Deadlocks(), neutral.Deadlock), slices.Clone(m.Deadlocks())
+	deadlocks, seenDeadlocks := neutral.To[[]history.Deadlock](v.Deadlocks()), slices.Clone(m.Deadlocks())
 	for _, all := range [][]history.Deadlock{deadlocks, seenDeadlocks} {
 		for i := range all {
 			all[i].Links = history.VictimOf(all[i].Links)

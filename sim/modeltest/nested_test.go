@@ -32,9 +32,9 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 		for entry.Index = 1; entry.Index < 200; entry.Index++ {
 			out := e.Apply(entry)
 			_, changes := m.Apply(history.Entry{
-				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: neutral.All(entry.Commands, neutral.Command),
+				Index: entry.Index, Term: 1, Time: time.Duration(entry.Time), Commands: neutral.To[[]history.Command](entry.Commands),
 			})
-			require.Equal(t, neutral.All(out.Events, neutral.Change), changes, "seed %d entry %d", seed, entry.Index)
+			require.Equal(t, neutral.To[[]history.Change](out.Events), changes, "seed %d entry %d", seed, entry.Index)
 			for _, ev := range out.Events {
 				if ev.Reason == engine.EndDeadlock && ev.Command == 0 {
 					later++

@@ -103,11 +103,11 @@ func sightsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.View, m *
 		prefix := []string{"/", "/a", "/a/b", "/b", "/c"}[rng.IntN(5)]
 		require.Equal(t, sight.Meets(prefix), same.Meets(prefix), where)
 		rows, more := same.Locks(prefix, "", limit)
-		comparePage(t, where, neutral.All(collect(sight.Locks(prefix, "")), neutral.Lock), rows, limit, more)
+		comparePage(t, where, neutral.To[[]history.Lock](collect(sight.Locks(prefix, ""))), rows, limit, more)
 		waiters, more := same.Waiters(prefix, "", 0, limit)
-		comparePage(t, where, neutral.All(collect(sight.Waiters(prefix, "", 0)), neutral.Waiter), waiters, limit, more)
+		comparePage(t, where, neutral.To[[]history.Waiter](collect(sight.Waiters(prefix, "", 0))), waiters, limit, more)
 		sessions, more := same.Sessions(0, limit)
-		comparePage(t, where, neutral.All(collect(sight.Sessions(0)), neutral.Session), sessions, limit, more)
+		comparePage(t, where, neutral.To[[]history.SessionInfo](collect(sight.Sessions(0))), sessions, limit, more)
 	}
 }
 

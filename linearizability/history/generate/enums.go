@@ -1,0 +1,75 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// enum is an enumeration of the protocol. Its values keep their numbers.
+type enum struct {
+	// of is its name in the protocol. The names of its constants begin with prefix.
+	of, prefix string
+	// own lists further values, which follow the highest number.
+	own []string
+	// numbers means that a history has its numbers instead of its words.
+	numbers bool
+}
+
+func (g *generator) enum(e enum) {
+	d := find[protoreflect.EnumDescriptor](e.of)
+	common := strings.TrimSuffix(string(d.Values().ByNumber(0).Name()), "UNSPECIFIED")
+	var values []string
+	for i := 1; i < d.Values().Len(); i++ {
+		v := d.Values().Get(i)
+		for len(values) < int(v.Number()) {
+			values = append(values, "")
+		}
+		values[v.Number()-1] = strings.ToLower(strings.TrimPrefix(nameOf(v), common))
+	}
+	g.history.line("// %s is %s, with the same numbers.", nameOf(d), d.FullName())
+	g.constants(nameOf(d), e.prefix, slices.Concat(values, e.own))
+	g.methods(nameOf(d), !e.numbers)
+}
+
+// constants declares an enumeration and its words. The values are numbered from 1; an empty one skips a number.
+func (g *generator) constants(name, prefix string, values []string) {
+	var constants, words source
+	for i, v := range values {
+		if v != "" {
+			constants.line("%s %s = %d", prefix+goName(v), name, i+1)
+			words.line("%s: %q,", prefix+goName(v), strings.ReplaceAll(v, "_", "-"))
+		}
+	}
+	g.history.line("type %s uint8\n\nconst (\n%s)\n\nvar %sNames = names{\n%s}\n", name, &constants, private(name), &words)
+}
+
+// methods lets an enumeration print its words and, if it is marshalled, use them in JSON.
+func (g *generator) methods(name string, marshalled bool) {
+	text := "// String returns the value's word.\nfunc (v %[1]s) String() string { return %[2]sNames.print(uint8(v)) }\n"
+	if marshalled {
+		text += `
+// MarshalText implements encoding.TextMarshaler.
+func (v %[1]s) MarshalText() ([]byte, error) { return %[2]sNames.marshal(uint8(v)) }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *%[1]s) UnmarshalText(text []byte) error { return %[2]sNames.unmarshal((*uint8)(v), text) }
+`
+	}
+	g.history.line(text, name, private(name))
+}
+
+// events declares the kinds of lines, and connects each with its struct.
+func (g *generator) events() {
+	g.history.line("// Kind is the kind of an event. The struct of the same name describes each.")
+	g.constants("Kind", "Kind", events)
+	g.methods("Kind", true /* marshalled */)
+	var cases source
+	for _, e := range events {
+		g.history.line("// Kind implements Event.\nfunc (%[1]s) Kind() Kind { return Kind%[1]s }\n", goName(e))
+		cases.line("case Kind%[1]s:\nreturn decode[%[1]s](text)", goName(e))
+	}
+	g.history.line("func decodeEvent(kind Kind, text []byte) (Event, error) {\nswitch kind {\n%s}", &cases)
+	g.history.line("return nil, fmt.Errorf(%q, ErrSyntax)\n}\n", "%w: kind is missing")
+}

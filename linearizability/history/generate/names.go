@@ -1,0 +1,56 @@
+package main
+
+import (
+	"cmp"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	_ "lockstep/api/lockstep/v1" // registers the descriptors
+)
+
+const protocol = "lockstep.v1."
+
+// find returns the message or enumeration of the protocol with that name. It panics if there is none.
+func find[D protoreflect.Descriptor](name string) D {
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(protocol + name))
+	if err != nil {
+		panic("tables.go names " + name + ", which the protocol does not have")
+	}
+	return d.(D)
+}
+
+// fullName returns a name such as "Acquire.path".
+func fullName(d protoreflect.Descriptor) string {
+	return strings.TrimPrefix(string(d.FullName()), protocol)
+}
+
+// nameOf returns the name that a history has for a part of the protocol.
+func nameOf(d protoreflect.Descriptor) string {
+	return cmp.Or(renamed[fullName(d)], renamed[string(d.Name())], string(d.Name()))
+}
+
+// goName turns a name in a history into that in package history: "ttl_ns" becomes TTL.
+func goName(name string) string {
+	return cmp.Or(spelled[name], camel(strings.TrimSuffix(name, "_ns"), initialisms))
+}
+
+// apiName returns the name of a field in package lockstepv1.
+func apiName(f protoreflect.FieldDescriptor) string { return camel(string(f.Name()), nil) }
+
+// camel joins the capitalized parts of a name, except that it spells some as given.
+func camel(name string, except map[string]string) (joined string) {
+	for part := range strings.SplitSeq(name, "_") {
+		joined += cmp.Or(except[part], strings.ToUpper(part[:1])+part[1:])
+	}
+	return joined
+}
+
+// private turns the name of a type into the beginning of an unexported name.
+func private(name string) string {
+	if name == strings.ToUpper(name) {
+		return strings.ToLower(name)
+	}
+	return strings.ToLower(name[:1]) + name[1:]
+}

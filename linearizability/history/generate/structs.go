@@ -1,0 +1,168 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// noun is a message that becomes a struct.
+type noun struct {
+	message string
+	// own lists further fields, which no message has.
+	own []field
+	// slices means that repeated fields are slices, and the struct is not comparable. Otherwise they are Lists.
+	slices bool
+	// unobserved means that package observe meets no such message.
+	unobserved bool
+}
+
+// union is the bodies of a frame, which become one struct with a kind. Fields of the same name share a field.
+type union struct {
+	name, frame, doc string
+	// The kinds are ownKinds, which have no message, then the bodies for which has reports true, then those in last.
+	ownKinds []string
+	has      func(body protoreflect.FieldDescriptor) bool
+	last     []protoreflect.Name
+	// own lists further fields, which no message has.
+	own []field
+}
+
+// field is a field of a struct.
+type field struct {
+	// key is its name in JSON, and typ its type in package history.
+	key, typ string
+	// doc continues a sentence that begins with its name. value is the expression that takes it from its message.
+	doc, value string
+}
+
+// hasField reports whether the message in a field has a field with that name.
+func hasField(f protoreflect.FieldDescriptor, name protoreflect.Name) bool {
+	return f.Message().Fields().ByName(name) != nil
+}
+
+func (g *generator) noun(n noun) {
+	m := find[protoreflect.MessageDescriptor](n.message)
+	name, fields := nameOf(m), fieldsOf(m, "m", n.slices)
+	g.history.line("// %s is %s, whose comments describe the fields.", name, m.FullName())
+	g.structure(name, slices.Concat(fields, n.own))
+	if !n.unobserved {
+		g.observe.line("func %sOf(m *lockstepv1.%s) history.%s {", private(name), strings.ReplaceAll(n.message, ".", "_"), name)
+		g.observe.line("return history.%s{\n%s}\n}\n", name, literal(fields))
+	}
+}
+
+func (g *generator) union(u union) {
+	frame := find[protoreflect.MessageDescriptor](u.frame)
+	var bodies []protoreflect.FieldDescriptor
+	for all, i := frame.Oneofs().ByName("body").Fields(), 0; i < all.Len(); i++ {
+		if u.has(all.Get(i)) {
+			bodies = append(bodies, all.Get(i))
+		}
+	}
+	for _, name := range u.last {
+		bodies = append(bodies, find[protoreflect.FieldDescriptor](u.frame+"."+string(name)))
+	}
+
+	kinds, all := slices.Clone(u.ownKinds), []field{{key: "kind", typ: u.name + "Kind"}}
+	g.observe.line("// %sOf returns the zero %s for a body that has no kind.", private(u.name), u.name)
+	g.observe.line("func %sOf(f *lockstepv1.%s) history.%s {\nswitch b := f.GetBody().(type) {", private(u.name), u.frame, u.name)
+	for _, body := range bodies {
+		fields := fieldsOf(body.Message(), "b."+apiName(body), false /* slices */)
+		kinds, all = append(kinds, nameOf(body)), append(all, fields...)
+		g.observe.line("case *lockstepv1.%s_%s:", u.frame, apiName(body))
+		g.observe.line("return history.%[1]s{\nKind: history.%[1]s%s,\n%s}", u.name, goName(nameOf(body)), literal(fields))
+	}
+	g.observe.line("}\nreturn history.%s{}\n}\n", u.name)
+
+	g.history.line("// %s is %s.\n// It has the fields of the bodies of %s, whose comments describe them.", u.name, u.doc, frame.FullName())
+	g.history.line("// The kind determines which fields are set; all others are zero.")
+	g.structure(u.name, append(all, u.own...))
+	g.history.line("// %sKind is the kind of a %[1]s. Its numbers change with the protocol, and no file has them.", u.name)
+	g.constants(u.name+"Kind", u.name, kinds)
+	g.methods(u.name+"Kind", true /* marshalled */)
+}
+
+// structure declares a struct with one field for each key.
+func (g *generator) structure(name string, fields []field) {
+	types := map[string]string{}
+	g.history.line("type %s struct {", name)
+	for _, f := range fields {
+		if typ, declared := types[f.key]; declared {
+			if typ != f.typ {
+				g.err = cmp.Or(g.err, fmt.Errorf("%s.%s would be both %s and %s: rename one in tables.go", name, f.key, typ, f.typ))
+			}
+			continue
+		}
+		types[f.key] = f.typ
+		tag := f.key + ",omitzero"
+		if f.typ == "uint64" && slices.Contains(quoted, f.key) {
+			tag += ",string"
+		}
+		if f.doc != "" {
+			g.history.line("// %s %s.", goName(f.key), f.doc)
+		}
+		g.history.line("%s %s `json:%q`", goName(f.key), f.typ, tag)
+	}
+	g.history.line("}\n")
+}
+
+// literal returns the elements of a composite literal that takes the fields from their message.
+func literal(fields []field) *source {
+	s := new(source)
+	for _, f := range fields {
+		s.line("%s: %s,", goName(f.key), f.value)
+	}
+	return s
+}
+
+// fieldsOf returns the fields that a history holds of a message. from is an expression for the message.
+func fieldsOf(m protoreflect.MessageDescriptor, from string, asSlices bool) (fields []field) {
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		get := from + ".Get" + apiName(f) + "()"
+		if slices.Contains(omitted, fullName(f)) {
+			continue
+		}
+		if f.Message() != nil && slices.Contains(inlined, f.Message().Name()) {
+			fields = append(fields, fieldsOf(f.Message(), get, asSlices)...)
+			continue
+		}
+		typ, convert := typeOf(f)
+		value := get
+		switch {
+		case f.IsList() && convert == "":
+			typ, value = "List["+typ+"]", fmt.Sprintf("history.ListOf(%s...)", get)
+		case f.IsList() && asSlices:
+			typ, value = "[]"+typ, fmt.Sprintf("each(%s, %s)", get, convert)
+		case f.IsList():
+			typ, value = "List["+typ+"]", fmt.Sprintf("history.ListOf(each(%s, %s)...)", get, convert)
+		case convert != "":
+			value = convert + "(" + get + ")"
+		}
+		fields = append(fields, field{key: nameOf(f), typ: typ, value: value})
+	}
+	return fields
+}
+
+// typeOf returns the type of a field or of its elements in package history, and what converts to it in package observe.
+func typeOf(f protoreflect.FieldDescriptor) (typ, convert string) {
+	switch {
+	case f.Message() != nil:
+		return nameOf(f.Message()), private(nameOf(f.Message())) + "Of"
+	case f.Enum() != nil:
+		return nameOf(f.Enum()), "history." + nameOf(f.Enum())
+	case f.Name() == "rights":
+		return "Rights", "history.Rights"
+	case strings.HasSuffix(string(f.Name()), "_ns"):
+		return "time.Duration", "time.Duration"
+	case f.Kind() == protoreflect.BytesKind: // runs write only text, because JSON cannot represent other bytes
+		return "string", "string"
+	case f.Kind() == protoreflect.Fixed64Kind:
+		return "uint64", ""
+	}
+	return f.Kind().String(), ""
+}

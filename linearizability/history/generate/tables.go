@@ -1,0 +1,127 @@
+package main
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// commands joins the requests of clients and the decisions of the service.
+var commands = union{
+	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
+	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_level"},
+	has: func(f protoreflect.FieldDescriptor) bool {
+		return hasField(f, "header") || f.Name() == "open_session" || f.Name() == "take_over_session"
+	},
+	// The first of them is history.FirstRead.
+	last: []protoreflect.Name{"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status"},
+	own: []field{
+		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
+		{key: "hierarchy", typ: "Switch", doc: "is what set-rules does to the hierarchy"},
+		{key: "node", typ: "string", doc: "is the node that takes the leadership"},
+		{key: "term", typ: "uint64", doc: "is that of the leadership in which the service decided"},
+		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
+		{key: "secret_hash", typ: "string", doc: "is in hex. Only the log has it"},
+		{key: "principal", typ: "string", doc: "opens or takes over a session. Only the log has it"},
+	},
+}
+
+// results joins the answers. The rows that a read returns are in a history.View.
+var results = union{
+	name: "Result", frame: "NodeFrame", doc: "the answer to one command",
+	// "view" answers a read. "lost" means that the connection failed before an answer arrived.
+	ownKinds: []string{"leadership_taken", "view", "lost"},
+	has: func(f protoreflect.FieldDescriptor) bool {
+		return hasField(f, "position") && !slices.Contains([]protoreflect.Name{"session_state", "validated", "status"}, f.Name())
+	},
+	last: []protoreflect.Name{"problem"},
+	own: []field{
+		{key: "time_ns", typ: "time.Duration", doc: "is the log time at which a leadership began"},
+		{key: "links", typ: "List[Link]", doc: "describe the cycle, with ReasonDeadlock. Only the log has them"},
+	},
+}
+
+// nouns lists the other messages that histories hold.
+var nouns = []noun{
+	{message: "Grant"},
+	{message: "Waiter"},
+	{message: "WaitOutcome"},
+	{message: "LockRequest"},
+	{message: "LockDelay"},
+	{message: "Lock", slices: true, own: []field{{key: "permits", typ: "uint32", doc: "is the total of a counting lock in use"}}},
+	{message: "Value"},
+	{message: "SessionInfo"},
+	{message: "OpenSession.Outer"},
+	{message: "ACL"},
+	{message: "AccessRule"},
+	{message: "Quota"},
+	{message: "RevokedCertificate"},
+	{message: "Event", unobserved: true},
+	{message: "Deadlock", unobserved: true},
+	{message: "Deadlock.Link", unobserved: true},
+}
+
+// enums lists the enumerations of the protocol that histories hold.
+var enums = []enum{
+	{of: "Mode"},
+	{of: "Policy", numbers: true},
+	{of: "DeadlockScheme", numbers: true},
+	{of: "Reason", prefix: "Reason"},
+	{of: "Code", prefix: "Code"},
+	{of: "EndReason", prefix: "End"},
+	{of: "EventKind", prefix: "Change"},
+	{of: "Cancelled.Outcome", prefix: "Cancel"},
+	// "ended" is the state of a session that its client has ended, as that client sees it.
+	{of: "SessionStateKind", prefix: "Session", own: []string{"ended"}},
+}
+
+// events lists the kinds of lines. Package history has a struct for each.
+var events = []string{
+	"header", "call", "return", "request", "answer", "valid", "act", "session", "sent", "watch",
+	"entry", "applied", "role", "fault", "process", "phase", "clock", "disk", "part", "epoch",
+}
+
+// ownEnums lists the enumerations that package history declares itself, with their words. They get the same methods.
+var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName", "FaultEdge", "ProcessFate", "DiskHolds", "PartsAs"}
+
+// omitted lists the fields that histories do not hold.
+var omitted = []string{
+	// Secrets.
+	"OpenSession.secret", "BindSession.secret", "TakeOverSession.secret",
+	// Package observe joins these into Command.Hierarchy.
+	"SetRules.hierarchy", "SetRules.remove",
+	// What only one node knows, which does not follow from the log.
+	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
+	// What the model does not compute.
+	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
+	// What only get-acl returns.
+	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
+}
+
+// inlined lists the messages whose fields become fields of the message that contains them.
+var inlined = []protoreflect.Name{"RequestHeader", "Consistency"}
+
+// renamed has the names in a history that differ from those in the protocol. A key is a full name, or a name in any message.
+var renamed = map[string]string{
+	"Event": "Change", "EventKind": "ChangeKind", "SessionStateKind": "SessionState", "DeadlockScheme": "Scheme",
+	"Cancelled.Outcome": "CancelOutcome", "OUTCOME_GRANTED": "was_granted", "OUTCOME_ENDED": "was_ended", "OUTCOME_LOST": "was_lost",
+
+	"take_over_session": "take_over", "leave_session": "leave", "shorten_ttl": "shorten",
+	"refusal": "refused", "session_opened": "opened", "session_bound": "bound", "session_taken_over": "taken_over",
+
+	"acknowledged_through": "acked", "seen_through": "seen", "if_version": "version", "deadlocks": "scheme",
+	"prefix": "path", "ListLocks.after": "after_path", "ListSessions.after": "after_number", "after_waiter": "after_number",
+	"holder": "grant", "outcome": "cancel", "grants_position": "grants_changed", "Event.node": "name", "Event.principal": "name",
+}
+
+// spelled has the names in a history that Go spells differently.
+var spelled = map[string]string{
+	"acked": "AckedThrough", "seen": "SeenThrough", "since_ns": "SinceTime",
+	"take_leadership": "BecomeLeader", "leadership_taken": "BecameLeader",
+}
+
+// initialisms has the parts of names that Go writes in capitals.
+var initialisms = map[string]string{"ttl": "TTL", "acl": "ACL", "fifo": "FIFO"}
+
+// quoted lists the numbers that are strings in JSON, because they may need all 64 bits.
+var quoted = []string{"token", "floor", "previous", "first", "converts", "last_token", "grant", "version", "seed", "nonce"}
