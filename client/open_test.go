@@ -62,7 +62,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	n, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: raftwire.Stores{Log: store, Stable: store, Snapshots: store},
 		Clocks: system.Clocks(), Rand: rand.New(rand.NewPCG(1, 2)), Logger: slog.New(slog.DiscardHandler),
-		Halt: func(reason string) { panic(reason) },
+		Halt: func(reason error) { panic(reason) },
 	})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(context.Background())

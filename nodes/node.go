@@ -52,8 +52,9 @@ type Deps struct {
 	// goes on. Tests and the simulator fail there.
 	Bug func(what string)
 	// Halt stops the process at once, because it cannot continue safely: a store failed, or the log
-	// holds an entry that this program cannot apply. It does not return.
-	Halt func(reason string)
+	// holds an entry that this program cannot apply. It does not return. If the disk is to blame, the reason is a
+	// *raftwire.StoreError or ErrOutdated.
+	Halt func(reason error)
 }
 
 // Node is one server. Its methods may be called from any goroutine.
@@ -118,7 +119,8 @@ func (n *Node) build() error {
 	cfg, deps := n.cfg, n.deps
 	n.rand = rand.New(rand.NewPCG(deps.Rand.Uint64(), deps.Rand.Uint64()))
 	var err error
-	if n.replica, err = replica.New(cfg.engine(), deps.Logger, deps.Halt); err != nil {
+	unreadable := func(reason string) { deps.Halt(errors.New(reason)) }
+	if n.replica, err = replica.New(cfg.engine(), deps.Logger, unreadable); err != nil {
 		return err
 	}
 	if deps.Applied != nil {

@@ -23,6 +23,7 @@ import (
 	"lockstep/internal/locate"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/group/raftwire"
 )
 
 func TestWrongUsage(t *testing.T) {
@@ -176,15 +177,18 @@ func TestAddressOfAnotherMachineMayComeLater(t *testing.T) {
 func TestHaltCodes(t *testing.T) {
 	const segment = settings.Bytes(16 << 20)
 	for _, c := range []struct {
-		name, reason string
-		free         settings.Bytes
-		want         exits.Code
+		name   string
+		reason error
+		free   settings.Bytes
+		want   exits.Code
 	}{
-		{"full", "log store: writing 3 entries: no space left on device", 1 << 40, exits.DiskFull},
-		{"full, said otherwise", "log store: writing 3 entries: segment is sealed", 1 << 20, exits.DiskFull},
-		{"failed sync", "log store: writing 3 entries: input/output error", 1 << 40, exits.Disk},
-		{"stalled", "writing to the log store has taken longer than 10s: the disk is stalled", 1 << 40, exits.Disk},
-		{"watchdog", "the leadership-transfer flag sticks", 1 << 40, exits.Halted},
+		{"full", &raftwire.StoreError{Err: syscall.ENOSPC}, 1 << 40, exits.DiskFull},
+		{"full, said otherwise", &raftwire.StoreError{Err: errors.New("segment is sealed")}, 1 << 20, exits.DiskFull},
+		{"failed sync", &raftwire.StoreError{Err: syscall.EIO}, 1 << 40, exits.Disk},
+		{"stalled", &raftwire.StoreError{Err: errors.New("a write has taken longer than 10s")}, 1 << 40, exits.Disk},
+		{"old copy", nodes.ErrOutdated, 1 << 40, exits.Disk},
+		{"watchdog", errors.New("the leadership-transfer flag sticks"), 1 << 40, exits.Halted},
+		{"words decide nothing", errors.New("the store on this disk: no space left on device"), 1 << 40, exits.Halted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			assert.Equal(t, c.want, haltCode(c.reason, c.free, segment))

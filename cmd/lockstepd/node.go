@@ -13,7 +13,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"strings"
 	"syscall"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -83,7 +82,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 			bytes, _ := directory.Free() // 0: unknown
 			return bytes
 		},
-		Halt: func(reason string) {
+		Halt: func(reason error) {
 			halt(stderr, s.Node, reason, haltCode(reason, free(directory), s.Disk.SegmentSize))
 		},
 	})
@@ -237,7 +236,7 @@ func (p *ports) Close() {
 }
 
 // halt ends the process at once, because continuing could violate a guarantee.
-func halt(stderr io.Writer, node, reason string, code exits.Code) {
+func halt(stderr io.Writer, node string, reason error, code exits.Code) {
 	fmt.Fprintf(stderr, "lockstepd: %s has halted: %s\nlockstepd: %s\n", node, reason, advice(code))
 	os.Exit(int(code))
 }
@@ -254,11 +253,12 @@ func free(d *disk.Directory) settings.Bytes {
 // haltCode distinguishes disk problems from other reasons to halt. The log allocates whole
 // segments, and its error does not say that the disk is full. haltCode therefore also compares the
 // free space with the size of a segment.
-func haltCode(reason string, free, segment settings.Bytes) exits.Code {
-	switch {
-	case strings.Contains(reason, syscall.ENOSPC.Error()), strings.Contains(reason, syscall.EDQUOT.Error()), free < segment:
+func haltCode(reason error, free, segment settings.Bytes) exits.Code {
+	_, store := errors.AsType[*raftwire.StoreError](reason)
+	switch code := codeOf(reason); {
+	case code == exits.DiskFull, free < segment:
 		return exits.DiskFull
-	case strings.Contains(reason, " store"), strings.Contains(reason, "disk"):
+	case code == exits.Disk, store:
 		return exits.Disk
 	default:
 		return exits.Halted

@@ -3,7 +3,6 @@ package identity
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -70,7 +69,7 @@ type Deps struct {
 	// Changed is called when nodes that refused this one may now accept it. It must not block.
 	Changed func()
 	// Halt stops the process at once. It must not return.
-	Halt func(reason string)
+	Halt func(reason error)
 }
 
 // Keeper keeps the identity of this node's disk and decides on introductions. All methods may be
@@ -129,7 +128,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		return nil, err
 	}
 	if k.record.Outdated != "" {
-		return nil, fmt.Errorf("%w: %s", ErrOutdated, k.record.Outdated)
+		return nil, k.outdated()
 	}
 	if !k.record.Silent {
 		k.record.Start++

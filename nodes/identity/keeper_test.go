@@ -97,7 +97,7 @@ func begin(node string, d *disk) (*process, error) {
 		Node: node, Cluster: "orders", Epoch: 1, Members: map[string]string{"n1": "n1:1", "n2": "n2:1", "n3": "n3:1"},
 	}, Deps{
 		Raft: d, Epoch: func() uint64 { return 1 }, Rand: random, Clock: p.clock, Logger: slog.New(slog.DiscardHandler),
-		Changed: func() {}, Halt: func(reason string) { p.halted = reason },
+		Changed: func() {}, Halt: func(reason error) { p.halted = reason.Error() },
 	})
 	p.Keeper = keeper
 	return p, err

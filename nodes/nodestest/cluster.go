@@ -271,9 +271,9 @@ func (c *Cluster) deps(m *member) nodes.Deps {
 		Logger:  logger().With("node", m.name),
 		Applied: c.cfg.Applied, Observer: observer, Audit: c.cfg.Audit, Certificates: m.certificate.Load,
 		Bug: func(what string) { c.t.Errorf("a bug kept node %s from answering a request: %s", m.name, what) },
-		Halt: func(reason string) {
+		Halt: func(reason error) {
 			c.mu.Lock()
-			c.halts = append(c.halts, m.name+": "+reason)
+			c.halts = append(c.halts, m.name+": "+reason.Error())
 			c.mu.Unlock()
 			if !c.cfg.Halts {
 				c.t.Errorf("node %s halted: %s", m.name, reason)

@@ -227,8 +227,8 @@ func (n *wiredNode) tryStart() error {
 	halted := n.halted
 	n.raft, err = raftwire.Open(cfg, raftwire.Deps{
 		Peers: &holdingPeers{m, n}, Stores: n.life.Stores(), Machine: n.machine, Clocks: steady, Logger: quietLogger(n.name),
-		Halt: func(reason string) {
-			halted <- reason
+		Halt: func(reason error) {
+			halted <- reason.Error()
 			runtime.Goexit()
 		},
 	})

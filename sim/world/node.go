@@ -127,7 +127,7 @@ func (n *node) build(g *gate.Gate, net transport.Network, stores raftwire.Stores
 		Clocks:  n.clocks.Clocks(g),
 		Rand:    random.New(w.plan.Seed, random.ForNodes, n.number<<16+incarnation),
 		Logger:  logger,
-		Halt:    halt,
+		Halt:    func(reason error) { halt(reason.Error()) },
 		Applied: seen,
 		Bug:     func(what string) { panic("a node could not answer a request: " + what) },
 	})

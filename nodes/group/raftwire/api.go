@@ -73,8 +73,8 @@ type Deps struct {
 	// Acknowledged, if not nil, is called for each append that another node acknowledges to this
 	// leader. It gets the term and the index of a committed entry that the other node has stored.
 	Acknowledged func(node string, term, index uint64)
-	// Halt stops the process at once. It must not return.
-	Halt func(reason string)
+	// Halt stops the process at once. It must not return. The reason is a *StoreError if the disk is to blame.
+	Halt func(reason error)
 }
 
 // Server is a member of a Raft configuration.

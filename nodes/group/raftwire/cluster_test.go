@@ -160,8 +160,8 @@ func (n *node) start() {
 	machine := new(machine)
 	r, err := raftwire.Open(n.config(), raftwire.Deps{
 		Peers: m, Stores: stores, Machine: machine, Clocks: clocks, Logger: log,
-		Halt: func(reason string) {
-			halted <- reason
+		Halt: func(reason error) {
+			halted <- reason.Error()
 			runtime.Goexit()
 		},
 	})

@@ -107,7 +107,7 @@ func startReal(b *testing.B) *raftwire.Raft {
 		cfg.Node, cfg.Address = name, l.Addr()
 		r, err := raftwire.Open(cfg, raftwire.Deps{
 			Peers: m, Stores: d.Stores(), Machine: idle{}, Clocks: clocksOf(), Logger: logger(),
-			Halt: func(reason string) { panic(reason) },
+			Halt: func(reason error) { panic(reason) },
 		})
 		require.NoError(b, err)
 		go m.Serve(context.Background(), l)

@@ -23,9 +23,9 @@ type halts struct {
 
 func newHalts() *halts { return &halts{first: make(chan struct{})} }
 
-func (h *halts) halt(reason string) {
+func (h *halts) halt(reason error) {
 	h.mu.Lock()
-	h.reasons = append(h.reasons, reason)
+	h.reasons = append(h.reasons, reason.Error())
 	if len(h.reasons) == 1 {
 		close(h.first)
 	}

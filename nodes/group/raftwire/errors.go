@@ -26,3 +26,9 @@ var (
 	// ErrStopped is returned by calls after Shutdown.
 	ErrStopped = errors.New("raftwire: stopped")
 )
+
+// StoreError is the reason to halt when a store has failed, stalls, or holds damaged data.
+type StoreError struct{ Err error }
+
+func (e *StoreError) Error() string { return e.Err.Error() }
+func (e *StoreError) Unwrap() error { return e.Err }

@@ -257,7 +257,7 @@ func TestLostSnapshotKeepsTheNodeOut(t *testing.T) {
 		stores, _ := n.disk()
 		stores.Snapshots = memstore.New()
 		_, err := raftwire.Open(n.config(), raftwire.Deps{
-			Peers: n.peers, Stores: stores, Machine: new(machine), Clocks: clocksOf(), Logger: logger(), Halt: func(string) {},
+			Peers: n.peers, Stores: stores, Machine: new(machine), Clocks: clocksOf(), Logger: logger(), Halt: func(error) {},
 		})
 		require.ErrorIs(t, err, raftwire.ErrGap)
 		require.ErrorContains(t, err, "lockstep members replace")

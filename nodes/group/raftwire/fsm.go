@@ -77,7 +77,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		return nil
 	})
 	if err != nil {
-		f.guard.fatal("restoring a snapshot: %v", err)
+		f.guard.fatal("restoring a snapshot: %w", err)
 	}
 	return nil
 }

@@ -15,13 +15,18 @@ import (
 type guard struct {
 	clock    clockwork.Clock
 	deadline time.Duration
-	halt     func(reason string)
+	halt     func(reason error)
 }
 
 // fatal stops the process. It does not return, even if halt returns.
 func (g *guard) fatal(format string, args ...any) {
-	g.halt(fmt.Sprintf(format, args...))
+	g.halt(fmt.Errorf(format, args...))
 	select {}
+}
+
+// failed is fatal for a store that has failed or stalls.
+func (g *guard) failed(format string, args ...any) {
+	g.fatal("%w", &StoreError{fmt.Errorf(format, args...)})
 }
 
 // watch starts a timer for a call that accesses a disk. The caller stops the timer when the call
@@ -32,6 +37,6 @@ func (g *guard) watch(operation string) clockwork.Timer {
 
 func (g *guard) stalled(operation string) {
 	probe.Reached(probe.RaftStoreStalled)
-	g.fatal("%s has taken longer than %v: the disk is stalled; "+
+	g.failed("%s has taken longer than %v: the disk is stalled; "+
 		"the outcome of what was being written is unknown until the restart", operation, g.deadline)
 }

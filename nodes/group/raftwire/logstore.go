@@ -47,7 +47,7 @@ func (s *logStore) IsMonotonic() bool {
 func (s *logStore) FirstIndex() (uint64, error) {
 	index, err := s.inner.FirstIndex()
 	if err != nil {
-		s.guard.fatal("log store: first index: %v", err)
+		s.guard.failed("log store: first index: %w", err)
 	}
 	return index, nil
 }
@@ -56,7 +56,7 @@ func (s *logStore) FirstIndex() (uint64, error) {
 func (s *logStore) LastIndex() (uint64, error) {
 	index, err := s.inner.LastIndex()
 	if err != nil {
-		s.guard.fatal("log store: last index: %v", err)
+		s.guard.failed("log store: last index: %w", err)
 	}
 	return index, nil
 }
@@ -75,10 +75,10 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return raft.ErrLogNotFound
 	case err != nil:
-		s.guard.fatal("log store: reading entry %d: %v", index, err)
+		s.guard.failed("log store: reading entry %d: %w", index, err)
 	}
 	if err := unsealEntry(e, index); err != nil {
-		s.guard.fatal("log store: entry %d is %v: this disk can no longer be trusted; %s", index, err, anew)
+		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, anew)
 	}
 	s.changes.read(e)
 	return nil
@@ -120,7 +120,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	watch.Stop()
 	if err != nil {
 		probe.Reached(probe.RaftStoreFailed)
-		s.guard.fatal("log store: writing %d entries: %v; the outcome is unknown until the restart", len(entries), err)
+		s.guard.failed("log store: writing %d entries: %w; the outcome is unknown until the restart", len(entries), err)
 	}
 	s.nanos.Add(uint64(s.clock.Since(begun)))
 	note(s.tracing, tracing.Written, entries)
@@ -137,7 +137,7 @@ func (s *logStore) DeleteRange(first, last uint64) error {
 	err := s.inner.DeleteRange(first, last)
 	watch.Stop()
 	if err != nil {
-		s.guard.fatal("log store: deleting entries %d to %d: %v", first, last, err)
+		s.guard.failed("log store: deleting entries %d to %d: %w", first, last, err)
 	}
 	return nil
 }

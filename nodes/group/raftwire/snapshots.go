@@ -63,7 +63,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	inner, err := s.inner.Create(version, index, term, configuration, configurationIndex, trans)
 	watch.Stop()
 	if err != nil {
-		s.guard.fatal("snapshot store: creating a snapshot at %d: %v", index, err)
+		s.guard.failed("snapshot store: creating a snapshot at %d: %w", index, err)
 	}
 	return &snapshotSink{store: s, inner: inner, at: position{index, term}}, nil
 }
@@ -72,7 +72,7 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	kept, err := s.inner.List()
 	if err != nil {
-		s.guard.fatal("snapshot store: %v", err)
+		s.guard.failed("snapshot store: %w", err)
 	}
 	return kept, nil
 }
@@ -87,7 +87,7 @@ func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	kept, _ := s.List()
 	if slices.ContainsFunc(kept, func(m *raft.SnapshotMeta) bool { return m.ID == id }) {
-		s.guard.fatal("snapshot store: opening %s: %v", id, err)
+		s.guard.failed("snapshot store: opening %s: %w", id, err)
 	}
 	return nil, nil, fmt.Errorf("raftwire: snapshot %s was replaced by a newer one: %w", id, err)
 }
@@ -111,7 +111,7 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 	n, err := s.inner.Write(p)
 	watch.Stop()
 	if err != nil {
-		s.store.guard.fatal("snapshot store: writing the snapshot at %d: %v", s.at.index, err)
+		s.store.guard.failed("snapshot store: writing the snapshot at %d: %w", s.at.index, err)
 	}
 	return n, nil
 }
@@ -137,7 +137,7 @@ func (s *snapshotSink) finish() error {
 	err := s.inner.Close()
 	watch.Stop()
 	if err != nil {
-		s.store.guard.fatal("snapshot store: finishing the snapshot at %d: %v", s.at.index, err)
+		s.store.guard.failed("snapshot store: finishing the snapshot at %d: %w", s.at.index, err)
 	}
 	s.store.last.Store(&s.at)
 	return nil
@@ -150,7 +150,7 @@ func (s *snapshotSink) Cancel() error {
 	}
 	s.ended = true
 	if err := s.inner.Cancel(); err != nil {
-		s.store.guard.fatal("snapshot store: throwing away the snapshot at %d: %v", s.at.index, err)
+		s.store.guard.failed("snapshot store: throwing away the snapshot at %d: %w", s.at.index, err)
 	}
 	return nil
 }

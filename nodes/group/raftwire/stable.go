@@ -138,7 +138,7 @@ func (s *stableStore) save(key string, data []byte) {
 	err := s.inner.Set([]byte(key), sealValue(key, data))
 	watch.Stop()
 	if err != nil {
-		s.guard.fatal("stable store: writing %s: %v", key, err)
+		s.guard.failed("stable store: writing %s: %w", key, err)
 	}
 	s.writes++
 }
