@@ -221,6 +221,15 @@ func (n *Node) HandOver(ctx context.Context, from, to string) error {
 	})
 }
 
+func memberOf(r *raftwire.Raft, node string) (member raftwire.Server, found bool) {
+	for _, m := range r.Members() {
+		if m.Node == node {
+			return m, true
+		}
+	}
+	return raftwire.Server{}, false
+}
+
 // change serializes changes, so that each one is decided on the current members. It tells the request behind ctx
 // whether it has changed something.
 func (n *Node) change(ctx context.Context, f func(*raftwire.Raft) error) error {

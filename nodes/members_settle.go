@@ -7,19 +7,7 @@ import (
 	"lockstep/nodes/group/raftwire"
 )
 
-// This file holds membership changes and other requests to this node's Raft. Except for Snapshot,
-// they succeed only on the leader. Elsewhere the error wraps raftwire.ErrNotLeader, and before Run
-// has opened Raft it is ErrStopping. An error that wraps raftwire.ErrUnknownOutcome means that the
-// change may or may not have happened.
-
-func memberOf(r *raftwire.Raft, node string) (member raftwire.Server, found bool) {
-	for _, m := range r.Members() {
-		if m.Node == node {
-			return m, true
-		}
-	}
-	return raftwire.Server{}, false
-}
+// This file holds the steps that a leader takes by itself, after an operator has requested a change in members.go.
 
 const (
 	// lookAtDisks is how often a leader looks for members whose disk or vote has to be entered in
@@ -122,49 +110,4 @@ func (n *Node) due(raft *raftwire.Raft, m raftwire.Server, committed uint64) (wh
 		return "it has caught up and has a vote", put
 	}
 	return "", nil
-}
-
-// RemoveMember removes a member. A leader asked to remove itself transfers leadership and returns
-// raftwire.ErrNotLeader. The caller then has to ask its successor.
-func (n *Node) RemoveMember(ctx context.Context, node string) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.Remove(ctx, node) })
-}
-
-// TransferLeadership transfers leadership to the given voter, or to the most suitable one if node
-// is empty.
-func (n *Node) TransferLeadership(ctx context.Context, node string) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.Transfer(ctx, node) })
-}
-
-// Snapshot takes a snapshot now. It returns raftwire.ErrNothingNew if nothing changed since the
-// last one.
-func (n *Node) Snapshot(ctx context.Context) error {
-	return n.withRaft(func(r *raftwire.Raft) error { return r.Snapshot(ctx) })
-}
-
-// Members returns the members in the latest configuration that this node knows, committed or not.
-// It returns nil before Run has opened Raft. Like Glance, it never blocks.
-func (n *Node) Members() []raftwire.Server {
-	if r := n.raft.Load(); r != nil {
-		return r.Members()
-	}
-	return nil
-}
-
-func (n *Node) withRaft(f func(*raftwire.Raft) error) error {
-	r := n.raft.Load()
-	if r == nil {
-		return ErrStopping
-	}
-	return f(r)
-}
-
-// Glance returns the node's Raft state and whether this node currently serves as leader. Both are
-// zero before Run has opened Raft. It takes no lock and never blocks.
-func (n *Node) Glance() (raft raftwire.Glance, leading bool) {
-	r := n.raft.Load()
-	if r == nil {
-		return raftwire.Glance{}, false
-	}
-	return r.Glance(), n.tracker.Current() != nil
 }

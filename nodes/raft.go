@@ -1,0 +1,46 @@
+package nodes
+
+import (
+	"context"
+
+	"lockstep/nodes/group/raftwire"
+)
+
+// TransferLeadership transfers leadership to the given voter, or to the most suitable one if node
+// is empty. Unlike HandOver, it has no guard rails: tests and the simulator use it as a fault.
+func (n *Node) TransferLeadership(ctx context.Context, node string) error {
+	return n.withRaft(func(r *raftwire.Raft) error { return r.Transfer(ctx, node) })
+}
+
+// Snapshot takes a snapshot now. It returns raftwire.ErrNothingNew if nothing changed since the
+// last one.
+func (n *Node) Snapshot(ctx context.Context) error {
+	return n.withRaft(func(r *raftwire.Raft) error { return r.Snapshot(ctx) })
+}
+
+// Members returns the members in the latest configuration that this node knows, committed or not.
+// It returns nil before Run has opened Raft. Like Glance, it never blocks.
+func (n *Node) Members() []raftwire.Server {
+	if r := n.raft.Load(); r != nil {
+		return r.Members()
+	}
+	return nil
+}
+
+func (n *Node) withRaft(f func(*raftwire.Raft) error) error {
+	r := n.raft.Load()
+	if r == nil {
+		return ErrStopping
+	}
+	return f(r)
+}
+
+// Glance returns the node's Raft state and whether this node currently serves as leader. Both are
+// zero before Run has opened Raft. It takes no lock and never blocks.
+func (n *Node) Glance() (raft raftwire.Glance, leading bool) {
+	r := n.raft.Load()
+	if r == nil {
+		return raftwire.Glance{}, false
+	}
+	return r.Glance(), n.tracker.Current() != nil
+}
