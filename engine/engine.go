@@ -122,29 +122,42 @@ func (e *Engine) Apply(entry Entry) Outcome {
 	e.freeable, e.looks, e.moves = e.limits.FreedPerEntry, e.portions.looks, e.portions.moves
 	clear(e.looked)
 
+	e.catchUp(before)
+	var results []Result
+	e.step(func() { results = e.executeAll(entry.Commands) })
+
+	e.digest.settle(&e.scratch)
+	return Outcome{Results: results, Events: e.events}
+}
+
+// catchUp does the work that time or earlier entries have left. before is the log time of the previous entry.
+func (e *Engine) catchUp(before LogTime) {
 	e.beginTakeoverWaits()
-	e.settle()
-	e.keepShare()
-	e.fireDue()
-	e.keepShare()
-	e.freePending()
-	e.keepShare()
-	e.requeueMore(before)
+	e.step(e.settle)
+	e.step(e.fireDue)
+	e.step(e.freePending)
+	e.step(func() { e.requeueMore(before) })
 	if e.acl != nil && e.acl.review.next != 0 {
-		e.keepShare()
-		e.review()
+		e.step(e.review)
 	}
-	e.searchMore(before)
-	e.keepShare()
-	results := make([]Result, len(entry.Commands))
-	for i, c := range entry.Commands {
+	e.searchMore(before) // it has portions of looks of its own
+}
+
+// step runs one step of an entry. The step has the moves that the steps before it have left, and at least an eighth of the
+// portion. So no step can starve another, and none needs to know the others.
+func (e *Engine) step(run func()) {
+	e.moves = max(e.moves, e.portions.moves/8)
+	run()
+}
+
+func (e *Engine) executeAll(commands []Command) []Result {
+	results := make([]Result, len(commands))
+	for i, c := range commands {
 		e.command = uint32(i + 1)
 		results[i] = e.execute(c)
 	}
 	e.command = 0
-
-	e.digest.settle(&e.scratch)
-	return Outcome{Results: results, Events: e.events}
+	return results
 }
 
 // maxEventsKept is the capacity of the event buffer that is reused. It suffices for all entries

@@ -98,10 +98,6 @@ const movesPerEnd = 2
 // spend takes moves from the entry's portion.
 func (e *Engine) spend(moves int) { e.moves = max(0, e.moves-moves) }
 
-// keepShare guarantees the next step of an entry a share of the moves, even if the steps before it
-// have spent all of them. Otherwise they could starve it.
-func (e *Engine) keepShare() { e.moves = max(e.moves, e.portions.moves/8) }
-
 // getReady adds a request that can be granted to ready. w may be nil.
 func (e *Engine) getReady(w *waiter) {
 	if w == nil {
