@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -253,114 +250,12 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 		return err
 	}
 	a.remind(time.Now())
-	var refused error // by which no lock was acquired
-	var all *client.Grants
-	settling, failed := false, false // failed: the command has run, and not succeeded
-	defer func() {
-		if f.persistent && all != nil {
-			a.keepOrRelease(ctx, c, all, failed)
-		}
-		if refused != nil {
-			a.withdraw(session, refused)
-			return
-		}
-		if settling {
-			say(a.stderr, "leaving the lock to expire; it then stays closed for %v (--delay), so that the command's last writes can settle", f.delay)
-			return
-		}
-		a.end(session)
-	}()
-	revoked, over := make(chan struct{}), make(chan struct{})
-	defer close(over)
-	stop := sync.OnceFunc(func() { close(revoked) }) // for each of the locks
-	var ended atomic.Bool                            // the command
-	yield := client.WithYield(f.yield+yieldSlack, func(ctx context.Context, g *client.Grant) {
-		if !ended.Load() { // otherwise it takes nothing from the command, and cron would mail it
-			a.sayRevoker(g)
-		}
-		stop()
-		select {
-		case <-over: // all processes of the command are dead
-		case <-ctx.Done():
-		}
-	})
-	all, err = a.acquire(ctx, c, session, locks, f, yield)
-	if refused = err; err != nil {
-		return a.conflicted(err, f)
-	}
-	held := make([]*client.Grant, len(locks)) // in the order of the command line
-	for i, w := range locks {
-		held[i] = all.At(w.Path)
-	}
-	numbers, err := a.permitNumbers(ctx, c, all, locks, f, yield)
-	if refused = err; err != nil {
+	j := &job{app: a, flags: f, client: c, session: session, revoked: make(chan struct{}), over: make(chan struct{})}
+	defer j.settle(ctx)
+	if err := j.take(ctx, locks); err != nil {
 		return err
 	}
-	if f.proclaim != nil {
-		if _, err := held[0].SetValue(ctx, f.proclaim, client.UntilReleased()); err != nil {
-			return err
-		}
-	}
-	controls, err := socket.Serve(named(c, session.ID()), held...)
-	if err != nil {
-		say(a.stderr, "the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
-	}
-	defer controls.Close()
-	controls.Number(numbers)
-	state := heldLocks(all, numbers)
-	maps.Copy(state, borrowed)
-	variables := append(lockVariables(asked, state), socket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, session.ID()))
-	began, started := time.Now(), false
-	window := session.TTL() - session.Grace()
-	if f.hold > 0 {
-		window = min(window, f.hold)
-	}
-	outcome, err := holding.Run(
-		holding.Command{
-			Path: executable, Args: command, Env: environment(variables...),
-			Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, Scratch: controls.Folder(),
-		},
-		all,
-		holding.Config{
-			Window: window, Ending: func() string { return ending(session, all) }, Revoked: revoked, Yield: f.yield,
-			Say:     func(format string, args ...any) { say(a.stderr, format, args...) },
-			Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
-		})
-	ended.Store(true)
-	failed = started && (outcome.Lost || outcome.Code != 0)
-	var interrupted error
-	if left := f.minHold - time.Since(began); left > 0 && err == nil && !outcome.Lost {
-		interrupted = a.holdOn(ctx, all, left, revoked)
-	}
-	select {
-	case <-revoked: // the next holder is waiting
-	default:
-		// A lock delay follows only if the session does not end gracefully.
-		settling = outcome.Lost && f.delay > 0
-	}
-	switch {
-	case outcome.Lost:
-		select {
-		case <-revoked: // it was said then
-		default:
-			for _, g := range held {
-				a.sayRevoker(g)
-			}
-		}
-		if err != nil { // it never ran
-			say(a.stderr, "%v", err)
-			return codeError(exitNotAcquired)
-		}
-		return codeError(exitLost)
-	case err != nil:
-		return err
-	case outcome.Signal != 0:
-		return signalError{outcome.Signal}
-	case interrupted != nil:
-		return interrupted
-	default:
-		return codeError(outcome.Code)
-	}
+	return j.run(ctx, holding.Command{Path: executable, Args: command}, asked, borrowed)
 }
 
 // holdOn holds the locks for another while after the command has ended. It returns early if a lock is
