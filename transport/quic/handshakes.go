@@ -22,6 +22,9 @@ const (
 	// maxSuspect is the same for a host whose handshakes have failed, plus one for every four clients that are connected from there.
 	// Many clients may share an address with one that has a wrong certificate. Other hosts always find room.
 	maxSuspect = 16
+	// maxOfNode is how many connections a node may begin within countedFor before its host is a suspect, too. A member needs
+	// one, and pauses between its attempts. Somebody who has the key of a former member does not.
+	maxOfNode = 12
 	// countedFor is how long a handshake counts, so that the number also bounds the rate. It does not count while the client
 	// is connected: after a change of the leader, all clients connect at once.
 	countedFor = time.Second
@@ -56,6 +59,8 @@ type handshakes struct {
 type handshake struct {
 	host netip.Prefix
 	at   time.Time
+	// node is the name in the certificate of an accepted node.
+	node string
 	// counts is false while the client is connected, and once the handshake is old.
 	counts, old bool
 }
@@ -94,13 +99,26 @@ func (h *handshakes) fail(host netip.Prefix) {
 	h.suspects.add(host, h.clock.Now())
 }
 
-// succeed is called when a peer is accepted.
-func (h *handshakes) succeed(s *handshake) {
+// succeed is called when a peer is accepted. node is its name, or empty for a client.
+func (h *handshakes) succeed(s *handshake, node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forget()
 	h.drop(s)
 	h.open[s.host]++
+	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
+		h.suspects.add(s.host, h.clock.Now())
+	}
+}
+
+// begunBy returns how many connections a node has begun within countedFor.
+func (h *handshakes) begunBy(node string) (n int) {
+	for _, s := range h.begun {
+		if s.node == node {
+			n++
+		}
+	}
+	return n
 }
 
 // end is called when the connection to an accepted peer has ended.
@@ -227,10 +245,10 @@ func (h *handshakes) proceed(ctx context.Context, closed <-chan struct{}) error 
 	return nil
 }
 
-// accepted is called with the context of a connection whose peer is accepted.
-func (h *handshakes) accepted(ctx context.Context) {
+// accepted is called with the context of a connection whose peer is accepted. node is its name, or empty for a client.
+func (h *handshakes) accepted(ctx context.Context, node string) {
 	if a, known := ctx.Value(arrivalKey{}).(*arrival); known && a.unlessFailed() {
-		h.succeed(a.began)
+		h.succeed(a.began, node)
 		context.AfterFunc(ctx, func() { h.end(a.began) })
 	}
 }

@@ -49,7 +49,7 @@ func (f flood) connect(address string) (end func()) {
 	f.t.Helper()
 	ctx, end, err := f.begin(address)
 	require.NoError(f.t, err, address)
-	f.accepted(ctx)
+	f.accepted(ctx, "")
 	return end
 }
 
@@ -231,4 +231,26 @@ func TestSuspects(t *testing.T) {
 	assert.False(t, s.has(host(3*manySuspects-1), at.Add(2*suspectFor)))
 	s.add(host(1), at.Add(suspectFor))
 	assert.True(t, s.has(host(3*manySuspects-1), at.Add(suspectFor)))
+}
+
+// The key of a former member passes the handshake, and is refused only afterwards.
+func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		roomAfter := func(address string, connections int) int {
+			for range connections {
+				ctx, end, err := f.begin(address)
+				require.NoError(t, err)
+				f.accepted(ctx, "n9")
+				end()
+			}
+			synctest.Wait()
+			f.clock.Advance(countedFor + time.Millisecond)
+			began, _ := f.fill(address)
+			f.clock.Advance(countedFor + time.Millisecond)
+			return began
+		}
+		assert.Equal(t, maxHandshakes, roomAfter("192.0.2.1:1", maxOfNode))
+		assert.Equal(t, maxSuspect, roomAfter("192.0.2.2:1", maxOfNode+1))
+	})
 }

@@ -8,6 +8,7 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
+	"lockstep/transport/certs"
 )
 
 // listener accepts connections after they were greeted.
@@ -95,14 +96,16 @@ func (l *listener) run() {
 // the peer.
 func (l *listener) admit(quicConn *quicgo.Conn) {
 	own := l.network.deps.Credentials()
-	issuer, err := own.VerifyDialer(quicConn.ConnectionState().TLS.PeerCertificates)
+	shown := quicConn.ConnectionState().TLS.PeerCertificates
+	issuer, err := own.VerifyDialer(shown)
 	if err != nil {
 		l.network.refused(quicConn.RemoteAddr(), err)
 		code, reason := refusal(err)
 		_ = quicConn.CloseWithError(code, reason)
 		return
 	}
-	l.network.handshakes.accepted(quicConn.Context())
+	_, node, _ := certs.Identity(shown[0]) // greet reports the error
+	l.network.handshakes.accepted(quicConn.Context(), node)
 	if len(l.ready) == cap(l.ready) { // only this goroutine adds to it
 		l.network.deps.Logger.Warn("refused a connection: too many wait to be accepted", "remote", quicConn.RemoteAddr().String())
 		_ = quicConn.CloseWithError(codeBusy, "too many connections wait to be accepted")
