@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"time"
 )
 
@@ -16,6 +17,9 @@ const (
 	// acceptPause is the shortest time between two connections. It bounds the CPU time that
 	// handshakes can take.
 	acceptPause = time.Millisecond
+	// requestPause is the same for two requests, also for those that are refused. A connection has one request at a time, so
+	// a probe waits for at most MaxConnections of these pauses.
+	requestPause = 4 * time.Millisecond
 	// requestTimeout bounds the time to read a request, idleTimeout the time between two requests, and
 	// responseTimeout the time in which the client has to read the response.
 	requestTimeout  = 5 * time.Second
@@ -43,12 +47,25 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 	only := new(http.Protocols)
 	only.SetHTTP1(true) // HTTP/2 has many requests in one connection, which the bounds do not count
 	return &Server{http.Server{
-		Handler: cfg.Access.protect(handler, cfg.Open), TLSConfig: cfg.TLS, Protocols: only,
+		Handler: paced(cfg.Access.protect(handler, cfg.Open)), TLSConfig: cfg.TLS, Protocols: only,
 		ReadTimeout: requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader,
 		// A stranger can cause an error with each connection.
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}}
+}
+
+// paced lets requests begin one after the other, with requestPause between them.
+func paced(next http.Handler) http.Handler {
+	var mu sync.Mutex
+	var last time.Time
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		time.Sleep(requestPause - time.Since(last))
+		last = time.Now()
+		mu.Unlock()
+		next.ServeHTTP(w, r)
+	})
 }
 
 // Serve accepts connections until Close.

@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -275,4 +277,16 @@ func TestNewConnectionsReplaceTheOldest(t *testing.T) {
 			break // the others are like the last ones
 		}
 	}
+}
+
+// A web page or a stranger could keep a processor busy with requests that are refused.
+func TestRequestsArePaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		handler := New(Config{}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
+		began := time.Now()
+		for range 251 {
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "http://attacker.example/metrics", nil))
+		}
+		assert.Equal(t, time.Second, time.Since(began))
+	})
 }
