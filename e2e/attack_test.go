@@ -50,6 +50,7 @@ func BenchmarkAttacks(b *testing.B) {
 				during := measure(b, c, others, span)
 				share := (processorTime(b, attackers) - used) / time.Since(began).Seconds()
 				for _, p := range attackers {
+					require.False(b, p.Ended(), "an attacker has ended: %s", p.Output())
 					p.Kill(b)
 				}
 				afterwards(b, c, others)
@@ -88,9 +89,11 @@ func attacked(b *testing.B, a attack) *harness.Cluster {
 	require.Zero(b, code, out)
 	authority, err := pki.Authority(filepath.Join(c.Data, "pki"))
 	require.NoError(b, err)
+	valid := certs.Validity{Now: time.Now(), For: time.Hour}
 	for _, principal := range []string{"hostile", "other"} {
-		require.NoError(b, pki.IssueClient(authority, filepath.Join(c.Data, principal), principal, certs.Validity{Now: time.Now(), For: time.Hour}))
+		require.NoError(b, pki.IssueClient(authority, filepath.Join(c.Data, principal), principal, valid))
 	}
+	require.NoError(b, pki.IssueNode(authority, filepath.Join(c.Data, "hostile"), noMember, []string{"127.0.0.1"}, valid))
 	return c
 }
 
@@ -105,13 +108,14 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 	b.Helper()
 	self, err := os.Executable()
 	require.NoError(b, err)
-	var addresses []string
+	var addresses, admins []string
 	for _, n := range c.Nodes {
-		addresses = append(addresses, n.Address)
+		addresses, admins = append(addresses, n.Address), append(admins, n.Admin)
 	}
 	p := harness.Start(b, harness.Command{Path: self, Env: []string{
 		envRole + "=" + roleAttacker, envPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.Data, "hostile"),
-		envResource + "=" + strings.Join(addresses, ","), envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64),
+		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","),
+		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64),
 	}})
 	p.Line(b, "attacking")
 	return p

@@ -353,3 +353,34 @@ func (h *hostile) searches() error {
 		}
 	})
 }
+
+// longNames fills the audit log with grants whose paths and labels are as long as they may be.
+func (h *hostile) longNames() error {
+	return h.raids(4, func(r *raid) error {
+		for i := 0; ; i++ {
+			err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+				Header: r.header(), Owner: r.sequence, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, HoldNs: int64(time.Millisecond),
+				Path: fmt.Sprintf("/hostile/%d-%d%s", r.session, i, strings.Repeat("/"+strings.Repeat("n", 120), 4)),
+			}}})
+			if err != nil {
+				return err
+			}
+		}
+	})
+}
+
+// ages says that its requests are the oldest of all, for locks that are held in a namespace with wound-wait.
+func (h *hostile) ages() error {
+	return h.raids(4, func(r *raid) error {
+		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{
+			Header: r.header(), Path: "/hostile", Deadlocks: lockstepv1.DeadlockScheme_DEADLOCK_SCHEME_WOUND_WAIT,
+		}}})
+		for i := 0; err == nil; i++ {
+			err = r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+				Header: r.header(), Owner: r.sequence, Path: fmt.Sprintf("/hostile/ages/%d", i%16), Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
+				Age: uint64(i % 2), WaitNs: int64(time.Second), HoldNs: int64(100 * time.Millisecond),
+			}}})
+		}
+		return err
+	})
+}

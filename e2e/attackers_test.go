@@ -33,6 +33,7 @@ import (
 
 const (
 	roleAttacker = "attacker"
+	envAdmins    = "LOCKSTEP_E2E_ADMINS"
 	// harmless is the program beside which the client's times are compared with those during an attack.
 	harmless = "harmless"
 )
@@ -60,6 +61,10 @@ var attacks = []attack{
 	{name: "long requests", run: (*hostile).long},
 	{name: "changes of rules", rights: "admin", run: (*hostile).rules},
 	{name: "locks and values left behind", rights: "admin", run: (*hostile).leftBehind},
+	{name: "long names and labels", rights: "acquire", run: (*hostile).longNames},
+	{name: "stated ages", rights: "admin", run: (*hostile).ages},
+	{name: "key of a node that is no member", run: (*hostile).oldNode},
+	{name: "foreign host", run: (*hostile).foreignHost},
 	{name: "watches", rights: "acquire", run: (*hostile).watches},
 	{name: "heartbeats", rights: "acquire", run: (*hostile).heartbeats},
 	{name: "searches of the history", rights: "acquire", run: (*hostile).searches},
@@ -96,7 +101,8 @@ func (a attack) processes() (names []string) {
 // hostile is the attacker.
 type hostile struct {
 	network transport.Network
-	nodes   []string
+	// nodes and admins are the addresses of the nodes, and of their admin HTTP servers.
+	nodes, admins []string
 	// preparing is the number of raids that have not begun to attack.
 	preparing atomic.Int32
 	// say says that the attack begins, once. Then the measurement does, too.
@@ -119,13 +125,13 @@ func runAttacker() error {
 		burn(cores)
 		return err
 	}
-	network, err := networkOf(os.Getenv("LOCKSTEP_DATA"))
+	network, err := networkOf(os.Getenv("LOCKSTEP_DATA"), pki.ClientFile, pki.ClientKeyFile)
 	if err != nil {
 		return err
 	}
 	for _, a := range attacks {
 		if a.name == name {
-			h := &hostile{network: network, nodes: strings.Split(os.Getenv(envResource), ",")}
+			h := &hostile{network: network, nodes: strings.Split(os.Getenv(envResource), ","), admins: strings.Split(os.Getenv(envAdmins), ",")}
 			h.say = sync.OnceFunc(func() { fmt.Println("attacking") })
 			if !a.prepares {
 				h.say()
@@ -137,13 +143,13 @@ func runAttacker() error {
 	return errors.New("no such attack: " + name)
 }
 
-// networkOf returns the network of a client with the certificate in a directory.
-func networkOf(dir string) (transport.Network, error) {
+// networkOf returns a network with the certificate and key in these files of a directory.
+func networkOf(dir, cert, key string) (transport.Network, error) {
 	read := func(name string) []byte {
 		data, _ := os.ReadFile(filepath.Join(dir, name)) // Load reports what is missing
 		return data
 	}
-	own, err := certs.Load(read(pki.CAFile), certs.Pair{Cert: read(pki.ClientFile), Key: read(pki.ClientKeyFile)}, time.Now)
+	own, err := certs.Load(read(pki.CAFile), certs.Pair{Cert: read(cert), Key: read(key)}, time.Now)
 	if err != nil {
 		return nil, err
 	}
