@@ -5,7 +5,7 @@ lint:
   use:
     - STANDARD
   except:
-    # There are no protobuf services: frames on our own streams carry these messages.
+    # A request has the name of its method, because frames on our own streams carry the same messages.
     - RPC_REQUEST_STANDARD_NAME
 breaking:
   use:

@@ -8424,6 +8424,1358 @@ func (*BackupFrame_Done) isBackupFrame_Body() {}
 
 func (*BackupFrame_Problem) isBackupFrame_Body() {}
 
+type OpenSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SessionOpened *SessionOpened         `protobuf:"bytes,4,opt,name=session_opened,json=sessionOpened,proto3" json:"session_opened,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenSessionResponse) Reset() {
+	*x = OpenSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenSessionResponse) ProtoMessage() {}
+
+func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
+func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
+	if x != nil {
+		return x.SessionOpened
+	}
+	return nil
+}
+
+type BindSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SessionBound  *SessionBound          `protobuf:"bytes,5,opt,name=session_bound,json=sessionBound,proto3" json:"session_bound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BindSessionResponse) Reset() {
+	*x = BindSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BindSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BindSessionResponse) ProtoMessage() {}
+
+func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
+func (*BindSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *BindSessionResponse) GetSessionBound() *SessionBound {
+	if x != nil {
+		return x.SessionBound
+	}
+	return nil
+}
+
+type TakeOverSessionResponse struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	SessionTakenOver *SessionTakenOver      `protobuf:"bytes,6,opt,name=session_taken_over,json=sessionTakenOver,proto3" json:"session_taken_over,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *TakeOverSessionResponse) Reset() {
+	*x = TakeOverSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOverSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOverSessionResponse) ProtoMessage() {}
+
+func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
+func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
+	if x != nil {
+		return x.SessionTakenOver
+	}
+	return nil
+}
+
+type LeaveSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LeaveSessionResponse) Reset() {
+	*x = LeaveSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LeaveSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LeaveSessionResponse) ProtoMessage() {}
+
+func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
+func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *LeaveSessionResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type EndSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndSessionResponse) Reset() {
+	*x = EndSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndSessionResponse) ProtoMessage() {}
+
+func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
+func (*EndSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *EndSessionResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type ShortenTTLResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShortenTTLResponse) Reset() {
+	*x = ShortenTTLResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShortenTTLResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShortenTTLResponse) ProtoMessage() {}
+
+func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
+func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *ShortenTTLResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type GetSessionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SessionState  *SessionState          `protobuf:"bytes,12,opt,name=session_state,json=sessionState,proto3" json:"session_state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetSessionResponse) Reset() {
+	*x = GetSessionResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetSessionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetSessionResponse) ProtoMessage() {}
+
+func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
+func (*GetSessionResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *GetSessionResponse) GetSessionState() *SessionState {
+	if x != nil {
+		return x.SessionState
+	}
+	return nil
+}
+
+type ListSessionsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	SessionList   *SessionList           `protobuf:"bytes,15,opt,name=session_list,json=sessionList,proto3" json:"session_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSessionsResponse) Reset() {
+	*x = ListSessionsResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSessionsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSessionsResponse) ProtoMessage() {}
+
+func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
+func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *ListSessionsResponse) GetSessionList() *SessionList {
+	if x != nil {
+		return x.SessionList
+	}
+	return nil
+}
+
+type AcquireResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Body:
+	//
+	//	*AcquireResponse_Granted
+	//	*AcquireResponse_Queued
+	Body          isAcquireResponse_Body `protobuf_oneof:"body"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcquireResponse) Reset() {
+	*x = AcquireResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcquireResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcquireResponse) ProtoMessage() {}
+
+func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
+func (*AcquireResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+}
+
+func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *AcquireResponse) GetGranted() *Granted {
+	if x != nil {
+		if x, ok := x.Body.(*AcquireResponse_Granted); ok {
+			return x.Granted
+		}
+	}
+	return nil
+}
+
+func (x *AcquireResponse) GetQueued() *Queued {
+	if x != nil {
+		if x, ok := x.Body.(*AcquireResponse_Queued); ok {
+			return x.Queued
+		}
+	}
+	return nil
+}
+
+type isAcquireResponse_Body interface {
+	isAcquireResponse_Body()
+}
+
+type AcquireResponse_Granted struct {
+	Granted *Granted `protobuf:"bytes,8,opt,name=granted,proto3,oneof"`
+}
+
+type AcquireResponse_Queued struct {
+	Queued *Queued `protobuf:"bytes,9,opt,name=queued,proto3,oneof"`
+}
+
+func (*AcquireResponse_Granted) isAcquireResponse_Body() {}
+
+func (*AcquireResponse_Queued) isAcquireResponse_Body() {}
+
+type ConvertResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Body:
+	//
+	//	*ConvertResponse_Granted
+	//	*ConvertResponse_Queued
+	Body          isConvertResponse_Body `protobuf_oneof:"body"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConvertResponse) Reset() {
+	*x = ConvertResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConvertResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConvertResponse) ProtoMessage() {}
+
+func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
+func (*ConvertResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+}
+
+func (x *ConvertResponse) GetBody() isConvertResponse_Body {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *ConvertResponse) GetGranted() *Granted {
+	if x != nil {
+		if x, ok := x.Body.(*ConvertResponse_Granted); ok {
+			return x.Granted
+		}
+	}
+	return nil
+}
+
+func (x *ConvertResponse) GetQueued() *Queued {
+	if x != nil {
+		if x, ok := x.Body.(*ConvertResponse_Queued); ok {
+			return x.Queued
+		}
+	}
+	return nil
+}
+
+type isConvertResponse_Body interface {
+	isConvertResponse_Body()
+}
+
+type ConvertResponse_Granted struct {
+	Granted *Granted `protobuf:"bytes,8,opt,name=granted,proto3,oneof"`
+}
+
+type ConvertResponse_Queued struct {
+	Queued *Queued `protobuf:"bytes,9,opt,name=queued,proto3,oneof"`
+}
+
+func (*ConvertResponse_Granted) isConvertResponse_Body() {}
+
+func (*ConvertResponse_Queued) isConvertResponse_Body() {}
+
+type ReleaseResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Released      *Released              `protobuf:"bytes,10,opt,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseResponse) Reset() {
+	*x = ReleaseResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseResponse) ProtoMessage() {}
+
+func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
+func (*ReleaseResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+}
+
+func (x *ReleaseResponse) GetReleased() *Released {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
+type CancelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cancelled     *Cancelled             `protobuf:"bytes,11,opt,name=cancelled,proto3" json:"cancelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelResponse) Reset() {
+	*x = CancelResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelResponse) ProtoMessage() {}
+
+func (x *CancelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
+func (*CancelResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *CancelResponse) GetCancelled() *Cancelled {
+	if x != nil {
+		return x.Cancelled
+	}
+	return nil
+}
+
+type ValidateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Validated     *Validated             `protobuf:"bytes,13,opt,name=validated,proto3" json:"validated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ValidateResponse) Reset() {
+	*x = ValidateResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ValidateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ValidateResponse) ProtoMessage() {}
+
+func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
+func (*ValidateResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+}
+
+func (x *ValidateResponse) GetValidated() *Validated {
+	if x != nil {
+		return x.Validated
+	}
+	return nil
+}
+
+type SetValueResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ValueSet      *ValueSet              `protobuf:"bytes,30,opt,name=value_set,json=valueSet,proto3" json:"value_set,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetValueResponse) Reset() {
+	*x = SetValueResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetValueResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetValueResponse) ProtoMessage() {}
+
+func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
+func (*SetValueResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+}
+
+func (x *SetValueResponse) GetValueSet() *ValueSet {
+	if x != nil {
+		return x.ValueSet
+	}
+	return nil
+}
+
+type RevokeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revoked       *Revoked               `protobuf:"bytes,40,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeResponse) Reset() {
+	*x = RevokeResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeResponse) ProtoMessage() {}
+
+func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
+func (*RevokeResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+}
+
+func (x *RevokeResponse) GetRevoked() *Revoked {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+type RevocationSeenResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevocationSeenResponse) Reset() {
+	*x = RevocationSeenResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevocationSeenResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevocationSeenResponse) ProtoMessage() {}
+
+func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
+func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+}
+
+func (x *RevocationSeenResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type SetRulesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRulesResponse) Reset() {
+	*x = SetRulesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRulesResponse) ProtoMessage() {}
+
+func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
+func (*SetRulesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+}
+
+func (x *SetRulesResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
+type ListRulesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	RuleList      *RuleList              `protobuf:"bytes,50,opt,name=rule_list,json=ruleList,proto3" json:"rule_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRulesResponse) Reset() {
+	*x = ListRulesResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRulesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRulesResponse) ProtoMessage() {}
+
+func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
+func (*ListRulesResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+}
+
+func (x *ListRulesResponse) GetRuleList() *RuleList {
+	if x != nil {
+		return x.RuleList
+	}
+	return nil
+}
+
+type ListLocksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LockList      *LockList              `protobuf:"bytes,14,opt,name=lock_list,json=lockList,proto3" json:"lock_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLocksResponse) Reset() {
+	*x = ListLocksResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLocksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLocksResponse) ProtoMessage() {}
+
+func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
+func (*ListLocksResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+}
+
+func (x *ListLocksResponse) GetLockList() *LockList {
+	if x != nil {
+		return x.LockList
+	}
+	return nil
+}
+
+type ListWaitersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WaiterList    *WaiterList            `protobuf:"bytes,16,opt,name=waiter_list,json=waiterList,proto3" json:"waiter_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWaitersResponse) Reset() {
+	*x = ListWaitersResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWaitersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWaitersResponse) ProtoMessage() {}
+
+func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
+func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+}
+
+func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
+	if x != nil {
+		return x.WaiterList
+	}
+	return nil
+}
+
+type ListLeftResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LeftList      *LeftList              `protobuf:"bytes,110,opt,name=left_list,json=leftList,proto3" json:"left_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLeftResponse) Reset() {
+	*x = ListLeftResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLeftResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLeftResponse) ProtoMessage() {}
+
+func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
+func (*ListLeftResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+}
+
+func (x *ListLeftResponse) GetLeftList() *LeftList {
+	if x != nil {
+		return x.LeftList
+	}
+	return nil
+}
+
+type ListDeadlocksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DeadlockList  *DeadlockList          `protobuf:"bytes,51,opt,name=deadlock_list,json=deadlockList,proto3" json:"deadlock_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListDeadlocksResponse) Reset() {
+	*x = ListDeadlocksResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListDeadlocksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListDeadlocksResponse) ProtoMessage() {}
+
+func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
+func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+}
+
+func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
+	if x != nil {
+		return x.DeadlockList
+	}
+	return nil
+}
+
+type ExplainResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Explanation   *Explanation           `protobuf:"bytes,52,opt,name=explanation,proto3" json:"explanation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExplainResponse) Reset() {
+	*x = ExplainResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExplainResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExplainResponse) ProtoMessage() {}
+
+func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
+func (*ExplainResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *ExplainResponse) GetExplanation() *Explanation {
+	if x != nil {
+		return x.Explanation
+	}
+	return nil
+}
+
+type ListHistoryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	History       *History               `protobuf:"bytes,85,opt,name=history,proto3" json:"history,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHistoryResponse) Reset() {
+	*x = ListHistoryResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHistoryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHistoryResponse) ProtoMessage() {}
+
+func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
+func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *ListHistoryResponse) GetHistory() *History {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+type GetStatusResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Status        *Status                `protobuf:"bytes,17,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetStatusResponse) Reset() {
+	*x = GetStatusResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetStatusResponse) ProtoMessage() {}
+
+func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
+func (*GetStatusResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *GetStatusResponse) GetStatus() *Status {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+type ListMembersResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MemberList    *MemberList            `protobuf:"bytes,60,opt,name=member_list,json=memberList,proto3" json:"member_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMembersResponse) Reset() {
+	*x = ListMembersResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMembersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMembersResponse) ProtoMessage() {}
+
+func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
+func (*ListMembersResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+}
+
+func (x *ListMembersResponse) GetMemberList() *MemberList {
+	if x != nil {
+		return x.MemberList
+	}
+	return nil
+}
+
+type ChangeMemberResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MemberList    *MemberList            `protobuf:"bytes,60,opt,name=member_list,json=memberList,proto3" json:"member_list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeMemberResponse) Reset() {
+	*x = ChangeMemberResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeMemberResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeMemberResponse) ProtoMessage() {}
+
+func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
+func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+}
+
+func (x *ChangeMemberResponse) GetMemberList() *MemberList {
+	if x != nil {
+		return x.MemberList
+	}
+	return nil
+}
+
+type GetACLResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Acl           *ACL                   `protobuf:"bytes,70,opt,name=acl,proto3" json:"acl,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetACLResponse) Reset() {
+	*x = GetACLResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetACLResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetACLResponse) ProtoMessage() {}
+
+func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
+func (*GetACLResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+}
+
+func (x *GetACLResponse) GetAcl() *ACL {
+	if x != nil {
+		return x.Acl
+	}
+	return nil
+}
+
+type SetACLResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetACLResponse) Reset() {
+	*x = SetACLResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetACLResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetACLResponse) ProtoMessage() {}
+
+func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
+func (*SetACLResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+}
+
+func (x *SetACLResponse) GetDone() *Done {
+	if x != nil {
+		return x.Done
+	}
+	return nil
+}
+
 type OpenSession_Outer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -8434,7 +9786,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8446,7 +9798,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9145,12 +10497,113 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +
 	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblemB\x06\n" +
-	"\x04body*X\n" +
+	"\x04body\"X\n" +
+	"\x13OpenSessionResponse\x12A\n" +
+	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedR\rsessionOpened\"U\n" +
+	"\x13BindSessionResponse\x12>\n" +
+	"\rsession_bound\x18\x05 \x01(\v2\x19.lockstep.v1.SessionBoundR\fsessionBound\"f\n" +
+	"\x17TakeOverSessionResponse\x12K\n" +
+	"\x12session_taken_over\x18\x06 \x01(\v2\x1d.lockstep.v1.SessionTakenOverR\x10sessionTakenOver\"=\n" +
+	"\x14LeaveSessionResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\";\n" +
+	"\x12EndSessionResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\";\n" +
+	"\x12ShortenTTLResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"T\n" +
+	"\x12GetSessionResponse\x12>\n" +
+	"\rsession_state\x18\f \x01(\v2\x19.lockstep.v1.SessionStateR\fsessionState\"S\n" +
+	"\x14ListSessionsResponse\x12;\n" +
+	"\fsession_list\x18\x0f \x01(\v2\x18.lockstep.v1.SessionListR\vsessionList\"z\n" +
+	"\x0fAcquireResponse\x120\n" +
+	"\agranted\x18\b \x01(\v2\x14.lockstep.v1.GrantedH\x00R\agranted\x12-\n" +
+	"\x06queued\x18\t \x01(\v2\x13.lockstep.v1.QueuedH\x00R\x06queuedB\x06\n" +
+	"\x04body\"z\n" +
+	"\x0fConvertResponse\x120\n" +
+	"\agranted\x18\b \x01(\v2\x14.lockstep.v1.GrantedH\x00R\agranted\x12-\n" +
+	"\x06queued\x18\t \x01(\v2\x13.lockstep.v1.QueuedH\x00R\x06queuedB\x06\n" +
+	"\x04body\"D\n" +
+	"\x0fReleaseResponse\x121\n" +
+	"\breleased\x18\n" +
+	" \x01(\v2\x15.lockstep.v1.ReleasedR\breleased\"F\n" +
+	"\x0eCancelResponse\x124\n" +
+	"\tcancelled\x18\v \x01(\v2\x16.lockstep.v1.CancelledR\tcancelled\"H\n" +
+	"\x10ValidateResponse\x124\n" +
+	"\tvalidated\x18\r \x01(\v2\x16.lockstep.v1.ValidatedR\tvalidated\"F\n" +
+	"\x10SetValueResponse\x122\n" +
+	"\tvalue_set\x18\x1e \x01(\v2\x15.lockstep.v1.ValueSetR\bvalueSet\"@\n" +
+	"\x0eRevokeResponse\x12.\n" +
+	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedR\arevoked\"?\n" +
+	"\x16RevocationSeenResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"9\n" +
+	"\x10SetRulesResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"G\n" +
+	"\x11ListRulesResponse\x122\n" +
+	"\trule_list\x182 \x01(\v2\x15.lockstep.v1.RuleListR\bruleList\"G\n" +
+	"\x11ListLocksResponse\x122\n" +
+	"\tlock_list\x18\x0e \x01(\v2\x15.lockstep.v1.LockListR\blockList\"O\n" +
+	"\x13ListWaitersResponse\x128\n" +
+	"\vwaiter_list\x18\x10 \x01(\v2\x17.lockstep.v1.WaiterListR\n" +
+	"waiterList\"F\n" +
+	"\x10ListLeftResponse\x122\n" +
+	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListR\bleftList\"W\n" +
+	"\x15ListDeadlocksResponse\x12>\n" +
+	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListR\fdeadlockList\"M\n" +
+	"\x0fExplainResponse\x12:\n" +
+	"\vexplanation\x184 \x01(\v2\x18.lockstep.v1.ExplanationR\vexplanation\"E\n" +
+	"\x13ListHistoryResponse\x12.\n" +
+	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryR\ahistory\"@\n" +
+	"\x11GetStatusResponse\x12+\n" +
+	"\x06status\x18\x11 \x01(\v2\x13.lockstep.v1.StatusR\x06status\"O\n" +
+	"\x13ListMembersResponse\x128\n" +
+	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListR\n" +
+	"memberList\"P\n" +
+	"\x14ChangeMemberResponse\x128\n" +
+	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListR\n" +
+	"memberList\"4\n" +
+	"\x0eGetACLResponse\x12\"\n" +
+	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLR\x03acl\"7\n" +
+	"\x0eSetACLResponse\x12%\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done*X\n" +
 	"\x05Alone\x12\x15\n" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
 	"\rALONE_SERVING\x10\x02\x12\x11\n" +
-	"\rALONE_REBUILT\x10\x03B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
+	"\rALONE_REBUILT\x10\x032\xf1\x04\n" +
+	"\x0eSessionService\x12I\n" +
+	"\vOpenSession\x12\x18.lockstep.v1.OpenSession\x1a .lockstep.v1.OpenSessionResponse\x12I\n" +
+	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12U\n" +
+	"\x0fTakeOverSession\x12\x1c.lockstep.v1.TakeOverSession\x1a$.lockstep.v1.TakeOverSessionResponse\x12L\n" +
+	"\fLeaveSession\x12\x19.lockstep.v1.LeaveSession\x1a!.lockstep.v1.LeaveSessionResponse\x12F\n" +
+	"\n" +
+	"EndSession\x12\x17.lockstep.v1.EndSession\x1a\x1f.lockstep.v1.EndSessionResponse\x12F\n" +
+	"\n" +
+	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
+	"\n" +
+	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
+	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\xce\b\n" +
+	"\vLockService\x12=\n" +
+	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
+	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12=\n" +
+	"\aRelease\x12\x14.lockstep.v1.Release\x1a\x1c.lockstep.v1.ReleaseResponse\x12:\n" +
+	"\x06Cancel\x12\x13.lockstep.v1.Cancel\x1a\x1b.lockstep.v1.CancelResponse\x12@\n" +
+	"\bValidate\x12\x15.lockstep.v1.Validate\x1a\x1d.lockstep.v1.ValidateResponse\x12@\n" +
+	"\bSetValue\x12\x15.lockstep.v1.SetValue\x1a\x1d.lockstep.v1.SetValueResponse\x12:\n" +
+	"\x06Revoke\x12\x13.lockstep.v1.Revoke\x1a\x1b.lockstep.v1.RevokeResponse\x12R\n" +
+	"\x0eRevocationSeen\x12\x1b.lockstep.v1.RevocationSeen\x1a#.lockstep.v1.RevocationSeenResponse\x12@\n" +
+	"\bSetRules\x12\x15.lockstep.v1.SetRules\x1a\x1d.lockstep.v1.SetRulesResponse\x12C\n" +
+	"\tListRules\x12\x16.lockstep.v1.ListRules\x1a\x1e.lockstep.v1.ListRulesResponse\x12C\n" +
+	"\tListLocks\x12\x16.lockstep.v1.ListLocks\x1a\x1e.lockstep.v1.ListLocksResponse\x12I\n" +
+	"\vListWaiters\x12\x18.lockstep.v1.ListWaiters\x1a .lockstep.v1.ListWaitersResponse\x12@\n" +
+	"\bListLeft\x12\x15.lockstep.v1.ListLeft\x1a\x1d.lockstep.v1.ListLeftResponse\x12O\n" +
+	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12=\n" +
+	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
+	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse2\xe6\x02\n" +
+	"\x0eClusterService\x12C\n" +
+	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12I\n" +
+	"\vListMembers\x12\x18.lockstep.v1.ListMembers\x1a .lockstep.v1.ListMembersResponse\x12L\n" +
+	"\fChangeMember\x12\x19.lockstep.v1.ChangeMember\x1a!.lockstep.v1.ChangeMemberResponse\x12:\n" +
+	"\x06GetACL\x12\x13.lockstep.v1.GetACL\x1a\x1b.lockstep.v1.GetACLResponse\x12:\n" +
+	"\x06SetACL\x12\x13.lockstep.v1.SetACL\x1a\x1b.lockstep.v1.SetACLResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_client_proto_rawDescOnce sync.Once
@@ -9165,127 +10618,156 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 95)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
 var file_lockstep_v1_client_proto_goTypes = []any{
-	(Alone)(0),                 // 0: lockstep.v1.Alone
-	(Hello_Kind)(0),            // 1: lockstep.v1.Hello.Kind
-	(Cancelled_Outcome)(0),     // 2: lockstep.v1.Cancelled.Outcome
-	(HeartbeatResult_State)(0), // 3: lockstep.v1.HeartbeatResult.State
-	(WatchEnded_Reason)(0),     // 4: lockstep.v1.WatchEnded.Reason
-	(Left_Kind)(0),             // 5: lockstep.v1.Left.Kind
-	(ChangeMember_Change)(0),   // 6: lockstep.v1.ChangeMember.Change
-	(*Hello)(nil),              // 7: lockstep.v1.Hello
-	(*Introduction)(nil),       // 8: lockstep.v1.Introduction
-	(*DiskMember)(nil),         // 9: lockstep.v1.DiskMember
-	(*DiskMemory)(nil),         // 10: lockstep.v1.DiskMemory
-	(*Welcome)(nil),            // 11: lockstep.v1.Welcome
-	(*ClientFrame)(nil),        // 12: lockstep.v1.ClientFrame
-	(*NodeFrame)(nil),          // 13: lockstep.v1.NodeFrame
-	(*RequestHeader)(nil),      // 14: lockstep.v1.RequestHeader
-	(*OpenSession)(nil),        // 15: lockstep.v1.OpenSession
-	(*SessionOpened)(nil),      // 16: lockstep.v1.SessionOpened
-	(*BindSession)(nil),        // 17: lockstep.v1.BindSession
-	(*SessionBound)(nil),       // 18: lockstep.v1.SessionBound
-	(*TakeOverSession)(nil),    // 19: lockstep.v1.TakeOverSession
-	(*SessionTakenOver)(nil),   // 20: lockstep.v1.SessionTakenOver
-	(*LeaveSession)(nil),       // 21: lockstep.v1.LeaveSession
-	(*EndSession)(nil),         // 22: lockstep.v1.EndSession
-	(*Done)(nil),               // 23: lockstep.v1.Done
-	(*Acquire)(nil),            // 24: lockstep.v1.Acquire
-	(*Granted)(nil),            // 25: lockstep.v1.Granted
-	(*Queued)(nil),             // 26: lockstep.v1.Queued
-	(*Release)(nil),            // 27: lockstep.v1.Release
-	(*Released)(nil),           // 28: lockstep.v1.Released
-	(*Convert)(nil),            // 29: lockstep.v1.Convert
-	(*SetValue)(nil),           // 30: lockstep.v1.SetValue
-	(*ValueSet)(nil),           // 31: lockstep.v1.ValueSet
-	(*Revoke)(nil),             // 32: lockstep.v1.Revoke
-	(*Revoked)(nil),            // 33: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),     // 34: lockstep.v1.RevocationSeen
-	(*Revocation)(nil),         // 35: lockstep.v1.Revocation
-	(*ShortenTTL)(nil),         // 36: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),             // 37: lockstep.v1.Cancel
-	(*Cancelled)(nil),          // 38: lockstep.v1.Cancelled
-	(*GetSession)(nil),         // 39: lockstep.v1.GetSession
-	(*SessionState)(nil),       // 40: lockstep.v1.SessionState
-	(*HeldGrant)(nil),          // 41: lockstep.v1.HeldGrant
-	(*Validate)(nil),           // 42: lockstep.v1.Validate
-	(*Validated)(nil),          // 43: lockstep.v1.Validated
-	(*HeartbeatRequest)(nil),   // 44: lockstep.v1.HeartbeatRequest
-	(*Heartbeat)(nil),          // 45: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),     // 46: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),    // 47: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),       // 48: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),         // 49: lockstep.v1.StartWatch
-	(*StopWatch)(nil),          // 50: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),         // 51: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),       // 52: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),        // 53: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),         // 54: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),      // 55: lockstep.v1.SessionEvents
-	(*Consistency)(nil),        // 56: lockstep.v1.Consistency
-	(*ReadInfo)(nil),           // 57: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),          // 58: lockstep.v1.ClockMark
-	(*ListLocks)(nil),          // 59: lockstep.v1.ListLocks
-	(*LockList)(nil),           // 60: lockstep.v1.LockList
-	(*ListSessions)(nil),       // 61: lockstep.v1.ListSessions
-	(*SessionList)(nil),        // 62: lockstep.v1.SessionList
-	(*ListWaiters)(nil),        // 63: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),         // 64: lockstep.v1.WaiterList
-	(*SetRules)(nil),           // 65: lockstep.v1.SetRules
-	(*ListRules)(nil),          // 66: lockstep.v1.ListRules
-	(*RuleList)(nil),           // 67: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),      // 68: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),       // 69: lockstep.v1.DeadlockList
-	(*Explain)(nil),            // 70: lockstep.v1.Explain
-	(*Explanation)(nil),        // 71: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),    // 72: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),           // 73: lockstep.v1.InTheWay
-	(*GetACL)(nil),             // 74: lockstep.v1.GetACL
-	(*ACL)(nil),                // 75: lockstep.v1.ACL
-	(*Usage)(nil),              // 76: lockstep.v1.Usage
-	(*ListLeft)(nil),           // 77: lockstep.v1.ListLeft
-	(*LeftList)(nil),           // 78: lockstep.v1.LeftList
-	(*Left)(nil),               // 79: lockstep.v1.Left
-	(*AccessRule)(nil),         // 80: lockstep.v1.AccessRule
-	(*Quota)(nil),              // 81: lockstep.v1.Quota
-	(*RevokedCertificate)(nil), // 82: lockstep.v1.RevokedCertificate
-	(*SetACL)(nil),             // 83: lockstep.v1.SetACL
-	(*ListMembers)(nil),        // 84: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),       // 85: lockstep.v1.ChangeMember
-	(*MemberList)(nil),         // 86: lockstep.v1.MemberList
-	(*MemberInfo)(nil),         // 87: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),        // 88: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),    // 89: lockstep.v1.HistoryPosition
-	(*History)(nil),            // 90: lockstep.v1.History
-	(*HistorySource)(nil),      // 91: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),         // 92: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),          // 93: lockstep.v1.GetStatus
-	(*Status)(nil),             // 94: lockstep.v1.Status
-	(*Distance)(nil),           // 95: lockstep.v1.Distance
-	(*Certificates)(nil),       // 96: lockstep.v1.Certificates
-	(*Authority)(nil),          // 97: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),   // 98: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),      // 99: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),        // 100: lockstep.v1.BackupFrame
-	(*OpenSession_Outer)(nil),  // 101: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),             // 102: lockstep.v1.Member
-	(*Problem)(nil),            // 103: lockstep.v1.Problem
-	(*Refusal)(nil),            // 104: lockstep.v1.Refusal
-	(*Position)(nil),           // 105: lockstep.v1.Position
-	(Mode)(0),                  // 106: lockstep.v1.Mode
-	(*LockRequest)(nil),        // 107: lockstep.v1.LockRequest
-	(*Grant)(nil),              // 108: lockstep.v1.Grant
-	(*SessionInfo)(nil),        // 109: lockstep.v1.SessionInfo
-	(*Waiter)(nil),             // 110: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),        // 111: lockstep.v1.WaitOutcome
-	(*Event)(nil),              // 112: lockstep.v1.Event
-	(*Lock)(nil),               // 113: lockstep.v1.Lock
-	(Policy)(0),                // 114: lockstep.v1.Policy
-	(DeadlockScheme)(0),        // 115: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),              // 116: lockstep.v1.Rules
-	(*Deadlock)(nil),           // 117: lockstep.v1.Deadlock
-	(*LockDelay)(nil),          // 118: lockstep.v1.LockDelay
+	(Alone)(0),                      // 0: lockstep.v1.Alone
+	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
+	(Cancelled_Outcome)(0),          // 2: lockstep.v1.Cancelled.Outcome
+	(HeartbeatResult_State)(0),      // 3: lockstep.v1.HeartbeatResult.State
+	(WatchEnded_Reason)(0),          // 4: lockstep.v1.WatchEnded.Reason
+	(Left_Kind)(0),                  // 5: lockstep.v1.Left.Kind
+	(ChangeMember_Change)(0),        // 6: lockstep.v1.ChangeMember.Change
+	(*Hello)(nil),                   // 7: lockstep.v1.Hello
+	(*Introduction)(nil),            // 8: lockstep.v1.Introduction
+	(*DiskMember)(nil),              // 9: lockstep.v1.DiskMember
+	(*DiskMemory)(nil),              // 10: lockstep.v1.DiskMemory
+	(*Welcome)(nil),                 // 11: lockstep.v1.Welcome
+	(*ClientFrame)(nil),             // 12: lockstep.v1.ClientFrame
+	(*NodeFrame)(nil),               // 13: lockstep.v1.NodeFrame
+	(*RequestHeader)(nil),           // 14: lockstep.v1.RequestHeader
+	(*OpenSession)(nil),             // 15: lockstep.v1.OpenSession
+	(*SessionOpened)(nil),           // 16: lockstep.v1.SessionOpened
+	(*BindSession)(nil),             // 17: lockstep.v1.BindSession
+	(*SessionBound)(nil),            // 18: lockstep.v1.SessionBound
+	(*TakeOverSession)(nil),         // 19: lockstep.v1.TakeOverSession
+	(*SessionTakenOver)(nil),        // 20: lockstep.v1.SessionTakenOver
+	(*LeaveSession)(nil),            // 21: lockstep.v1.LeaveSession
+	(*EndSession)(nil),              // 22: lockstep.v1.EndSession
+	(*Done)(nil),                    // 23: lockstep.v1.Done
+	(*Acquire)(nil),                 // 24: lockstep.v1.Acquire
+	(*Granted)(nil),                 // 25: lockstep.v1.Granted
+	(*Queued)(nil),                  // 26: lockstep.v1.Queued
+	(*Release)(nil),                 // 27: lockstep.v1.Release
+	(*Released)(nil),                // 28: lockstep.v1.Released
+	(*Convert)(nil),                 // 29: lockstep.v1.Convert
+	(*SetValue)(nil),                // 30: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 31: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 32: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 33: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 34: lockstep.v1.RevocationSeen
+	(*Revocation)(nil),              // 35: lockstep.v1.Revocation
+	(*ShortenTTL)(nil),              // 36: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 37: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 38: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 39: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 40: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 41: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 42: lockstep.v1.Validate
+	(*Validated)(nil),               // 43: lockstep.v1.Validated
+	(*HeartbeatRequest)(nil),        // 44: lockstep.v1.HeartbeatRequest
+	(*Heartbeat)(nil),               // 45: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 46: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 47: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 48: lockstep.v1.WatchRequest
+	(*StartWatch)(nil),              // 49: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 50: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 51: lockstep.v1.WatchFrame
+	(*WatchStarted)(nil),            // 52: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 53: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 54: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 55: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 56: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 57: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 58: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 59: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 60: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 61: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 62: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 63: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 64: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 65: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 66: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 67: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 68: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 69: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 70: lockstep.v1.Explain
+	(*Explanation)(nil),             // 71: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 72: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 73: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 74: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 75: lockstep.v1.ACL
+	(*Usage)(nil),                   // 76: lockstep.v1.Usage
+	(*ListLeft)(nil),                // 77: lockstep.v1.ListLeft
+	(*LeftList)(nil),                // 78: lockstep.v1.LeftList
+	(*Left)(nil),                    // 79: lockstep.v1.Left
+	(*AccessRule)(nil),              // 80: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 81: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 82: lockstep.v1.RevokedCertificate
+	(*SetACL)(nil),                  // 83: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 84: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 85: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 86: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 87: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 88: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 89: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 90: lockstep.v1.History
+	(*HistorySource)(nil),           // 91: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 92: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 93: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 94: lockstep.v1.Status
+	(*Distance)(nil),                // 95: lockstep.v1.Distance
+	(*Certificates)(nil),            // 96: lockstep.v1.Certificates
+	(*Authority)(nil),               // 97: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 98: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 99: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 100: lockstep.v1.BackupFrame
+	(*OpenSessionResponse)(nil),     // 101: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 102: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 103: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 104: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 105: lockstep.v1.EndSessionResponse
+	(*ShortenTTLResponse)(nil),      // 106: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 107: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 108: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 109: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 110: lockstep.v1.ConvertResponse
+	(*ReleaseResponse)(nil),         // 111: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 112: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 113: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 114: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 115: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 116: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 117: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 118: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 119: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 120: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 121: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 122: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 123: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 124: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 125: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 126: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 127: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 128: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 129: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 130: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 131: lockstep.v1.Member
+	(*Problem)(nil),                 // 132: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 133: lockstep.v1.Refusal
+	(*Position)(nil),                // 134: lockstep.v1.Position
+	(Mode)(0),                       // 135: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 136: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 137: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 138: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 139: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 140: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 141: lockstep.v1.Event
+	(*Lock)(nil),                    // 142: lockstep.v1.Lock
+	(Policy)(0),                     // 143: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 144: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 145: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 146: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 147: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -9293,9 +10775,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	102, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	102, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	103, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	131, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	131, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	132, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -9326,8 +10808,8 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	83,  // 35: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	74,  // 36: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
 	77,  // 37: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
-	103, // 38: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	104, // 39: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	132, // 38: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	133, // 39: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
 	16,  // 40: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 41: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 42: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
@@ -9352,96 +10834,96 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	90,  // 61: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	75,  // 62: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
 	78,  // 63: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	105, // 64: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	101, // 65: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	105, // 66: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	105, // 67: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	105, // 68: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	134, // 64: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	130, // 65: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	134, // 66: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	134, // 67: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	134, // 68: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
 	14,  // 69: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 70: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	105, // 71: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	134, // 71: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	14,  // 72: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	106, // 73: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	107, // 74: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	108, // 75: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	108, // 76: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	105, // 77: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	105, // 78: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	135, // 73: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	136, // 74: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	137, // 75: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	137, // 76: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	134, // 77: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	134, // 78: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	14,  // 79: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	105, // 80: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	134, // 80: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	14,  // 81: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	106, // 82: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	135, // 82: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	14,  // 83: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	105, // 84: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	134, // 84: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	14,  // 85: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	105, // 86: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	134, // 86: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	14,  // 87: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 88: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 89: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 90: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	108, // 91: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	108, // 92: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	105, // 93: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	109, // 94: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	137, // 91: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	137, // 92: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	134, // 93: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	138, // 94: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	41,  // 95: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	110, // 96: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	111, // 97: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	105, // 98: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	108, // 99: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	108, // 100: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	105, // 101: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	139, // 96: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	140, // 97: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	134, // 98: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	137, // 99: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	137, // 100: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	134, // 101: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	45,  // 102: lockstep.v1.HeartbeatRequest.heartbeats:type_name -> lockstep.v1.Heartbeat
 	47,  // 103: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	103, // 104: lockstep.v1.HeartbeatReply.problem:type_name -> lockstep.v1.Problem
+	132, // 104: lockstep.v1.HeartbeatReply.problem:type_name -> lockstep.v1.Problem
 	3,   // 105: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	105, // 106: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	134, // 106: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	35,  // 107: lockstep.v1.HeartbeatResult.revocations:type_name -> lockstep.v1.Revocation
 	49,  // 108: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	50,  // 109: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	105, // 110: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	134, // 110: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	52,  // 111: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	60,  // 112: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	53,  // 113: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	54,  // 114: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	105, // 115: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	112, // 116: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	105, // 117: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	134, // 115: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	141, // 116: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	134, // 117: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 118: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	105, // 119: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	112, // 120: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	105, // 121: lockstep.v1.SessionEvents.through:type_name -> lockstep.v1.Position
-	105, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	134, // 119: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	141, // 120: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	134, // 121: lockstep.v1.SessionEvents.through:type_name -> lockstep.v1.Position
+	134, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
 	58,  // 123: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
 	56,  // 124: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	113, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	142, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
 	57,  // 126: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
 	56,  // 127: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	109, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	138, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
 	57,  // 129: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
 	56,  // 130: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	110, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	139, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
 	57,  // 132: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	14,  // 133: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	114, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	115, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	143, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	144, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	56,  // 136: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	116, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	145, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
 	57,  // 138: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
 	56,  // 139: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	117, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	146, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
 	57,  // 141: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
 	56,  // 142: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	113, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	116, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	142, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	145, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	72,  // 145: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	109, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	138, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	57,  // 147: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	110, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	139, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	73,  // 149: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	106, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	108, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	118, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	110, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	135, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	137, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	147, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	139, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
 	56,  // 154: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	80,  // 155: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	81,  // 156: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
@@ -9457,26 +10939,115 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	75,  // 166: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
 	6,   // 167: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
 	87,  // 168: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	102, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	131, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
 	89,  // 170: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
 	89,  // 171: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
 	92,  // 172: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
 	91,  // 173: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	89,  // 174: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	89,  // 175: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	102, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	102, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	105, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	131, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	131, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	134, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
 	98,  // 179: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
 	96,  // 180: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
 	95,  // 181: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
 	97,  // 182: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	103, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	184, // [184:184] is the sub-list for method output_type
-	184, // [184:184] is the sub-list for method input_type
-	184, // [184:184] is the sub-list for extension type_name
-	184, // [184:184] is the sub-list for extension extendee
-	0,   // [0:184] is the sub-list for field type_name
+	132, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	16,  // 184: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 185: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 186: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 187: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 188: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 189: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	40,  // 190: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	62,  // 191: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 192: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 193: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 194: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 195: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	28,  // 196: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	38,  // 197: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	43,  // 198: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	31,  // 199: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	33,  // 200: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 201: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 202: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	67,  // 203: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	60,  // 204: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	64,  // 205: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	78,  // 206: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	69,  // 207: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	71,  // 208: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	90,  // 209: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	94,  // 210: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	86,  // 211: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	86,  // 212: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	75,  // 213: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 214: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 215: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 216: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 217: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 218: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 219: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	36,  // 220: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	39,  // 221: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	61,  // 222: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	24,  // 223: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 224: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	27,  // 225: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	37,  // 226: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	42,  // 227: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	30,  // 228: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	32,  // 229: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	34,  // 230: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	65,  // 231: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	66,  // 232: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	59,  // 233: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	63,  // 234: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	77,  // 235: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	68,  // 236: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	70,  // 237: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	88,  // 238: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	93,  // 239: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	84,  // 240: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	85,  // 241: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	74,  // 242: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	83,  // 243: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	101, // 244: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	102, // 245: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	103, // 246: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	104, // 247: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	105, // 248: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	106, // 249: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	107, // 250: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	108, // 251: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	109, // 252: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	110, // 253: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	111, // 254: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	112, // 255: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	113, // 256: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	114, // 257: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	115, // 258: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	116, // 259: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	117, // 260: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	118, // 261: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	119, // 262: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	120, // 263: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	121, // 264: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	122, // 265: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	123, // 266: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	124, // 267: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	125, // 268: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	126, // 269: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	127, // 270: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	128, // 271: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	129, // 272: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	244, // [244:273] is the sub-list for method output_type
+	215, // [215:244] is the sub-list for method input_type
+	215, // [215:215] is the sub-list for extension type_name
+	215, // [215:215] is the sub-list for extension extendee
+	0,   // [0:215] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -9562,15 +11133,23 @@ func file_lockstep_v1_client_proto_init() {
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
+	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
+		(*AcquireResponse_Granted)(nil),
+		(*AcquireResponse_Queued)(nil),
+	}
+	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
+		(*ConvertResponse_Granted)(nil),
+		(*ConvertResponse_Queued)(nil),
+	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   95,
+			NumMessages:   124,
 			NumExtensions: 0,
-			NumServices:   0,
+			NumServices:   3,
 		},
 		GoTypes:           file_lockstep_v1_client_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_client_proto_depIdxs,
