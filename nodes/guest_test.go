@@ -68,9 +68,11 @@ func (g *guest) move(node string) {
 	})
 }
 
-func (g *guest) binding() *lockstepv1.ClientFrame {
+func (g *guest) binding() *lockstepv1.ClientFrame { return bindSession(g.session, g.secret) }
+
+func bindSession(session uint64, secret []byte) *lockstepv1.ClientFrame {
 	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
-		Session: g.session, Incarnation: 1, Secret: g.secret,
+		Session: session, Incarnation: 1, Secret: secret,
 	}}}
 }
 

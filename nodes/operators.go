@@ -11,6 +11,7 @@ import (
 	"lockstep/engine"
 	"lockstep/engine/rights"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/nodes/serve"
 )
 
 // ErrOldMember means that a member does not understand a new kind of log entry, or may not.
@@ -44,7 +45,7 @@ func (n *Node) Understood(ctx context.Context, kind engine.CommandKind) error {
 			continue
 		}
 		if !n.answers(m.Node) {
-			return fmt.Errorf("%w: %s does not answer, so its version is not known; start it, or remove it from the members", ErrOldMember, m.Node)
+			return fmt.Errorf("%w: %w", ErrOldMember, &serve.OldMemberError{Node: m.Node, Silent: true})
 		}
 		if err := n.understands(ctx, m.Node, kind); err != nil {
 			return err
@@ -57,7 +58,7 @@ func (n *Node) Understood(ctx context.Context, kind engine.CommandKind) error {
 func (n *Node) understands(ctx context.Context, node string, kind engine.CommandKind) error {
 	known, err := n.abilitiesOf(ctx, node)
 	if err == nil && known.GetCommand() < uint32(kind) {
-		err = fmt.Errorf("%w: %s runs an earlier version; upgrade it first", ErrOldMember, node)
+		err = fmt.Errorf("%w: %w", ErrOldMember, &serve.OldMemberError{Node: node})
 	}
 	return err
 }

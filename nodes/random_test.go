@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -10,30 +11,23 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
 	"lockstep/nodes/nodestest"
-	"lockstep/nodes/wire"
+	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
 
 // A few seeds run with every test, and `make hunt` tries new ones for long.
 const (
 	seedsPlayed = 6
-	// stormRequests is how many requests each principal sends, and engineRequests how many a single engine gets.
-	stormRequests  = 250
-	engineRequests = 3000
+	// stormRequests is how many requests each principal sends.
+	stormRequests = 250
 )
 
-// cast has principals with all sorts of rights.
-var cast = []*lockstepv1.AccessRule{
-	allow("ops", "/", rights.Admin), allow("reader", "/", rights.Read), allow("safe", "/safe", rights.Acquire),
-	allow("team", "/team", rights.Admin), allow("user", "/team/a", rights.Acquire), allow("user", "/user", rights.Acquire|rights.Value),
-}
-
-// FuzzRequestsOnStreams lets principals with all sorts of rights send anything on all kinds of streams. No node may end
+// FuzzRequestsOnStreams lets principals with all sorts of rights send anything on all kinds of streams, and through Handle. No node may end
 // or meet a bug, and a client that has nothing to do with them keeps its lock and can take another one.
 func FuzzRequestsOnStreams(f *testing.F) {
 	for seed := range uint64(seedsPlayed) {
@@ -49,7 +43,7 @@ func FuzzRequestsOnStreams(f *testing.F) {
 			safe, ops := newGuest(t, c, "safe", c.Leader()), newGuest(t, c, "ops", c.Leader())
 			governed := seed%3 > 0
 			if governed {
-				require.NotNil(t, ops.ops.Must(aclFrame(ops, 0, cast...)).GetDone())
+				require.NotNil(t, ops.ops.Must(aclFrame(ops, 0, nodestest.Cast()...)).GetDone())
 			}
 			held := safe.ops.Must(safe.acquireFrame("/safe/held", 0, 0)).GetGranted().GetGrant()
 			require.NotNil(t, held)
@@ -88,6 +82,9 @@ type storm struct {
 	// operator is set if the client may take rights and nodes away.
 	operator bool
 	caller   *nodestest.Caller
+	// handled is the caller for Handle. It may have ended.
+	handled *serve.Caller
+	session uint64
 }
 
 func (s *storm) step() {
@@ -101,6 +98,10 @@ func (s *storm) step() {
 	}
 	f := s.Request()
 	if s.operator && (f.GetSetAcl() != nil || f.GetChangeMember() != nil) {
+		return
+	}
+	if s.IntN(5) == 0 {
+		s.handle(f)
 		return
 	}
 	answer, err := s.caller.Send(f)
@@ -125,6 +126,34 @@ func (s *storm) step() {
 	}
 }
 
+// handle passes a request to Handle at any node, and gives up soon. An answer must be one that the request's method has.
+func (s *storm) handle(f *lockstepv1.ClientFrame) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.t.Context(), time.Duration(1+s.IntN(20_000))*time.Microsecond)
+	defer cancel()
+	if s.handled == nil || s.IntN(10) == 0 {
+		var err error
+		if s.handled, err = s.c.Node(s.c.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.name}); err != nil {
+			return
+		}
+	}
+	if s.IntN(2) == 0 { // the stream and this caller take turns with the session's events
+		_, _ = serve.Handle(ctx, s.handled, bindSession(s.session, s.Secret))
+	}
+	answer, err := serve.Handle(ctx, s.handled, f)
+	if err != nil || answer.GetRefusal() != nil {
+		return
+	}
+	s.Notice(answer.GetGranted().GetGrant().GetToken())
+	response := bodyField(f).Message().FullName() + "Response"
+	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
+	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the answer %v", response, answer)
+}
+
+func bodyField(frame proto.Message) protoreflect.FieldDescriptor {
+	return frame.ProtoReflect().WhichOneof(frame.ProtoReflect().Descriptor().Oneofs().ByName("body"))
+}
+
 // connect opens a stream to any node, and a session.
 func (s *storm) connect() {
 	s.t.Helper()
@@ -135,7 +164,8 @@ func (s *storm) connect() {
 func (s *storm) open() {
 	s.Secret = fmt.Appendf(nil, "%s, with the random number %d", s.name, s.Uint64())
 	if opened, err := s.caller.Call(openSession(s.Secret)); err == nil && opened.GetSessionOpened() != nil {
-		s.Begin(opened.GetSessionOpened().GetSession())
+		s.session = opened.GetSessionOpened().GetSession()
+		s.Begin(s.session)
 	}
 }
 
@@ -179,75 +209,4 @@ func (s *storm) frames(purpose transport.Purpose) (all []proto.Message) {
 		all = append(all, m)
 	}
 	return all
-}
-
-// FuzzRequestsAtEngine executes requests of all kinds in one engine, without the checks of a node, and asks it for what
-// they name.
-func FuzzRequestsAtEngine(f *testing.F) {
-	for seed := range uint64(seedsPlayed) {
-		f.Add(seed)
-	}
-	f.Fuzz(requestsAtEngine)
-}
-
-func requestsAtEngine(t *testing.T, seed uint64) {
-	e := engine.New(engine.DefaultConfig(1))
-	apply := func(c engine.Command) engine.Result {
-		b := engine.Batch{Time: e.Time() + engine.LogTime(50*time.Millisecond), Commands: []engine.Command{c}}
-		return e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: b}).Results[0]
-	}
-	apply(&engine.BecomeLeader{Node: "n1", Term: 1})
-	if seed%2 > 0 {
-		apply(&engine.RaiseLevel{Term: 1, Level: engine.LastLevel})
-	}
-	names := []string{"ops", "reader", "user", "team", "nobody"}
-	all := make([]*nodestest.Random, len(names))
-	open := func(i int) {
-		all[i].Secret = fmt.Appendf(nil, "%s, with the random number %d", names[i], all[i].Uint64())
-		if opened, yes := apply(wire.Command(openSession(all[i].Secret), names[i])).(*engine.Opened); yes {
-			all[i].Begin(uint64(opened.Session))
-		}
-	}
-	for i := range all {
-		all[i] = &nodestest.Random{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
-		open(i)
-	}
-	for n := range engineRequests {
-		i := n % len(all)
-		frame := all[i].Request()
-		if n == engineRequests/2 { // the first half has no rules
-			frame = &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-				Header: all[i].Header(), Acl: &lockstepv1.ACL{Rules: cast},
-			}}}
-		}
-		command := wire.Command(frame, names[i])
-		if command == nil {
-			look(e.View().For(names[i]), frame)
-			continue
-		}
-		switch a := apply(command).(type) {
-		case *engine.Granted:
-			all[i].Notice(uint64(a.Grant.Token))
-		case *engine.Refused:
-			if all[i].Ended(lockstepv1.Reason(a.Reason)) {
-				open(i)
-			}
-		}
-	}
-	require.NoError(t, e.CheckInvariants())
-}
-
-// look reads what a request names.
-func look(v *engine.Sight, f *lockstepv1.ClientFrame) {
-	path, after := wire.Of(f).Path, f.GetListLocks().GetAfter()+f.GetListWaiters().GetAfterPath()
-	for range v.Locks(path, after) {
-	}
-	for range v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())) {
-	}
-	for range v.Sessions(engine.SessionID(f.GetListSessions().GetAfter())) {
-	}
-	v.Lock(path)
-	v.RulesOf(path)
-	v.Explain(path, int(f.GetExplain().GetLimit()))
-	v.Meets(path)
 }

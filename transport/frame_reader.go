@@ -109,7 +109,7 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 		return nil, false, fmt.Errorf("%w: %d bytes, limit %d", ErrFrameTooLarge, length, f.max)
 	}
 	whole := FrameHeader + int(length)
-	if f.meter != nil && length > ordinaryFrame {
+	if f.meter != nil && length > OrdinaryFrame {
 		f.meter.Expect(int(length))
 	}
 	if f.meter != nil && whole > max(readAhead, f.end-f.start) {

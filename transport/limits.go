@@ -21,8 +21,8 @@ const (
 	// freeBuffer is the size of a reader's buffer up to which it does not ask its Meter. Most streams
 	// never need more.
 	freeBuffer = 4 << 10
-	// ordinaryFrame is the length of a request with the largest value of a lock and the longest path, rounded up.
-	ordinaryFrame = 5 << 10
+	// OrdinaryFrame is the length of a request with the largest value of a lock and the longest path, rounded up.
+	OrdinaryFrame = 5 << 10
 	// keptBuffer is the size up to which an unused buffer is kept.
 	keptBuffer = 64 << 10
 	// smallFramesBeforeShrink is the number of consecutive frames that fit into keptBuffer after

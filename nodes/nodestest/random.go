@@ -10,7 +10,19 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/rights"
 )
+
+// Cast returns rules that give principals all sorts of rights at the paths that Random draws. "safe" has a path of its own.
+func Cast() []*lockstepv1.AccessRule {
+	allow := func(principal, path string, verbs rights.Verbs) *lockstepv1.AccessRule {
+		return &lockstepv1.AccessRule{Principal: principal, Path: path, Rights: uint32(verbs)}
+	}
+	return []*lockstepv1.AccessRule{
+		allow("ops", "/", rights.Admin), allow("reader", "/", rights.Read), allow("safe", "/safe", rights.Acquire),
+		allow("team", "/team", rights.Admin), allow("user", "/team/a", rights.Acquire), allow("user", "/user", rights.Acquire|rights.Value),
+	}
+}
 
 // Random draws requests of all kinds. Most of their fields are plausible, so that much is held and waited for, and
 // some are not. It knows the fields by their names, so requests that are added later are drawn as well.

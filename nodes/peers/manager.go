@@ -38,7 +38,7 @@ type Manager struct {
 	closed     bool
 	handlers   map[route]Handler
 	links      map[string]*link
-	conns      map[transport.Conn]struct{}
+	conns      map[Client]struct{}
 
 	randMu sync.Mutex
 	rand   *rand.Rand
@@ -72,7 +72,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		consulting: make(map[string]bool),
 		handlers:   make(map[route]Handler),
 		links:      make(map[string]*link),
-		conns:      make(map[transport.Conn]struct{}),
+		conns:      make(map[Client]struct{}),
 		rand:       deps.Rand,
 		refusals: refusals{
 			clock: deps.Clocks.Mono, logger: deps.Logger, counts: make(map[lockstepv1.Code]uint64),
@@ -218,13 +218,13 @@ func (m *Manager) DropRevoked() {
 }
 
 // accepted returns the connections on which this node serves streams, by address, so that runs are reproducible.
-func (m *Manager) accepted() (conns []transport.Conn) {
+func (m *Manager) accepted() (conns []Client) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for conn := range m.conns {
 		conns = append(conns, conn)
 	}
-	slices.SortFunc(conns, func(a, b transport.Conn) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
+	slices.SortFunc(conns, func(a, b Client) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
 	return conns
 }
 
@@ -299,7 +299,7 @@ func (m *Manager) Close() {
 	m.mu.Lock()
 	m.closed = true
 	links, conns := m.links, m.conns
-	m.links, m.conns = make(map[string]*link), make(map[transport.Conn]struct{})
+	m.links, m.conns = make(map[string]*link), make(map[Client]struct{})
 	m.mu.Unlock()
 	m.end()
 	for _, l := range links {

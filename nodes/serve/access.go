@@ -3,14 +3,10 @@ package serve
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
-	"lockstep/nodes/wire"
 	"lockstep/transport"
 )
 
@@ -19,7 +15,7 @@ import (
 type Operators interface {
 	// Operator reports whether a principal may change members, rights and quotas.
 	Operator(principal string) bool
-	// Understood returns an error that names a member whose program may not know a command.
+	// Understood returns an error that wraps an *OldMemberError if the program of a member may not know a command.
 	Understood(ctx context.Context, kind engine.CommandKind) error
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
@@ -109,47 +105,40 @@ func quotaOf(list *rights.List, principal string) rights.Quota {
 // rights returns the present rights of the client's principal.
 func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
 
-// view returns the state as the client's principal may see it. All answers about locks and sessions of
-// others come from it.
-func (o *opsStream) view() *engine.Sight {
-	return o.server.replica.View().For(o.conn.key.principal)
-}
-
-// barred returns why the client may not make a request that this node serves as leader, or nil. The
-// engine checks most requests itself, and a Sight shows only what the client may read.
-func (o *opsStream) barred(gate wire.Gate, f *lockstepv1.ClientFrame) *engine.Refused {
-	s, principal := o.server, o.conn.key.principal
-	switch gate {
-	case wire.Logged:
-		// Without a right, a client can fill no log with its attempts to open a session. The engine alone
-		// refuses the requests of sessions, because it remembers its answers.
-		if f.GetOpenSession() != nil && !o.conn.rights(s).Some() {
-			return forbid("%q has no rights anywhere, so a session would be of no use to it: ask an operator for rights", principal)
-		}
+// barred returns why the principal may not make a request, whatever its paths are, or nil.
+func (q *request) barred() *engine.Refused {
+	switch q.row.who {
+	case anybody, knowsSecret, ownSession, readsBelow, readsLock, readsHistory:
+		// The engine alone refuses the requests of sessions, because it remembers its answers. hidden checks the paths of reads.
 		return nil
-	case wire.Free, wire.Own, wire.Sight:
-		return nil
-	case wire.Power:
-		if list := s.ACL(); list != nil && len(list.Rules) > 0 || s.operators.Operator(principal) {
+	case anyRight:
+		// Without a right, a client can fill no log with its attempts to open a session.
+		if q.conn.rights(q.server).Some() {
 			return nil
 		}
-	case wire.Operators:
-		if s.operators.Operator(principal) {
+		return forbid("%q has no rights anywhere, so a session would be of no use to it: ask an operator for rights", q.principal())
+	case affectsOthers:
+		if list := q.server.ACL(); list != nil && len(list.Rules) > 0 || q.operator() {
 			return nil
 		}
-	case wire.Closed:
+	case operatorsOnly:
+		if q.operator() {
+			return nil
+		}
 	}
-	return forbid("%q is no operator of this cluster: ask one, or use an operator's certificate", principal)
+	return forbid("%q is no operator of this cluster: ask one, or use an operator's certificate", q.principal())
 }
 
-// hidden returns why a principal gets no answer about the path that a read asks for, or nil. The reason
+// hidden returns why the principal gets no answer about the path that a read asks for, or nil. The reason
 // does not depend on whether anything is there.
-func hidden(view *engine.Sight, f *lockstepv1.ClientFrame) *engine.Refused {
-	path := wire.Of(f).Path
-	if path == "" || view.Meets(path) && (f.GetExplain() == nil || view.Reads(path)) {
-		return nil
+func (q *request) hidden() *engine.Refused {
+	switch who := q.row.who; {
+	case who == readsBelow && q.path != "" && !q.view.Meets(q.path), who == readsLock && !q.view.Reads(q.path):
+		return forbid("%q may not read %s: ask an operator for the right", q.principal(), q.path)
+	case who == readsHistory && !q.conn.rights(q.server).May(rights.Read, q.path): // the other nodes trust this one
+		return forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", q.principal(), q.path)
 	}
-	return forbid("%q may not read %s: ask an operator for the right", view.Principal(), path)
+	return nil
 }
 
 func forbid(format string, args ...any) *engine.Refused {
@@ -157,14 +146,13 @@ func forbid(format string, args ...any) *engine.Refused {
 }
 
 // shown removes from a refusal what the client's principal may not read.
-func (o *opsStream) shown(result engine.Result) engine.Result {
-	r, refused := result.(*engine.Refused)
-	if !refused || r.Holder == nil && len(r.Links) == 0 {
-		return result
+func (q *request) shown(r *engine.Refused) *engine.Refused {
+	if r.Holder == nil && len(r.Links) == 0 {
+		return r
 	}
-	of := o.conn.rights(o.server)
+	of := q.conn.rights(q.server)
 	if of.May(rights.Read, "/") {
-		return result
+		return r
 	}
 	less := *r
 	if r.Holder != nil && !of.May(rights.Read, r.Holder.Path) {
@@ -178,31 +166,4 @@ func (o *opsStream) shown(result engine.Result) engine.Result {
 		}
 	}
 	return &less
-}
-
-// onceUnderstood proposes an access control list or a revocation with a reason, if all members are known to
-// understand them, and if none would be cut off. Members that have applied a list understand both.
-func (o *opsStream) onceUnderstood(f *lockstepv1.ClientFrame, command engine.Command, propose func()) {
-	kind, understood := engine.KindSetACL, o.server.ACL() != nil
-	if slices.ContainsFunc(f.GetSetAcl().GetAcl().GetQuotas(), func(q *lockstepv1.Quota) bool { return q.GetPriorityBelow() != 0 }) {
-		// Programs that know this kind also know bounds on priorities.
-		kind, understood = engine.KindRaiseLevel, o.server.replica.View().Level() >= engine.LevelShares
-	}
-	if !understood {
-		if err := o.server.operators.Understood(o.ctx, kind); err != nil {
-			_, detail, _ := strings.Cut(err.Error(), ": ") // without the package's name
-			if f.GetRevoke() != nil {
-				detail += "; or repeat the command without a reason"
-			}
-			o.problem(f.GetId(), &lockstepv1.Problem{Code: lockstepv1.Code_CODE_VERSION, Detail: detail})
-			return
-		}
-	}
-	if c, is := command.(*engine.SetACL); is && !c.Sure && len(c.List.Revoked) > 0 {
-		if why := o.server.operators.CutsOff(o.ctx, &c.List); why != "" {
-			o.send(wire.Answer(f.GetId(), &engine.Refused{Reason: engine.ReasonLockout, Detail: why}))
-			return
-		}
-	}
-	propose()
 }

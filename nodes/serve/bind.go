@@ -1,71 +1,81 @@
 package serve
 
 import (
+	"crypto/sha256"
 	"crypto/subtle"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
 )
 
-// bind lets the connection act for a session. Success is reported at once. A refusal first needs
+// minSecret and maxSecret bound the length of a session's secret in bytes. Shorter secrets could be
+// guessed.
+const (
+	minSecret = 16
+	maxSecret = 64
+)
+
+// hashSecret returns the hash of a secret. The log stores only the hash.
+func hashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
+
+// bindSession lets the connection act for a session. Success is reported at once. A refusal first needs
 // proof that this node is still leader and has applied every committed entry.
-func (o *opsStream) bind(t *leadership.Leadership, id uint64, b *lockstepv1.BindSession) {
-	if err := o.conn.account.Check(share.Bindings); err != nil {
-		o.problem(id, exhausted(err))
+func bindSession(q *request) {
+	if err := q.conn.account.Check(share.Bindings); err != nil {
+		q.fail(exhausted(err))
 		return
 	}
-	if o.tryBind(t, id, b) == nil {
+	if q.tryBind() == nil {
 		return
 	}
-	o.beside(id, func() {
-		if err := o.confirmed(t); err != nil {
-			o.problem(id, o.server.problem(err))
+	q.beside(func() {
+		if err := q.confirmed(); err != nil {
+			q.Failed(err)
 			return
 		}
-		if refused := o.tryBind(t, id, b); refused != nil {
+		if refused := q.tryBind(); refused != nil {
 			probe.Reached(probe.ServeSessionWasGone)
-			o.noteIfForbidden(refused)
-			o.send(wire.Answer(id, refused))
+			q.refuse(refused)
 		}
 	})
 }
 
 // tryBind binds the session and replies, or returns why it cannot. It reads the session's state and
 // starts pushing its events at the same log position.
-func (o *opsStream) tryBind(t *leadership.Leadership, id uint64, b *lockstepv1.BindSession) (refused *engine.Refused) {
+func (q *request) tryBind() (refused *engine.Refused) {
+	b := q.frame.GetBindSession()
 	var info engine.SessionInfo
 	var at engine.Position
-	o.server.replica.Locked(func(e *engine.Engine) {
+	q.server.replica.Locked(func(e *engine.Engine) {
 		at = engine.Position{Index: e.Index(), N: ^uint32(0)}
 		found := false
 		info, found = e.Session(engine.SessionID(b.GetSession()))
-		found = found && !e.HidesSession(info.Principal, o.conn.key.principal)
-		if refused = o.mayBind(info, found, b); refused == nil {
-			o.bound(e, t, info.ID, info.Incarnation)
+		found = found && !e.HidesSession(info.Principal, q.principal())
+		if refused = q.mayBind(info, found, b); refused == nil {
+			q.bound(e, info.ID, info.Incarnation)
 		}
 	})
 	if refused != nil {
 		return refused
 	}
-	o.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
 		TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(at),
 	}}})
 	return nil
 }
 
-func (o *opsStream) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Refused {
-	hash := wire.HashSecret(b.GetSecret())
+func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Refused {
+	hash := hashSecret(b.GetSecret())
 	switch {
 	case !found:
 		return &engine.Refused{
 			Reason: engine.ReasonSessionUnknown,
 			Detail: "the session does not exist: it has expired or ended and is gone; open a new one",
 		}
-	case s.Principal != o.conn.key.principal || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
+	case s.Principal != q.principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
 		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "secret or principal do not fit the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Refused{
@@ -82,4 +92,21 @@ func (o *opsStream) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.Bind
 	default:
 		return nil
 	}
+}
+
+// boundNow binds a session while no entry is being applied, and returns the position after which
+// its events are pushed. That position may be later than the entry that decided the request.
+func (q *request) boundNow(id engine.SessionID, incarnation uint32) (at engine.Position) {
+	q.server.replica.Locked(func(e *engine.Engine) {
+		at = engine.Position{Index: e.Index(), N: ^uint32(0)}
+		q.bound(e, id, incarnation)
+	})
+	return at
+}
+
+// bound records that the connection may act for a session, and starts pushing the session's events
+// to this caller.
+func (q *request) bound(e *engine.Engine, id engine.SessionID, incarnation uint32) {
+	q.conn.bind(e, q.leadership, id, incarnation)
+	q.server.pushes.add(id, q.Caller)
 }

@@ -14,8 +14,8 @@ import (
 
 // connKey identifies a client connection, either direct or relayed by another node.
 type connKey struct {
-	conn transport.Conn // nil if relayed
-	// node and number identify a connection on the relaying node.
+	conn transport.Conn // nil if relayed, and for a caller without a stream
+	// node and number identify a connection on the relaying node. A caller without a stream has only a number.
 	node   string
 	number uint64
 	// principal ensures that clients with different principals never share a conn.
@@ -138,7 +138,7 @@ func (r *conns) enter(key connKey, address string, account *share.Account) *conn
 	c := r.open[key]
 	if c == nil {
 		r.next++
-		c = &conn{key: key, number: r.next, relay: key.conn == nil, address: address, account: account}
+		c = &conn{key: key, number: r.next, relay: key.node != "", address: address, account: account}
 		r.open[key] = c
 	}
 	c.uses++
@@ -149,9 +149,9 @@ func (r *conns) leave(c *conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.uses--
-	// A direct connection keeps its bindings until it closes. A relayed one ends with its last
-	// stream.
-	if c.uses == 0 && (c.relay || c.key.conn.Context().Err() != nil) {
+	// A direct connection keeps its bindings until it closes. Any other ends with its last
+	// stream or caller.
+	if c.uses == 0 && (c.key.conn == nil || c.key.conn.Context().Err() != nil) {
 		r.remove(c)
 	}
 }

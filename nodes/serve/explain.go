@@ -14,17 +14,17 @@ const (
 	maxExplained     = 100
 )
 
-func explain(v *engine.Sight, now engine.LogTime, q *lockstepv1.Explain, info *lockstepv1.ReadInfo, describe func(*engine.SessionInfo) *lockstepv1.SessionInfo) *lockstepv1.Explanation {
-	most := int(q.GetLimit())
+func explain(q *request) {
+	v, most := q.view, int(q.frame.GetExplain().GetLimit())
 	if most == 0 {
 		most = defaultExplained
 	}
-	lock, found := v.Lock(q.GetPath())
+	lock, found := v.Lock(q.path)
 	if !found {
-		lock.Path = q.GetPath()
+		lock.Path = q.path
 	}
-	r, at := v.RulesOf(q.GetPath())
-	out := &lockstepv1.Explanation{Info: info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, now)}
+	r, at := v.RulesOf(q.path)
+	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now)}
 	var told []engine.SessionID
 	tell := func(id engine.SessionID) {
 		if id != 0 && !slices.Contains(told, id) {
@@ -34,7 +34,7 @@ func explain(v *engine.Sight, now engine.LogTime, q *lockstepv1.Explain, info *l
 	for _, h := range lock.Holders[:min(len(lock.Holders), maxExplained)] {
 		tell(h.Session)
 	}
-	explained := v.Explain(q.GetPath(), min(most, maxExplained))
+	explained := v.Explain(q.path, min(most, maxExplained))
 	for i := range explained {
 		x := &explained[i]
 		out.Waiters = append(out.Waiters, wire.Explained(x))
@@ -48,9 +48,9 @@ func explain(v *engine.Sight, now engine.LogTime, q *lockstepv1.Explain, info *l
 			}
 		}
 	}
-	sessions := v.SessionsAt(told)
+	sessions, describe := v.SessionsAt(told), q.describe()
 	for i := range sessions {
 		out.Sessions = append(out.Sessions, describe(&sessions[i]))
 	}
-	return out
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Explanation{Explanation: out}})
 }

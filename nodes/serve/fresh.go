@@ -94,39 +94,30 @@ func (s *Server) CaughtUp() bool {
 	return !since.mono.IsZero()
 }
 
-// staleRead answers from this node's own state if it is fresh enough. If that is not yet proved, it
-// asks the leader first.
-func (s *Server) staleRead(o *opsStream, f *lockstepv1.ClientFrame, bound time.Duration) {
-	counted, goesOn := o.afford()
-	if !goesOn {
-		return
-	}
-	if bound < 0 && !s.Recovered(o.ctx) {
-		o.conn.account.Worked(0, counted, s.clocks.Mono.Now())
-		o.problem(f.GetId(), s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+
-			" does not know yet which locks are held, because it has found no leader since it was started; start a majority of the nodes"))
-		return
+// atMost returns how old this node's state is at most, or -1, if it is no older than bound. If that is not yet proved, it
+// asks the leader first. A negative bound allows any age.
+func (s *Server) atMost(ctx context.Context, bound time.Duration) (time.Duration, *lockstepv1.Problem) {
+	if bound < 0 && !s.Recovered(ctx) {
+		return 0, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+
+			" does not know yet which locks are held, because it has found no leader since it was started; start a majority of the nodes")
 	}
 	age, known := s.age()
 	if bound < 0 || known && age <= bound {
 		if !known {
 			age = -1
 		}
-		o.large(f.GetId(), counted, func() { o.list(f, &lockstepv1.ReadInfo{AgeNs: int64(age)}, nil) })
-		return
+		return age, nil
 	}
 	problem := s.prove()
 	switch age, known = s.age(); {
 	case known && age <= bound:
 		probe.Reached(probe.ServeProvedToBeFresh)
-		o.large(f.GetId(), counted, func() { o.list(f, &lockstepv1.ReadInfo{AgeNs: int64(age)}, nil) })
+		return age, nil
 	case known:
 		probe.Reached(probe.ServeTooStale)
-		o.conn.account.Worked(0, counted, s.clocks.Mono.Now())
-		o.problem(f.GetId(), tooStale(fmt.Sprintf("the state of %s may be %s old, and %s", s.id.Node, age.Round(time.Millisecond), problem)))
+		return 0, tooStale(fmt.Sprintf("the state of %s may be %s old, and %s", s.id.Node, age.Round(time.Millisecond), problem))
 	default:
-		o.conn.account.Worked(0, counted, s.clocks.Mono.Now())
-		o.problem(f.GetId(), tooStale(fmt.Sprintf("%s cannot show how old its state is: %s", s.id.Node, problem)))
+		return 0, tooStale(fmt.Sprintf("%s cannot show how old its state is: %s", s.id.Node, problem))
 	}
 }
 

@@ -35,8 +35,7 @@ const heartbeatBytes = 1 << 20
 type beatStream struct {
 	server *Server
 	conn   *conn
-	stream transport.Stream
-	out    *transport.FrameWriter
+	out    streamOutlet
 	relay  *relay
 	// undecided holds one element for each pending request.
 	undecided chan struct{}
@@ -45,14 +44,12 @@ type beatStream struct {
 func (s *Server) serveHeartbeats(ctx context.Context, in *peers.Inbound) {
 	c := s.enter(ctx, in)
 	defer s.conns.leave(c)
-	b := &beatStream{server: s, conn: c, stream: in.Stream, out: transport.NewCountedWriter(patient{in.Stream, s.clocks.Mono}, heartbeatBytes, unread(c.account))}
-	b.undecided = make(chan struct{}, maxBundles)
+	b := &beatStream{server: s, conn: c, out: s.outletOf(in, heartbeatBytes), undecided: make(chan struct{}, maxBundles)}
 	err := b.read(ctx, in.Frames)
 	if b.relay != nil {
 		b.relay.close()
 	}
-	b.out.Fail(err)
-	in.Stream.Reset()
+	b.out.end(err)
 }
 
 func (b *beatStream) read(ctx context.Context, frames *transport.FrameReader) error {
@@ -230,7 +227,7 @@ func (r *bundleReply) send() {
 
 func (b *beatStream) send(reply *lockstepv1.HeartbeatReply) {
 	if b.conn.greedy(b.out) || b.out.TryEnqueueMessage(reply) != nil {
-		b.stream.Reset()
+		b.out.stream.Reset()
 	}
 }
 
@@ -242,7 +239,7 @@ func (b *beatStream) forward(ctx context.Context, bundle *lockstepv1.HeartbeatRe
 }
 
 func (b *beatStream) backward(r *relay) {
-	defer b.stream.Reset()
+	defer b.out.stream.Reset()
 	for {
 		payload, err := r.out.Read()
 		if err != nil {

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,7 +13,6 @@ import (
 	"lockstep/engine/rights"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/share"
-	"lockstep/nodes/wire"
 )
 
 // historyTimeout is how long the other nodes may take to search their audit logs, unless the client wants an
@@ -34,73 +34,50 @@ func (s *Server) AuditLost() uint64 {
 	return s.audit.Lost()
 }
 
-// noteRefusal records that a principal was refused something that it has no right to. Every check of
-// rights calls it, and only those. The address of a client whose requests are relayed is known to the relaying node alone.
-func (o *opsStream) noteRefusal(path, why string) {
-	r := audit.Record{Action: audit.Refused, Principal: o.conn.key.principal, Path: path, Reason: why, Relay: o.conn.key.node}
-	if direct := o.conn.key.conn; direct != nil {
-		r.Host = direct.Peer().Address
+// noteIfForbidden records a refusal if the client tried to use another client's session, or lacks a right. The address of a
+// client whose requests are relayed is known to the relaying node alone.
+func (q *request) noteIfForbidden(refused *engine.Refused) {
+	if refused.Reason != engine.ReasonNotYours && refused.Reason != engine.ReasonForbidden {
+		return
 	}
-	o.server.note(r)
+	_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
+	r := audit.Record{
+		Action: audit.Refused, Principal: q.principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
+	}
+	if !q.conn.relay {
+		r.Host = q.conn.address
+	}
+	q.server.note(r)
 }
 
-// noteIfForbidden records a refusal if the client tried to use another client's session, or lacks a right.
-func (o *opsStream) noteIfForbidden(refused *engine.Refused) {
-	switch refused.Reason { //nolint:exhaustive // others do not say that somebody tried what is not allowed
-	case engine.ReasonNotYours:
-		o.noteRefusal("", refused.Detail)
-	case engine.ReasonForbidden:
-		_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
-		o.noteRefusal(path, refused.Detail)
-	}
-}
-
-// history searches the audit logs of all nodes. Each node may miss a part, because it was down.
-func (o *opsStream) history(id uint64, m *lockstepv1.ListHistory) {
-	defer o.survive(id)
-	q, err := audit.FromRequest(m)
-	if err != nil {
-		o.problem(id, invalid("%v", err))
+// listHistory searches the audit logs of all nodes. Each node may miss a part, because it was down.
+func listHistory(q *request) {
+	if err := q.conn.account.Take(share.Searches, 1); err != nil {
+		q.fail(exhausted(err))
 		return
 	}
-	if !o.server.knowsRights() {
-		o.problem(id, o.server.noLeader(lockstepv1.Code_CODE_NO_LEADER, o.server.id.Node+
-			" does not know yet who may read the history, because it has not found a leader since it started; ask another node, or read the files of its audit log"))
-		return
-	}
-	// The nodes that are asked below trust this node.
-	if of := o.conn.rights(o.server); of != nil && !of.May(rights.Read, q.Prefix) {
-		refused := forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", o.conn.key.principal, q.Prefix)
-		o.noteRefusal(q.Prefix, refused.Detail)
-		o.send(wire.Answer(id, refused))
-		return
-	}
-	counted, goesOn := o.afford()
-	if !goesOn {
-		return
-	}
-	defer func(began time.Time) {
-		now := o.server.clocks.Mono.Now()
-		o.conn.account.Worked(now.Sub(began)*time.Duration(len(o.server.nodes())), counted, now) // the other nodes work, too
-	}(o.server.clocks.Mono.Now())
-	if err := o.conn.account.Take(share.Searches, 1); err != nil {
-		o.problem(id, exhausted(err))
-		return
-	}
-	defer o.conn.account.Add(share.Searches, -1)
-	o.server.searchAll(o.ctx, m, q, func(found *lockstepv1.History) {
-		if of := o.conn.rights(o.server); of != nil && !of.May(rights.Read, "/") {
+	defer q.conn.account.Add(share.Searches, -1)
+	m := q.frame.GetListHistory()
+	query, _ := audit.FromRequest(m) // checkHistory has seen its error
+	q.server.searchAll(q.ctx, m, query, func(found *lockstepv1.History) {
+		if !q.conn.rights(q.server).May(rights.Read, "/") {
 			for _, gap := range found.GetMissing() { // it may concern locks that the client must not know of
 				gap.Principal, gap.Lost = "", 0
 			}
 		}
-		o.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_History{History: found}})
+		q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_History{History: found}})
 	})
 }
 
-// knowsRights reports whether this node can say who has which rights. After a start, a node may lack the access
+// lacksRights returns nil if this node can say who has which rights. After a start, a node may lack the access
 // control list until a leader tells it which entries are committed.
-func (s *Server) knowsRights() bool { return s.CaughtUp() || s.ACL() != nil }
+func (s *Server) lacksRights() *lockstepv1.Problem {
+	if s.CaughtUp() || s.ACL() != nil {
+		return nil
+	}
+	return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" does not know yet who may read the history, "+
+		"because it has not found a leader since it started; ask another node, or read the files of its audit log")
+}
 
 // searched is one node's answer.
 type searched struct {

@@ -59,61 +59,60 @@ func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 
 // afford waits until the node may work on another large answer for the principal, and returns what that counts for now. It
 // is called before the node finds out how fresh its state is: otherwise hundreds of reads would go on at the same moment, and
-// others wait for all of them. It returns false if the stream ends before.
-func (o *opsStream) afford() (counted time.Duration, goesOn bool) {
-	if o.server.operators.Operator(o.conn.key.principal) {
+// others wait for all of them. It returns false if the request ends before.
+func (q *request) afford() (counted time.Duration, goesOn bool) {
+	if q.operator() {
 		return 0, true
 	}
-	wait, counted := o.conn.account.Work(o.server.clocks.Mono.Now())
-	if !o.server.sleep(o.ctx, wait) { // clients that give up must not delay those of the same principal that ask again
-		o.conn.account.Worked(0, counted, o.server.clocks.Mono.Now())
+	wait, counted := q.conn.account.Work(q.server.clocks.Mono.Now())
+	if !q.server.sleep(q.ctx, wait) { // clients that give up must not delay those of the same principal that ask again
+		q.conn.account.Worked(0, counted, q.server.clocks.Mono.Now())
 		return 0, false
 	}
 	return counted, true
 }
 
-// large calls answer to send a reply that may be large. It prepares one such reply at a time per
-// stream, and largeAtOnce on the whole node, where the principals take turns. counted is from afford.
-func (o *opsStream) large(id uint64, counted time.Duration, answer func()) {
-	defer o.survive(id)
-	s := o.server
-	o.answering.Lock()
-	defer o.answering.Unlock()
-	operator := s.operators.Operator(o.conn.key.principal)
-	o.takeTurn(operator)
+// inTurn sends a reply that may be large. It prepares one such reply at a time per
+// caller, and largeAtOnce on the whole node, where the principals take turns. counted is from afford.
+func (q *request) inTurn(counted time.Duration) {
+	s := q.server
+	q.answering.Lock()
+	defer q.answering.Unlock()
+	operator := q.operator()
+	q.takeTurn(operator)
 	defer s.making.End()
 	if !operator {
 		defer func(began time.Time) {
 			now := s.clocks.Mono.Now()
-			o.conn.account.Worked(now.Sub(began), counted, now)
+			q.conn.account.Worked(now.Sub(began), counted, now)
 		}(s.clocks.Mono.Now())
 	}
 	switch {
-	case o.out.Err() != nil: // the client is gone
+	case q.out.Err() != nil: // the client is gone
 	default:
-		if err := o.conn.account.Take(share.Answers, answerBytes); err != nil {
-			o.problem(id, exhausted(err))
+		if err := q.conn.account.Take(share.Answers, answerBytes); err != nil {
+			q.fail(exhausted(err))
 			return
 		}
-		o.conn.account.Add(share.Answers, -answerBytes) // the writer counts what the answer really takes
-		answer()
+		q.conn.account.Add(share.Answers, -answerBytes) // the writer counts what the answer really takes
+		q.answerRead()
 	}
 }
 
 // takeTurn waits until the node may begin with a large reply. The caller must end the turn.
-func (o *opsStream) takeTurn(operator bool) {
-	s := o.server
+func (q *request) takeTurn(operator bool) {
+	s := q.server
 	for {
-		s.making.Begin(o.conn.key.principal)
+		s.making.Begin(q.principal())
 		if operator {
 			return
 		}
-		behind := o.conn.account.Behind(s.clocks.Mono.Now())
-		if behind <= 0 || o.ctx.Err() != nil {
+		behind := q.conn.account.Behind(s.clocks.Mono.Now())
+		if behind <= 0 || q.ctx.Err() != nil {
 			return
 		}
 		s.making.End()
-		s.sleep(o.ctx, behind)
+		s.sleep(q.ctx, behind)
 	}
 }
 
@@ -123,7 +122,7 @@ func unread(a *share.Account) func(change int) {
 }
 
 // greedy reports whether a client leaves much data unread on a stream while its principal leaves too much unread.
-func (c *conn) greedy(out *transport.FrameWriter) bool {
+func (c *conn) greedy(out outlet) bool {
 	return c.account.Full(share.Answers) && out.Pending() > smallBytes
 }
 

@@ -62,11 +62,26 @@ func (everybody) Operator(string) bool { return true }
 // nobody is an operator.
 func nobody(string) bool { return false }
 
+// piped is the outlet of a writer without a stream.
+type piped struct{ *transport.FrameWriter }
+
+func (p piped) end(why error) { p.Fail(why) }
+
+// requestOf returns a valid request of a caller.
+func requestOf(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
+	t.Helper()
+	q, wrong := parsed(f, "")
+	require.Empty(t, wrong)
+	q.Caller = c
+	return q
+}
+
 func TestFullLockIsToldWhole(t *testing.T) {
 	r, path, holders := fullLock(t)
 	in, out := io.Pipe()
-	o := &opsStream{conn: &conn{account: share.New(share.DefaultLimits(), nobody).Enter("p")}, server: &Server{replica: r, clocks: clocks.Steady()}, out: transport.NewFrameWriter(out, answerBytes)}
-	defer o.out.Fail(io.ErrClosedPipe)
+	s, account := &Server{replica: r, clocks: clocks.Steady()}, share.New(share.DefaultLimits(), nobody).Enter("p")
+	c := s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, answerBytes)})
+	defer c.out.end(io.ErrClosedPipe)
 	defer in.Close()
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
 	for id, f := range []*lockstepv1.ClientFrame{
@@ -74,7 +89,7 @@ func TestFullLockIsToldWhole(t *testing.T) {
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}},
 	} {
 		f.Id = uint64(id) + 1
-		o.list(f, &lockstepv1.ReadInfo{}, nil)
+		requestOf(t, c, f).answerRead()
 		answer := new(lockstepv1.NodeFrame)
 		require.NoError(t, transport.ReadMessage(frames, answer))
 		assert.Equal(t, f.GetId(), answer.GetId())
@@ -94,12 +109,15 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 		account := shares.Enter(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
-		o := &opsStream{conn: &conn{account: account}, server: s, out: transport.NewCountedWriter(out, answerBytes, unread(account))}
-		answered := make(chan struct{})
-		go o.large(1, 0, func() {
-			o.list(&lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}}, &lockstepv1.ReadInfo{}, nil)
+		c := s.newCaller(&conn{account: account}, piped{transport.NewCountedWriter(out, answerBytes, unread(account))})
+		q := requestOf(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
+		answered, r := make(chan struct{}), *q.row
+		r.answer = func(q *request) {
+			explain(q)
 			close(answered)
-		})
+		}
+		q.row = &r
+		go q.inTurn(0)
 		select {
 		case <-answered:
 			return nil

@@ -7,7 +7,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
 )
 
 // meters counts the requests of each principal that has a quota for them.
@@ -17,7 +16,8 @@ type meters struct {
 }
 
 // meter is a bucket that fills with the principal's quota of requests in every second. It holds as many
-// as one second brings.
+// as one second brings. Unlike the Limiter of golang.org/x/time/rate, it takes a request that weighs more than it holds,
+// and lets each request say how deep in debt it may be.
 type meter struct {
 	left float64
 	at   time.Time
@@ -90,27 +90,25 @@ func (s *Server) chargeSearch(principal string, weight int) {
 }
 
 // hasty refuses a request if the client's principal sends more in a second than its quota allows.
-// Requests that give something back get through for another second, because others may wait for it. length is that of
-// the request's frame.
-func (o *opsStream) hasty(f *lockstepv1.ClientFrame, length int) *lockstepv1.Problem {
-	quota := o.conn.lookUp(o.server).quota.Requests
+func (q *request) hasty() *lockstepv1.Problem {
+	quota := q.conn.lookUp(q.server).quota.Requests
 	if quota == 0 {
 		return nil
 	}
-	least, principal, weight := 1.0, o.conn.key.principal, 1
+	least, principal, weight := 1.0, q.principal(), 1
 	meter := principal
-	if command := wire.Command(f, principal); command != nil {
-		weight = engine.Weight(command)
+	if q.command != nil {
+		weight = engine.Weight(q.command)
 	}
-	switch f.GetBody().(type) {
-	case *lockstepv1.ClientFrame_BindSession:
+	switch q.row.cost {
+	case binds:
 		meter, quota = bindings+principal, max(quota, bindingsPerSecond)
-	case *lockstepv1.ClientFrame_Release, *lockstepv1.ClientFrame_Cancel, *lockstepv1.ClientFrame_EndSession,
-		*lockstepv1.ClientFrame_LeaveSession, *lockstepv1.ClientFrame_RevocationSeen:
+	case givesBack:
 		least, weight = 1-float64(quota), 1 // what it gives back was charged before
+	case ordinary, large, bySession, search:
 	}
-	weight = max(weight, 1+length/bytesPerRequest) // also for fields that the command does not keep
-	wait := o.server.meters.take(meter, quota, weight, least, o.server.clocks.Mono.Now())
+	weight = max(weight, 1+q.length/bytesPerRequest) // also for fields that the command does not keep
+	wait := q.server.meters.take(meter, quota, weight, least, q.server.clocks.Mono.Now())
 	if wait == 0 {
 		return nil
 	}

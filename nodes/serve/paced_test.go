@@ -28,14 +28,14 @@ type noOperator struct{ Operators }
 
 func (noOperator) Operator(string) bool { return false }
 
-// paced returns a function that opens streams of one principal.
-func paced(t *testing.T) (stream func(ctx context.Context) *opsStream) {
+// paced returns a function that makes requests of one principal, each on a stream of its own.
+func paced(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
 	s := &Server{operators: noOperator{}, making: share.NewTurns(1), clocks: clocks.Steady()}
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
-	return func(ctx context.Context) *opsStream {
-		o := &opsStream{ctx: ctx, conn: &conn{account: account}, server: s, out: transport.NewFrameWriter(io.Discard, answerBytes)}
-		t.Cleanup(func() { o.out.Fail(io.ErrClosedPipe) })
+	return func(ctx context.Context) *request {
+		o := &request{ctx: ctx, Caller: s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(io.Discard, answerBytes)})}
+		t.Cleanup(func() { o.out.end(io.ErrClosedPipe) })
 		return o
 	}
 }
@@ -48,9 +48,10 @@ func TestLargeAnswersAreNotMadeInARow(t *testing.T) {
 		for range 20 {
 			all.Go(func() {
 				o := stream(t.Context())
-				defer o.out.Fail(io.ErrClosedPipe)
+				defer o.out.end(io.ErrClosedPipe)
 				counted, _ := o.afford()
-				o.large(1, counted, func() { <-mono.After(50 * time.Millisecond) })
+				o.row = &row{answer: func(*request) { <-mono.After(50 * time.Millisecond) }}
+				o.inTurn(counted)
 			})
 		}
 		all.Wait()
@@ -63,7 +64,7 @@ func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stream := paced(t)
 		o := stream(t.Context())
-		defer o.out.Fail(io.ErrClosedPipe)
+		defer o.out.end(io.ErrClosedPipe)
 		for range 5 {
 			o.conn.account.Worked(50*time.Millisecond, 0, mono.Now())
 		}
@@ -71,7 +72,7 @@ func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			gone := stream(ctx)
 			gone.afford()
-			gone.out.Fail(io.ErrClosedPipe)
+			gone.out.end(io.ErrClosedPipe)
 			cancel()
 		}
 		began := mono.Now()

@@ -11,26 +11,26 @@ import (
 	"lockstep/nodes/wire"
 )
 
-// pushes lists the streams on which each session is bound, in binding order. Events go to the
-// stream bound last, because a client rebinds after it reconnects. If that stream ends first, they
+// pushes lists the callers by which each session is bound, in binding order. Events go to the
+// caller that bound it last, because a client rebinds after it reconnects. If that caller ends first, they
 // go to the previous one. This happens when a request on an earlier connection binds the session
 // late.
 type pushes struct {
 	mu      sync.Mutex
-	streams map[engine.SessionID][]*opsStream
+	callers map[engine.SessionID][]*Caller
 }
 
-func (p *pushes) add(id engine.SessionID, o *opsStream) {
+func (p *pushes) add(id engine.SessionID, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if o.ended {
-		return // the stream ended before the session was bound
+	if c.ended {
+		return // the caller ended before the session was bound
 	}
-	p.leave(id, o)
-	p.streams[id] = append(p.streams[id], o)
-	if _, already := o.pushed[id]; !already {
-		o.pushed[id] = struct{}{}
-		o.conn.account.Add(share.Bindings, 1)
+	p.leave(id, c)
+	p.callers[id] = append(p.callers[id], c)
+	if _, already := c.pushed[id]; !already {
+		c.pushed[id] = struct{}{}
+		c.conn.account.Add(share.Bindings, 1)
 	}
 }
 
@@ -38,30 +38,30 @@ func (p *pushes) add(id engine.SessionID, o *opsStream) {
 func (p *pushes) conn(id engine.SessionID) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if streams := p.streams[id]; len(streams) > 0 {
-		return streams[len(streams)-1].conn
+	if callers := p.callers[id]; len(callers) > 0 {
+		return callers[len(callers)-1].conn
 	}
 	return nil
 }
 
-func (p *pushes) leave(id engine.SessionID, o *opsStream) {
-	others := slices.DeleteFunc(p.streams[id], func(s *opsStream) bool { return s == o })
+func (p *pushes) leave(id engine.SessionID, c *Caller) {
+	others := slices.DeleteFunc(p.callers[id], func(s *Caller) bool { return s == c })
 	if len(others) == 0 {
-		delete(p.streams, id)
+		delete(p.callers, id)
 		return
 	}
-	p.streams[id] = others
+	p.callers[id] = others
 }
 
-func (p *pushes) remove(o *opsStream) {
+func (p *pushes) remove(c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o.ended = true
-	for id := range o.pushed {
-		p.leave(id, o)
+	c.ended = true
+	for id := range c.pushed {
+		p.leave(id, c)
 	}
-	o.conn.account.Add(share.Bindings, -int64(len(o.pushed)))
-	clear(o.pushed)
+	c.conn.account.Add(share.Bindings, -int64(len(c.pushed)))
+	clear(c.pushed)
 }
 
 // applied sends an entry's events to the sessions bound here, in one frame per session. They leave
@@ -69,7 +69,7 @@ func (p *pushes) remove(o *opsStream) {
 func (p *pushes) applied(a *replica.Applied) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.streams) == 0 {
+	if len(p.callers) == 0 {
 		return
 	}
 	var frames []push
@@ -78,7 +78,7 @@ func (p *pushes) applied(a *replica.Applied) {
 		if !untold(&events[i]) {
 			continue
 		}
-		if bound := p.streams[events[i].Session]; len(bound) > 0 {
+		if bound := p.callers[events[i].Session]; len(bound) > 0 {
 			frames = appendPush(frames, bound[len(bound)-1], &events[i])
 		}
 		if k := events[i].Kind; k == engine.EventSessionGone || k == engine.EventSessionTakenOver {
@@ -87,26 +87,26 @@ func (p *pushes) applied(a *replica.Applied) {
 	}
 	for i := range frames {
 		f := &frames[i]
-		f.stream.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: f.events}})
+		f.caller.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: f.events}})
 	}
 }
 
 func (p *pushes) forget(id engine.SessionID) {
-	for _, o := range p.streams[id] {
-		delete(o.pushed, id)
-		o.conn.account.Add(share.Bindings, -1)
+	for _, c := range p.callers[id] {
+		delete(c.pushed, id)
+		c.conn.account.Add(share.Bindings, -1)
 	}
-	delete(p.streams, id)
+	delete(p.callers, id)
 }
 
 // push holds the events of one entry for one session.
 type push struct {
 	session engine.SessionID
-	stream  *opsStream
+	caller  *Caller
 	events  *lockstepv1.SessionEvents
 }
 
-func appendPush(frames []push, o *opsStream, ev *engine.Event) []push {
+func appendPush(frames []push, c *Caller, ev *engine.Event) []push {
 	for i := range frames {
 		if frames[i].session == ev.Session {
 			frames[i].events.Events = append(frames[i].events.Events, wire.Event(ev))
@@ -114,7 +114,7 @@ func appendPush(frames []push, o *opsStream, ev *engine.Event) []push {
 			return frames
 		}
 	}
-	return append(frames, push{ev.Session, o, &lockstepv1.SessionEvents{
+	return append(frames, push{ev.Session, c, &lockstepv1.SessionEvents{
 		Session: uint64(ev.Session), Events: []*lockstepv1.Event{wire.Event(ev)}, Through: wire.Position(ev.Position),
 	}})
 }

@@ -108,31 +108,25 @@ func (s *Server) forward(ctx context.Context, c *conn, purpose transport.Purpose
 	return nil
 }
 
-func (o *opsStream) forward(id uint64, payload []byte) {
-	if p := o.server.forward(o.ctx, o.conn, transport.PurposeOps, &o.relay, payload, o.backward); p != nil {
-		o.problem(id, p)
-	}
-}
-
-// backward returns the leader's frames to the client without decoding them.
-func (o *opsStream) backward(r *relay) {
+// backward returns the leader's frames to the client. A stream gets them without decoding.
+func (c *Caller) backward(r *relay) {
 	defer func() {
 		// The next leader does not know the bindings of this one. The client has to present its
 		// secrets again, and so learns from which position on it receives events.
 		probe.Reached(probe.ServeRelayEnded)
-		o.stream.Reset()
+		c.out.end(errRelayEnded)
 	}()
 	for {
 		payload, err := r.out.Read()
 		if err != nil {
 			return
 		}
-		if o.conn.greedy(o.out) {
-			o.check(transport.ErrFull)
+		if c.conn.greedy(c.out) {
+			c.check(transport.ErrFull)
 			return
 		}
-		if err := o.out.TryEnqueue(payload); err != nil {
-			o.check(err)
+		if err := c.out.TryEnqueue(payload); err != nil {
+			c.check(err)
 			return
 		}
 	}

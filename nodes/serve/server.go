@@ -26,10 +26,11 @@ type Identity struct {
 	Node, Cluster, Version string
 }
 
-// Peers opens and accepts streams. *peers.Manager implements it.
+// Peers opens and accepts streams, and counts the clients of other protocols. *peers.Manager implements it.
 type Peers interface {
 	Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
+	Admit(c peers.Client) (account *share.Account, leave func(), refused *lockstepv1.Problem)
 }
 
 // Raft is the part of Raft that the server needs.
@@ -128,6 +129,8 @@ type Server struct {
 
 	// requests counts the requests of clients that are connected to this node.
 	requests atomic.Uint64
+	// admitted counts the callers that Admit has returned.
+	admitted atomic.Uint64
 	// bugs counts the requests that could not be answered because of a bug, and bug is called for each.
 	bugs atomic.Uint64
 	bug  func(what string)
@@ -142,8 +145,8 @@ type Server struct {
 	backups atomic.Pointer[lockstepv1.ScheduledBackups]
 
 	mu sync.Mutex
-	// led holds the request streams served in the current leadership.
-	led map[*opsStream]struct{}
+	// led holds the callers served in the current leadership.
+	led map[*Caller]struct{}
 	// relays holds the open relays to leaders.
 	relays map[*relay]struct{}
 	// changed is closed and replaced when there may be another leader. leaderless is when this node first had
@@ -161,11 +164,11 @@ func New(deps Deps) *Server {
 		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker, peers: deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
-		led: map[*opsStream]struct{}{}, relays: map[*relay]struct{}{}, changed: make(chan struct{}),
+		led: map[*Caller]struct{}{}, relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		making: share.NewTurns(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
-	s.pushes = pushes{streams: map[engine.SessionID][]*opsStream{}}
+	s.pushes = pushes{callers: map[engine.SessionID][]*Caller{}}
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveOps)
@@ -213,33 +216,33 @@ const farewell = 50 * time.Millisecond
 func (s *Server) dropLed(why string) {
 	s.mu.Lock()
 	led := s.led
-	s.led = map[*opsStream]struct{}{}
+	s.led = map[*Caller]struct{}{}
 	s.mu.Unlock()
 	if len(led) > 0 {
 		probe.Reached(probe.ServeStreamsOfALeadershipEnded)
 		s.logger.Info("closing client streams", "streams", len(led), "reason", why)
 	}
 	s.clocks.Mono.AfterFunc(farewell, func() {
-		for o := range led {
-			o.stream.Reset()
+		for c := range led {
+			c.out.end(errLeadershipOver)
 		}
 	})
 }
 
-// lead records that this node serves a stream as leader.
-func (s *Server) lead(o *opsStream) {
-	if o.led {
+// lead records that this node serves a caller as leader.
+func (s *Server) lead(c *Caller) {
+	if c.led {
 		return
 	}
 	s.mu.Lock()
-	s.led[o] = struct{}{}
+	s.led[c] = struct{}{}
 	s.mu.Unlock()
-	o.led = true
+	c.led = true
 }
 
-func (s *Server) unlead(o *opsStream) {
+func (s *Server) unlead(c *Caller) {
 	s.mu.Lock()
-	delete(s.led, o)
+	delete(s.led, c)
 	s.mu.Unlock()
 }
 

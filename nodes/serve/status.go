@@ -10,27 +10,25 @@ import (
 	"lockstep/nodes/wire"
 )
 
-// status replies with this node's status, after checking whether a quorum answers now.
-func (s *Server) status(o *opsStream, id uint64) {
-	counted, goesOn := o.afford()
-	if !goesOn {
-		return
-	}
+// probeQuorum finds out whether a quorum answers now.
+func (s *Server) probeQuorum() {
 	measured := s.measure()
 	s.prove()
 	if leader, _ := s.raft.Leader(); leader == "" {
 		s.await(measured) // perhaps the distances are why
 	}
-	o.large(id, counted, func() {
-		status := s.Status()
-		if !o.conn.rights(s).May(rights.Read, "/") {
-			status.Sessions, status.Locks, status.Waiters, status.Values, status.LastToken = 0, 0, 0, 0, 0
-			status.Digest, status.DigestIndex, status.Clients, status.Requests, status.Backups = "", 0, 0, 0, nil
-			status.DiskFree, status.AuditLost = 0, 0
-			status.CountsHidden = true
-		}
-		o.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Status{Status: status}})
-	})
+}
+
+// status replies with this node's status.
+func status(q *request) {
+	st := q.server.Status()
+	if !q.conn.rights(q.server).May(rights.Read, "/") {
+		st.Sessions, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0
+		st.Digest, st.DigestIndex, st.Clients, st.Requests, st.Backups = "", 0, 0, 0, nil
+		st.DiskFree, st.AuditLost = 0, 0
+		st.CountsHidden = true
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Status{Status: st}})
 }
 
 // Status returns what this node knows about itself and the cluster. Quorum is set if a quorum

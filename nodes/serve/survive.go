@@ -8,10 +8,11 @@ import (
 // survive ends a request that panics while the node examines it or computes an answer, and not the node. It must be
 // deferred where nothing is changed that other requests use. Nothing that the log decides runs there: a replica
 // that cannot apply an entry has to stop.
-func (o *opsStream) survive(id uint64) {
+func (q *request) survive() {
 	if bug := recover(); bug != nil {
-		o.server.Survived(o.conn.key.principal, bug)
-		o.problem(id, invalid("%s cannot answer this request because of a bug in it, which it has logged: please report it, and do not repeat the request", o.server.id.Node))
+		q.server.Survived(q.principal(), bug)
+		q.fail(invalid("%s cannot answer this request because of a bug in it, which it has logged: "+
+			"please report it, and do not repeat the request", q.server.id.Node))
 	}
 }
 

@@ -17,8 +17,9 @@ import (
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), making: share.NewTurns(1), operators: everybody{}}
-	o := &opsStream{conn: &conn{account: share.New(share.DefaultLimits(), nobody).Enter("p")}, server: server, out: transport.NewFrameWriter(out, answerBytes)}
-	defer o.out.Fail(io.ErrClosedPipe)
+	account := share.New(share.DefaultLimits(), nobody).Enter("p")
+	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, answerBytes)})
+	defer c.out.end(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
 	refused := func(id uint64) {
 		t.Helper()
@@ -29,11 +30,11 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Contains(t, answer.GetProblem().GetDetail(), "n1 cannot answer this request because of a bug")
 		assert.Equal(t, id, server.Bugs())
 	}
-	_, fine := o.examine(&lockstepv1.ClientFrame{Id: 1, Body: (*lockstepv1.ClientFrame_Explain)(nil)}, 0)
-	assert.False(t, fine)
+	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, answer: func(*request) { panic("a bug") }}
+	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).examine())
 	refused(1)
 	for id := uint64(2); id < 4; id++ {
-		o.large(id, 0, func() { panic("a bug") })
+		(&request{Caller: c, id: id, row: buggy}).inTurn(0)
 		refused(id)
 	}
 }

@@ -42,19 +42,3 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 	}
 	return all
 }
-
-func left(v *engine.Sight, q *lockstepv1.ListLeft, info *lockstepv1.ReadInfo) *lockstepv1.LeftList {
-	out := &lockstepv1.LeftList{Info: info}
-	page := newPage(q.GetLimit())
-	for l, principal := range v.Left(prefix(q.GetPrefix()), wire.LeftAfter(q.GetAfter())) {
-		if q.GetPrincipal() != "" && principal != q.GetPrincipal() {
-			continue
-		}
-		if !page.takes(1, len(l.Path)+len(principal)) {
-			out.More = true
-			break
-		}
-		out.Left = append(out.Left, wire.Left(l, principal))
-	}
-	return out
-}

@@ -2,7 +2,6 @@ package wire
 
 import (
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 	"lockstep/engine/rights"
 )
 
@@ -24,23 +23,22 @@ func ACL(l rights.List, version uint64) *lockstepv1.ACL {
 	return out
 }
 
-// setACL translates a new access control list, and brings it into the order that the engine requires.
-func setACL(s *lockstepv1.SetACL) engine.Command {
-	c := &engine.SetACL{Request: request(s.GetHeader()), Version: s.GetVersion(), Sure: s.GetSure()}
-	for _, r := range s.GetAcl().GetRules() {
+// FromACL translates a new access control list, and brings it into the order that the engine requires.
+func FromACL(acl *lockstepv1.ACL) (l rights.List) {
+	for _, r := range acl.GetRules() {
 		// Numbers out of range must not turn into existing rights.
-		verbs := rights.Verbs(small(int32(min(r.GetRights(), 1<<8))))
-		c.List.Rules = append(c.List.Rules, rights.Rule{Principal: r.GetPrincipal(), Path: r.GetPath(), Verbs: verbs})
+		verbs := rights.Verbs(Small(int32(min(r.GetRights(), 1<<8))))
+		l.Rules = append(l.Rules, rights.Rule{Principal: r.GetPrincipal(), Path: r.GetPath(), Verbs: verbs})
 	}
-	for _, q := range s.GetAcl().GetQuotas() {
-		c.List.Quotas = append(c.List.Quotas, rights.Quota{
+	for _, q := range acl.GetQuotas() {
+		l.Quotas = append(l.Quotas, rights.Quota{
 			Principal: q.GetPrincipal(), Namespace: q.GetNamespace(), Sessions: q.GetSessions(), Locks: q.GetLocks(), Waiters: q.GetWaiters(),
 			Watches: q.GetWatches(), Requests: q.GetRequests(), PriorityBelow: q.GetPriorityBelow(),
 		})
 	}
-	for _, r := range s.GetAcl().GetRevoked() {
-		c.List.Revoked = append(c.List.Revoked, rights.Revoked{Principal: r.GetPrincipal(), Serial: r.GetSerial(), Before: r.GetBefore()})
+	for _, r := range acl.GetRevoked() {
+		l.Revoked = append(l.Revoked, rights.Revoked{Principal: r.GetPrincipal(), Serial: r.GetSerial(), Before: r.GetBefore()})
 	}
-	c.List.Sort()
-	return c
+	l.Sort()
+	return l
 }

@@ -7,10 +7,10 @@ import (
 	"lockstep/engine"
 )
 
-// Answer translates the engine's result for the request with the given ID. It panics if the result
+// Answer translates the engine's result into a frame without an ID. It panics if the result
 // cannot answer a client's request, because that is a bug.
-func Answer(id uint64, result engine.Result) *lockstepv1.NodeFrame {
-	frame := &lockstepv1.NodeFrame{Id: id}
+func Answer(result engine.Result) *lockstepv1.NodeFrame {
+	frame := new(lockstepv1.NodeFrame)
 	switch r := result.(type) {
 	case *engine.Opened:
 		frame.Body = &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{

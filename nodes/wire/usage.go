@@ -20,5 +20,5 @@ func Left(l engine.Left, principal string) *lockstepv1.Left {
 
 // LeftAfter translates the position from which a listing continues.
 func LeftAfter(l *lockstepv1.Left) engine.Left {
-	return engine.Left{Path: l.GetPath(), Kind: engine.LeftKind(small(l.GetKind())), Token: engine.Token(l.GetToken())}
+	return engine.Left{Path: l.GetPath(), Kind: engine.LeftKind(Small(l.GetKind())), Token: engine.Token(l.GetToken())}
 }

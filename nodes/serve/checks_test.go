@@ -1,4 +1,4 @@
-package wire_test
+package serve
 
 import (
 	"strings"
@@ -11,13 +11,12 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/wire"
 )
 
 // whole returns a valid request of each kind that has a text, with all its texts.
 func whole() []*lockstepv1.ClientFrame {
 	h := &lockstepv1.RequestHeader{Session: 1, Incarnation: 1, Sequence: 1}
-	secret, whatever := make([]byte, wire.MinSecret), int64(-1)
+	secret, whatever := make([]byte, minSecret), int64(-1)
 	c := &lockstepv1.Consistency{StaleNs: &whatever}
 	return []*lockstepv1.ClientFrame{
 		{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
@@ -51,7 +50,7 @@ func whole() []*lockstepv1.ClientFrame {
 	}
 }
 
-// elsewhere names the texts that are checked, or not even read, behind Of and engine.Check.
+// elsewhere names the texts that are checked, or not even read, behind parse and engine.Check.
 var elsewhere = map[protoreflect.FullName]string{
 	"lockstep.v1.ACL.principal":       "it belongs to an answer",
 	"lockstep.v1.ACL.info":            "it belongs to an answer",
@@ -80,17 +79,18 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 		})
 	}
 	for name := range texts(new(lockstepv1.ClientFrame).ProtoReflect().Descriptor(), map[protoreflect.FullName]bool{}) {
-		assert.True(t, seen[name] || elsewhere[name] != "", "%s: add it to whole, and check it in Of", name)
+		assert.True(t, seen[name] || elsewhere[name] != "", "%s: add it to whole, and check it in its row", name)
 	}
 }
 
 // wrong returns what is wrong with a request in every state, or "".
 func wrong(f *lockstepv1.ClientFrame) string {
-	if q := wire.Of(f); q.Wrong != "" {
-		return q.Wrong
+	q, wrong := parsed(f, "someone")
+	if wrong != "" {
+		return wrong
 	}
-	if c := wire.Command(f, "someone"); c != nil {
-		if refused := engine.Check(c, engine.DefaultLimits()); refused != nil {
+	if q.command != nil {
+		if refused := engine.Check(q.command, engine.DefaultLimits()); refused != nil {
 			return refused.Detail
 		}
 	}
@@ -132,4 +132,16 @@ func eachText(m protoreflect.Message, f func(field protoreflect.FieldDescriptor,
 		}
 		return true
 	})
+}
+
+func TestSecretsAreBounded(t *testing.T) {
+	frame := func(n int) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
+			Secret: make([]byte, n), TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second),
+		}}}
+	}
+	assert.NotEmpty(t, wrong(frame(minSecret-1)))
+	assert.Empty(t, wrong(frame(minSecret)))
+	assert.Empty(t, wrong(frame(maxSecret)))
+	assert.NotEmpty(t, wrong(frame(maxSecret+1)))
 }

@@ -1,0 +1,283 @@
+package nodes_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// atLeaderAndFollower runs f twice, each time with a new cluster and the name of a node.
+func atLeaderAndFollower(t *testing.T, cfg nodestest.Config, f func(t *testing.T, c *nodestest.Cluster, node string)) {
+	t.Helper()
+	for _, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			inCluster(t, cfg, func(t *testing.T, c *nodestest.Cluster) {
+				node := map[string]string{"leader": c.Leader(), "follower": c.Followers()[0]}[role]
+				c.Await(node+" is ready", func() bool { return c.Node(node).Ready() == nil })
+				f(t, c, node)
+			})
+		})
+	}
+}
+
+// handled is a client without a stream.
+type handled struct {
+	*serve.Caller
+	t *testing.T
+}
+
+func admit(t *testing.T, c *nodestest.Cluster, node, principal string) handled {
+	t.Helper()
+	caller, err := c.Node(node).Admit(transport.Peer{Principal: principal, Address: "door:1"})
+	require.NoError(t, err)
+	return handled{caller, t}
+}
+
+func (h handled) must(request *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
+	h.t.Helper()
+	answer, err := serve.Handle(h.t.Context(), h.Caller, request)
+	require.NoError(h.t, err)
+	return answer
+}
+
+// code returns the code of a request's problem, or 0 if it is answered.
+func (h handled) code(request *lockstepv1.ClientFrame) lockstepv1.Code {
+	h.t.Helper()
+	_, err := serve.Handle(h.t.Context(), h.Caller, request)
+	return codeOf(h.t, err)
+}
+
+func codeOf(t *testing.T, err error) lockstepv1.Code {
+	t.Helper()
+	problem := new(serve.ProblemError)
+	if err != nil {
+		require.ErrorAs(t, err, &problem)
+	}
+	return problem.Problem.GetCode()
+}
+
+func (h handled) open() (session uint64) {
+	h.t.Helper()
+	opened := h.must(open()).GetSessionOpened()
+	require.NotNil(h.t, opened)
+	return opened.GetSession()
+}
+
+func used(c *nodestest.Cluster, node string, k share.Kind) int64 {
+	return c.Node(node).Stats().Peers.Used[k].Used
+}
+
+func TestHandleChecksRightsAndRecordsRefusals(t *testing.T) {
+	notes := new(nodestest.Notes)
+	atLeaderAndFollower(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		_, victim := governed(t, c)
+		victim.acquire("/victim/1")
+		h := admit(t, c, node, "stranger")
+		session := h.open()
+		notes.Take(audit.Refused)
+		assert.NotNil(t, h.must(acquire(session, 1, "/mine/1", 0)).GetGranted())
+		assert.True(t, forbidden(h.must(acquire(session, 2, "/victim/2", 0))))
+		assert.True(t, forbidden(h.must(listLocks(nil, "/victim", "", 0))))
+		assert.True(t, forbidden(admit(t, c, node, "nobody").must(open())))
+		var noted []string
+		for _, r := range notes.Take(audit.Refused) {
+			noted = append(noted, r.Principal+" "+r.Path)
+			assert.True(t, r.Host == "door:1" || r.Relay == node, "%+v", r)
+		}
+		assert.Equal(t, []string{"stranger /victim/2", "stranger /victim", "nobody "}, noted)
+		assert.Len(t, h.must(listLocks(nil, "/", "", 0)).GetLockList().GetLocks(), 1)
+
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, h.code(acquire(victim.session, 9, "/victim/2", 0)))
+		other := admit(t, c, node, "stranger")
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, other.code(acquire(session, 3, "/mine/2", 0)), "callers share no sessions")
+		assert.NotNil(t, other.must(bindSession(session, []byte("not the secret, but as long"))).GetRefusal())
+	})
+}
+
+func TestHandleRefusesInvalidRequests(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "someone")
+		for name, request := range map[string]*lockstepv1.ClientFrame{
+			"nil": nil, "no body": {}, "no path": listLocks(nil, "x", "", 0), "no text": listLocks(nil, "/\xff", "", 0),
+			"short secret": openSession([]byte("short")), "too long": padded(2 << 20),
+		} {
+			assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(request), name)
+		}
+		refusal := h.must(acquire(h.open(), 1, "no path", 0)).GetRefusal()
+		assert.Equal(t, lockstepv1.Reason_REASON_INVALID, refusal.GetReason())
+	})
+}
+
+func TestHandleKeepsQuotasAndPacesLargeRequests(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		governed(t, c)
+		h, began := admit(t, c, node, "stranger"), c.Clocks().Mono.Now()
+		answered := 0
+		for h.code(listLocks(nil, "/", "", 0)) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
+			answered++
+			require.Less(t, answered, 2000)
+		}
+		assert.GreaterOrEqual(t, answered, 1000)
+		for range 4 {
+			h.code(listLocks(nil, strings.Repeat("x", 1000<<10), "", 0))
+		}
+		assert.Greater(t, c.Clocks().Mono.Since(began), 2*time.Second)
+	})
+}
+
+// The leader dies, so the client does not know what has happened, and repeats its request with a new caller.
+func TestRepeatedRequestTakesEffectOnce(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "someone")
+		session := h.open()
+		request := acquire(session, 1, "/x", 0)
+		first := h.must(request).GetGranted().GetGrant()
+		assert.Equal(t, first.String(), h.must(request).GetGranted().GetGrant().String())
+		c.Crash(c.Leader())
+		_, err := h.Next(t.Context())
+		require.ErrorIs(t, err, serve.ErrEnded)
+		_, err = serve.Handle(t.Context(), h.Caller, request)
+		require.ErrorIs(t, err, serve.ErrEnded)
+
+		h = admit(t, c, c.Leader(), "someone")
+		require.NotNil(t, h.must(bindSession(session, secret)).GetSessionBound())
+		assert.Equal(t, first.String(), h.must(request).GetGranted().GetGrant().String())
+		assert.EqualValues(t, 1, h.must(listLocks(nil, "/x", "", 0)).GetLockList().GetLocks()[0].GetHolders()[0].GetCount())
+	})
+}
+
+func TestCallerWithoutAStreamLearnsOfItsGrant(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		holder := newGuest(t, c, "holder", c.Leader())
+		grant := holder.acquire("/x")
+		h := admit(t, c, node, "waiter")
+		queued := h.must(acquire(h.open(), 1, "/x", -1)).GetQueued()
+		require.NotNil(t, queued)
+		soon, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := h.Next(soon)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		holder.release(grant)
+		synctest.Wait()
+		assert.Positive(t, used(c, node, share.Answers), "unread events are charged")
+		events, err := h.Next(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, lockstepv1.EventKind_EVENT_KIND_GRANTED, events.GetEvents()[0].GetKind())
+		assert.Equal(t, queued.GetWaiter(), events.GetEvents()[0].GetWaiter())
+		assert.Zero(t, used(c, node, share.Answers))
+	})
+}
+
+func TestHandleEndsWithItsContext(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{Latency: 10 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "someone")
+		session := h.open()
+		over, cancel := context.WithCancel(t.Context())
+		cancel()
+		for range 20 {
+			_, err := serve.Handle(over, h.Caller, acquire(session, 1, "/never", 0))
+			require.ErrorIs(t, err, context.Canceled)
+		}
+		for _, request := range []*lockstepv1.ClientFrame{acquire(session, 1, "/x", 0), listLocks(nil, "/", "", 0)} {
+			began := c.Clocks().Mono.Now()
+			soon, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			_, err := serve.Handle(soon, h.Caller, request)
+			cancel()
+			require.ErrorIs(t, err, context.DeadlineExceeded)
+			assert.Equal(t, time.Millisecond, c.Clocks().Mono.Since(began))
+		}
+		grant := h.must(acquire(session, 1, "/x", 0)).GetGranted().GetGrant()
+		assert.Equal(t, "/x", grant.GetPath(), "a request that was given up before is not executed")
+		assert.EqualValues(t, 1, grant.GetCount())
+	})
+}
+
+func TestHandleAnswersManyGoroutinesAndLeavesNothing(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "someone")
+		session, anyAge := h.open(), int64(-1)
+		var all sync.WaitGroup
+		for i := range uint64(40) {
+			all.Go(func() {
+				request := acquire(session, i+1, fmt.Sprint("/x/", i), 0)
+				request.GetAcquire().Owner = i + 1
+				assert.Equal(t, request.GetAcquire().GetPath(), h.must(request).GetGranted().GetGrant().GetPath())
+				list := h.must(listLocks(nil, request.GetAcquire().GetPath(), "", 0)).GetLockList()
+				assert.Len(t, list.GetLocks(), 1)
+				assert.True(t, list.GetInfo().GetLinearizable())
+			})
+		}
+		all.Wait()
+		stale := h.must(listLocks(&anyAge, "/", "", 0))
+		assert.Equal(t, node, stale.GetLockList().GetInfo().GetNode())
+		h.Close()
+		sleep(c, time.Second)
+		for _, k := range share.Kinds() {
+			assert.Zero(t, used(c, node, k), k)
+			assert.Zero(t, used(c, c.Leader(), k), k)
+		}
+	})
+}
+
+func TestCallersAreBoundedAndRevokedLikeConnections(t *testing.T) {
+	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.MaxConnections = 2 }}
+	atLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
+		refused := func(peer transport.Peer) lockstepv1.Code {
+			_, err := c.Node(node).Admit(peer)
+			return codeOf(t, err)
+		}
+		ops := newGuest(t, c, "ops", c.Leader())
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(transport.Peer{}))
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(transport.Peer{Principal: "node/n1", Node: "n1"}))
+		thief := transport.Peer{Principal: "thief", Serial: "ab"}
+		caller, err := c.Node(node).Admit(thief)
+		require.NoError(t, err)
+		revocation := aclFrame(ops, 0)
+		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Serial: "ab"}}
+		require.NotNil(t, ops.ops.Must(revocation).GetDone())
+		_, err = caller.Next(t.Context())
+		require.ErrorIs(t, err, serve.ErrEnded)
+		assert.ErrorContains(t, err, "is revoked")
+		synctest.Wait()
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, refused(thief))
+		for n := 0; refused(transport.Peer{Principal: "many"}) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
+			require.Less(t, n, 2)
+		}
+	})
+}
+
+// A read keeps its frame while it waits for a quorum check, also the fields that the node does not know.
+func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
+	inCluster(t, nodestest.Config{Latency: 50 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster) {
+		const reads, padding = 100, 4000
+		leader := c.Leader()
+		g, request := newGuest(t, c, "padder", leader), listLocks(nil, "/", "", 0)
+		unknown := protowire.AppendBytes(protowire.AppendTag(nil, 999, protowire.BytesType), make([]byte, padding))
+		request.GetListLocks().ProtoReflect().SetUnknown(unknown)
+		for range reads {
+			_, err := g.ops.Send(request)
+			require.NoError(t, err)
+		}
+		c.Await("the reads wait", func() bool { return used(c, leader, share.Reads) >= reads/2 })
+		synctest.Wait()
+		assert.Greater(t, used(c, leader, share.Frames), used(c, leader, share.Reads)*padding)
+		c.Await("the reads are answered", func() bool { return used(c, leader, share.Reads) == 0 })
+		assert.Less(t, used(c, leader, share.Frames), int64(reads/2*padding))
+	})
+}

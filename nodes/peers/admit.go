@@ -1,0 +1,53 @@
+package peers
+
+import (
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// Client is the other end of a connection of any protocol. transport.Conn implements it.
+type Client interface {
+	Peer() transport.Peer
+	// Close ends the connection. It must not block.
+	Close(why string) error
+}
+
+// Admit counts a client of another protocol as a connection, or returns why it is refused. The Manager closes the client when
+// it closes the connections of clients: in DropRevoked, DropClients and Close. leave must be called once, after the client has ended.
+func (m *Manager) Admit(c Client) (account *share.Account, leave func(), refused *lockstepv1.Problem) {
+	peer := c.Peer()
+	if peer.Principal == "" || peer.Node != "" {
+		return nil, nil, problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%q is not the principal of a client", peer.Principal)
+	}
+	account = m.shares.Enter(peer.Principal)
+	if err := account.Take(share.Connections, 1); err != nil {
+		account.Leave()
+		refused = problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", err)
+		refused.RetryAfterNs = int64(time.Second)
+		return nil, nil, refused
+	}
+	leave = func() {
+		m.mu.Lock()
+		delete(m.conns, c)
+		m.mu.Unlock()
+		account.Add(share.Connections, -1)
+		account.Leave()
+	}
+	m.mu.Lock()
+	m.conns[c] = struct{}{}
+	closed := m.closed
+	m.mu.Unlock()
+	if why := m.revoked(peer); why != "" { // only now: DropRevoked may have run just before
+		refused = problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)
+	} else if closed {
+		refused = problem(lockstepv1.Code_CODE_STOPPING, "%s is stopping: use another node", m.cfg.Node)
+	}
+	if refused != nil {
+		leave()
+		return nil, nil, refused
+	}
+	return account, leave, nil
+}

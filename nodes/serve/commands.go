@@ -1,0 +1,124 @@
+package serve
+
+import (
+	"errors"
+	"slices"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/rights"
+	"lockstep/nodes/group/leadership"
+	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/wire"
+)
+
+// byEngine answers with the engine's result for the request's command. The engine recognises a repeated command by its
+// session and sequence, and returns the first result again.
+func byEngine(q *request) {
+	if errors.Is(q.propose(), propose.ErrFull) {
+		q.pause = pauseAfterRefusal
+	}
+}
+
+// propose submits the command to the leadership. It has reported the error to the caller.
+func (q *request) propose() error {
+	from := propose.Caller{Principal: q.principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
+	err := q.leadership.Submit(q.ctx, from, q.command, q)
+	if err != nil {
+		q.Failed(err)
+	}
+	return err
+}
+
+var _ propose.Completion = (*request)(nil)
+
+// Decided implements propose.Completion.
+func (q *request) Decided(result engine.Result) {
+	switch r := result.(type) {
+	case *engine.Opened:
+		opened := *r
+		opened.Position = q.boundNow(r.Session, r.Incarnation)
+		q.reply(wire.Answer(&opened))
+	case *engine.TakenOver:
+		q.takenOver(r)
+	case *engine.Refused:
+		q.refuse(r)
+	default: // other results bind no session
+		q.reply(wire.Answer(result))
+	}
+}
+
+// Failed implements propose.Completion.
+func (q *request) Failed(err error) { q.fail(q.server.problem(err)) }
+
+// takenOver replies to a take-over only after it counts as a heartbeat. The client considers the
+// session valid from the reply on, but an earlier decision to expire the session may follow the
+// take-over in the log.
+func (q *request) takenOver(r *engine.TakenOver) {
+	id := q.command.(*engine.TakeOver).Session
+	done := func(state lease.State, err error) {
+		if err != nil || state != lease.Fine {
+			q.Failed(propose.ErrUnknown) // whatever the error: the take-over is in the log
+			return
+		}
+		taken := *r
+		taken.Position = q.boundNow(id, r.Incarnation)
+		q.reply(wire.Answer(&taken))
+	}
+	q.leadership.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{done})
+}
+
+func openSession(q *request) {
+	if c := q.command.(*engine.OpenSession); len(c.Outers) > 0 && q.server.replica.View().Level() < engine.LevelShares {
+		c.Outers = nil // a member may run a version that cannot read them
+	}
+	byEngine(q)
+}
+
+// revoke proposes a revocation. One with a reason needs members that know access control lists. Members that have
+// applied a list do.
+func revoke(q *request) {
+	if q.command.(*engine.Revoke).Reason == "" {
+		byEngine(q)
+		return
+	}
+	q.beside(func() {
+		if q.server.ACL() != nil || q.understood(engine.KindSetACL, "; or repeat the command without a reason") {
+			_ = q.propose()
+		}
+	})
+}
+
+// setACL proposes an access control list, if all members are known to understand it, and if none would be cut off.
+func setACL(q *request) {
+	q.beside(func() {
+		c := q.command.(*engine.SetACL)
+		kind, known := engine.KindSetACL, q.server.ACL() != nil
+		if slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 }) {
+			// Programs that know this kind also know bounds on priorities.
+			kind, known = engine.KindRaiseLevel, q.server.replica.View().Level() >= engine.LevelShares
+		}
+		if !known && !q.understood(kind, "") {
+			return
+		}
+		if !c.Sure && len(c.List.Revoked) > 0 {
+			if why := q.server.operators.CutsOff(q.ctx, &c.List); why != "" {
+				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})
+				return
+			}
+		}
+		_ = q.propose()
+	})
+}
+
+// understood reports whether all members know a kind of command. Otherwise it tells the caller, and adds the advice.
+func (q *request) understood(kind engine.CommandKind, advice string) bool {
+	err := q.server.operators.Understood(q.ctx, kind)
+	if old := new(OldMemberError); errors.As(err, &old) {
+		q.fail(wire.Problem(lockstepv1.Code_CODE_VERSION, "not all members understand this yet: %v%s", old, advice))
+	} else if err != nil {
+		q.Failed(err)
+	}
+	return err == nil
+}

@@ -1,0 +1,24 @@
+package serve
+
+import (
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// parsed returns the request that a frame is, and what is wrong with it.
+func parsed(f *lockstepv1.ClientFrame, principal string) (q *request, wrong string) {
+	q = &request{Caller: &Caller{conn: &conn{key: connKey{principal: principal}}}, id: f.GetId(), row: rowOf(f), frame: f}
+	return q, q.parse()
+}
+
+// Command returns the command of a request, or nil.
+func Command(f *lockstepv1.ClientFrame, principal string) engine.Command {
+	q, _ := parsed(f, principal)
+	return q.command
+}
+
+// Path returns the path that a read asks about.
+func Path(f *lockstepv1.ClientFrame) string {
+	q, _ := parsed(f, "")
+	return q.path
+}

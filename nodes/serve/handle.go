@@ -1,0 +1,121 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/peers"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// Admit returns a Caller for a client that has proved by another protocol that it is peer. The Caller counts as one
+// connection of its principal until it ends, and Close must follow. Admit returns a *ProblemError if the principal has too many
+// connections, if its certificate is revoked, and if the node stops.
+//
+// A Caller ends where a stream would: when the leader changes, when its certificate is revoked, when it leaves 8 MiB of events
+// unread, and when the node stops. Its sessions go on. The client needs a new Caller then, binds them again, and repeats the
+// requests that have no answer.
+func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
+	in := newInbox(peer)
+	account, leave, refused := s.peers.Admit(in)
+	if refused != nil {
+		return nil, &ProblemError{refused}
+	}
+	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer.Address, account), in)
+	c.inbox, in.held = in, unread(account)
+	context.AfterFunc(in.ctx, func() {
+		in.turn <- struct{}{} // for ever
+		c.leave()
+		in.drop()
+		leave()
+	})
+	return c, nil
+}
+
+// Handle returns the answer to a request. It checks the request's fields and the caller's rights and quotas, relays the
+// request to the leader under the caller's principal, and records refusals in the audit log. Handle ignores the request's ID,
+// and keeps no reference to the request. The answer must not be changed. Any number of goroutines may call Handle for one caller.
+//
+// A refusal is an answer. So is Queued: the grant or the end of the wait follows as an event, which Caller.Next returns.
+// The error is a *ProblemError, the cause of ctx, or wraps ErrEnded. With the last two and with CODE_UNKNOWN_OUTCOME, the request may
+// have taken effect. It takes effect once if it is repeated with the same header, by any caller that has bound its session.
+func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	in := caller.inbox
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(in.ctx, func() { cancel(in.Err()) })()
+	id, answered := in.expect()
+	if err := caller.hand(ctx, &lockstepv1.ClientFrame{Id: id, Body: request.GetBody()}); err != nil {
+		in.collect(id)
+		return nil, err
+	}
+	select {
+	case <-answered:
+	case <-ctx.Done():
+	}
+	switch answer := in.collect(id); {
+	case answer != nil && answer.GetProblem() == nil:
+		return answer, nil
+	case ctx.Err() != nil: // a problem may only be its consequence
+		return nil, context.Cause(ctx)
+	default:
+		return nil, &ProblemError{answer.GetProblem()}
+	}
+}
+
+// hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
+// stream.
+func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
+	payload, err := proto.Marshal(f)
+	if err != nil {
+		return &ProblemError{invalid("this is no request: %v", err)}
+	}
+	if len(payload) > peers.MaxClientFrame {
+		return &ProblemError{invalid("the request has %d bytes: send at most %d", len(payload), peers.MaxClientFrame)}
+	}
+	account := c.conn.account
+	if err := account.Take(share.Frames, int64(len(payload))); err != nil {
+		return &ProblemError{exhausted(err)}
+	}
+	defer account.Add(share.Frames, -int64(len(payload)))
+	if len(payload) > transport.OrdinaryFrame {
+		c.server.sleep(ctx, account.Arrive(len(payload), c.server.clocks.Mono.Now()))
+	}
+	select {
+	case c.inbox.turn <- struct{}{}:
+		defer func() { <-c.inbox.turn }()
+	case <-ctx.Done():
+	}
+	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
+		return err
+	}
+	if err := c.submit(ctx, payload); err != nil {
+		return &ProblemError{invalid("this is no request: %v", err)}
+	}
+	return nil
+}
+
+// Next waits for the next events of a session that the caller has opened, bound or taken over last. They come in the order of the
+// log, and those before an answer's position are there when Handle returns it. One goroutine at a time may call Next. The error
+// is the cause of ctx, or wraps ErrEnded. Events may be lost then: GetSession tells a new Caller the state.
+func (c *Caller) Next(ctx context.Context) (*lockstepv1.SessionEvents, error) {
+	for {
+		if events := c.inbox.take(); events != nil {
+			return events, nil
+		}
+		select {
+		case <-c.inbox.arrived:
+		case <-c.inbox.ctx.Done():
+			return nil, c.inbox.Err()
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// Close ends the caller without waiting. Its sessions go on. It may be called more than once, from any goroutine.
+func (c *Caller) Close() { c.inbox.Close("it was closed") }

@@ -1,0 +1,154 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/peers"
+	"lockstep/transport"
+)
+
+// inbox is the outlet of a caller without a stream. It passes each answer to the call of Handle that waits for it, and keeps
+// events for Next.
+type inbox struct {
+	peer transport.Peer
+	// ctx ends with the caller.
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	// turn holds an element while a goroutine submits a request. It is not a mutex because callers may give up.
+	turn chan struct{}
+	// arrived holds one signal: there may be events.
+	arrived chan struct{}
+	// held is told by how many bytes the events grow or shrink.
+	held func(change int)
+
+	mu      sync.Mutex
+	last    uint64
+	waiting map[uint64]*awaited
+	events  []*lockstepv1.SessionEvents
+	bytes   int
+}
+
+// awaited is an answer that Handle waits for. answered is closed when it is there.
+type awaited struct {
+	answer   *lockstepv1.NodeFrame
+	answered chan struct{}
+}
+
+var (
+	_ outlet       = (*inbox)(nil)
+	_ peers.Client = (*inbox)(nil)
+)
+
+func newInbox(peer transport.Peer) *inbox {
+	in := &inbox{peer: peer, turn: make(chan struct{}, 1), arrived: make(chan struct{}, 1), waiting: map[uint64]*awaited{}}
+	in.ctx, in.cancel = context.WithCancelCause(context.Background())
+	return in
+}
+
+// expect returns the ID for a request. collect must follow.
+func (in *inbox) expect() (id uint64, answered <-chan struct{}) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.last++
+	a := &awaited{answered: make(chan struct{})}
+	in.waiting[in.last] = a
+	return in.last, a.answered
+}
+
+// collect returns the answer to a request, or nil. An answer that comes later is dropped.
+func (in *inbox) collect(id uint64) *lockstepv1.NodeFrame {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	defer delete(in.waiting, id)
+	return in.waiting[id].answer
+}
+
+// TryEnqueueMessage implements outlet.
+func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
+	f := frame.(*lockstepv1.NodeFrame)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if err := in.Err(); err != nil {
+		return err
+	}
+	if a := in.waiting[f.GetId()]; a != nil && a.answer == nil {
+		a.answer = f
+		close(a.answered)
+	}
+	events := f.GetSessionEvents()
+	if events == nil {
+		return nil
+	}
+	if in.bytes >= answerBytes {
+		return transport.ErrFull
+	}
+	in.events = append(in.events, events)
+	in.grow(proto.Size(events))
+	select {
+	case in.arrived <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+// TryEnqueue implements outlet.
+func (in *inbox) TryEnqueue(payload []byte) error {
+	f := new(lockstepv1.NodeFrame)
+	if err := transport.DecodeMessage(payload, f); err != nil {
+		return err
+	}
+	return in.TryEnqueueMessage(f)
+}
+
+// take returns the oldest events, or nil.
+func (in *inbox) take() *lockstepv1.SessionEvents {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if len(in.events) == 0 {
+		return nil
+	}
+	events := in.events[0]
+	in.events[0], in.events = nil, in.events[1:]
+	in.grow(-proto.Size(events))
+	return events
+}
+
+// drop drops the events of a caller that has ended.
+func (in *inbox) drop() {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.events = nil
+	in.grow(-in.bytes)
+}
+
+func (in *inbox) grow(bytes int) {
+	in.bytes += bytes
+	in.held(bytes)
+}
+
+// Pending implements outlet.
+func (in *inbox) Pending() int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.bytes
+}
+
+// Err implements outlet.
+func (in *inbox) Err() error { return context.Cause(in.ctx) }
+
+func (in *inbox) end(why error) { in.cancel(fmt.Errorf("%w: %w", ErrEnded, why)) }
+
+// Peer implements peers.Client.
+func (in *inbox) Peer() transport.Peer { return in.peer }
+
+// Close implements peers.Client.
+func (in *inbox) Close(why string) error {
+	in.end(errors.New(why))
+	return nil
+}

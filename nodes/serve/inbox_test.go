@@ -1,0 +1,31 @@
+package serve
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
+	shares, in := share.New(share.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
+	account := shares.Enter("p")
+	in.held = unread(account)
+	c := (&Server{logger: slog.New(slog.DiscardHandler)}).newCaller(&conn{account: account}, in)
+	events := &lockstepv1.SessionEvents{Events: []*lockstepv1.Event{{Path: strings.Repeat("x", answerBytes/8)}}}
+	for range 9 {
+		require.NoError(t, in.Err())
+		c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
+	}
+	require.ErrorIs(t, in.Err(), ErrEnded)
+	require.ErrorIs(t, in.Err(), errSlowReader)
+	assert.Greater(t, shares.Usage(share.Answers).Used, int64(answerBytes))
+	in.drop()
+	assert.Zero(t, shares.Usage(share.Answers).Used)
+}

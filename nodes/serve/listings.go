@@ -1,0 +1,181 @@
+package serve
+
+import (
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/wire"
+)
+
+const (
+	// DefaultPage is the default number of items in a page of a listing.
+	DefaultPage = 1000
+	// MaxPage is the maximum number of items in a page.
+	MaxPage = 10_000
+	// pageBytes is the approximate size at which a page ends even if it has few items. Others wait while the node prepares
+	// and sends it.
+	pageBytes = 64 << 10
+	// recordBytes is the approximate size of a lock, holder or waiter on the wire, without paths
+	// and labels.
+	recordBytes = 96
+)
+
+// view is the state as a principal may see it. All answers about locks and sessions of others come from one, so that they
+// block nothing else.
+type view struct {
+	*engine.Sight
+	now  engine.LogTime
+	info *lockstepv1.ReadInfo
+}
+
+// look returns the view for a listing. The time of the state does not advance while nothing is written, so without the
+// leadership's clock recent grants would appear to have been held for no time.
+func (q *request) look() *view {
+	sight, clocks := q.server.replica.View().For(q.principal()), q.server.replica.Clocks()
+	v := &view{Sight: sight, now: sight.Time(), info: &lockstepv1.ReadInfo{
+		Node: q.server.id.Node, Position: wire.Position(engine.Position{Index: sight.Index(), N: ^uint32(0)}),
+		Linearizable: q.leadership != nil, AgeNs: int64(q.age),
+	}}
+	if q.leadership != nil {
+		v.now = max(v.now, q.leadership.Now())
+	} else if !clocks.At(v.now).IsZero() { // log time may stand still, and the time of day does not
+		clocks.Note(v.now, q.server.clocks.Wall())
+		v.now++
+	}
+	for _, m := range clocks.Marks() {
+		v.info.Clocks = append(v.info.Clocks, wire.ClockMark(m.From, m.At))
+	}
+	return v
+}
+
+// page is the remaining capacity of a page in a listing.
+type page struct{ items, bytes int }
+
+func newPage(limit uint32) page {
+	if limit == 0 {
+		limit = DefaultPage
+	}
+	return page{items: int(min(limit, MaxPage)), bytes: pageBytes}
+}
+
+// takes reports whether the page has space for an item with the given number of records and
+// additional bytes, and reserves that space. The first item always fits.
+func (p *page) takes(records, bytes int) bool {
+	if p.items <= 0 || p.bytes <= 0 {
+		return false
+	}
+	p.items--
+	p.bytes -= records*recordBytes + bytes
+	return true
+}
+
+func listLocks(q *request) {
+	m, out := q.frame.GetListLocks(), &lockstepv1.LockList{Info: q.view.info}
+	page := newPage(m.GetLimit())
+	for l := range q.view.Locks(q.path, m.GetAfter()) {
+		records := 1 + len(l.Holders) + len(l.LockDelays)
+		bytes := len(l.Path)
+		if l.Value != nil {
+			bytes += len(l.Value.Data)
+		}
+		if !page.takes(records, bytes) {
+			out.More = true
+			break
+		}
+		out.Locks = append(out.Locks, wire.Lock(&l, q.view.now))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
+}
+
+// describe returns a function that translates a session. With a leadership, it adds what only the leader knows. The client's
+// address and its requests are for itself and for operators.
+func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
+	if q.leadership == nil {
+		return wire.Session
+	}
+	operator, now := q.operator(), q.server.clocks.Mono.Now()
+	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
+		out := wire.Session(info)
+		out.HeardNs = int64(q.leadership.Heard(info.ID))
+		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.principal()) {
+			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.address
+		}
+		return out
+	}
+}
+
+func listSessions(q *request) {
+	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{Info: q.view.info}
+	page, describe := newPage(m.GetLimit()), q.describe()
+	for s := range q.view.Sessions(engine.SessionID(m.GetAfter())) {
+		if !page.takes(1, len(s.Principal)+len(s.Label)) {
+			out.More = true
+			break
+		}
+		out.Sessions = append(out.Sessions, describe(&s))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
+}
+
+func listWaiters(q *request) {
+	m, out := q.frame.GetListWaiters(), &lockstepv1.WaiterList{Info: q.view.info}
+	page := newPage(m.GetLimit())
+	for w := range q.view.Waiters(q.path, m.GetAfterPath(), engine.WaiterID(m.GetAfterWaiter())) {
+		bytes := len(w.Path)
+		for i := range w.And {
+			bytes += len(w.And[i].Path)
+		}
+		if !page.takes(1+len(w.And), bytes) {
+			out.More = true
+			break
+		}
+		out.Waiters = append(out.Waiters, wire.Waiter(&w))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_WaiterList{WaiterList: out}})
+}
+
+func listLeft(q *request) {
+	m, out := q.frame.GetListLeft(), &lockstepv1.LeftList{Info: q.view.info}
+	page := newPage(m.GetLimit())
+	for l, principal := range q.view.Left(q.path, wire.LeftAfter(m.GetAfter())) {
+		if m.GetPrincipal() != "" && principal != m.GetPrincipal() {
+			continue
+		}
+		if !page.takes(1, len(l.Path)+len(principal)) {
+			out.More = true
+			break
+		}
+		out.Left = append(out.Left, wire.Left(l, principal))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LeftList{LeftList: out}})
+}
+
+// listRules lists the rules that apply at a path, or all rules if the request names no path. Both
+// lists are short.
+func listRules(q *request) {
+	out := &lockstepv1.RuleList{Info: q.view.info}
+	if q.path != "" {
+		r, at := q.view.RulesOf(q.path)
+		out.Rules = append(out.Rules, wire.Rules(at, r))
+	} else {
+		for path, r := range q.view.AllRules() {
+			out.Rules = append(out.Rules, wire.Rules(path, r))
+		}
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_RuleList{RuleList: out}})
+}
+
+func listDeadlocks(q *request) {
+	out := &lockstepv1.DeadlockList{Info: q.view.info}
+	broken := q.view.Deadlocks()
+	for i := range broken {
+		out.Deadlocks = append(out.Deadlocks, wire.Deadlock(&broken[i]))
+	}
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_DeadlockList{DeadlockList: out}})
+}
+
+func getACL(q *request) {
+	out := wire.ACL(q.view.ACL())
+	out.Principal, out.Operator, out.Info = q.principal(), q.operator(), q.view.info
+	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
+	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
+}

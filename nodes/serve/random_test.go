@@ -1,0 +1,99 @@
+package serve_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+)
+
+// A few seeds run with every test, and `make hunt` tries new ones for long.
+const (
+	seedsPlayed = 6
+	// engineRequests is how many requests the engine gets.
+	engineRequests = 3000
+)
+
+func opening(secret []byte) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_OpenSession{OpenSession: &lockstepv1.OpenSession{
+		Secret: secret, TtlNs: int64(10 * time.Second), GraceNs: int64(4 * time.Second), Label: "test",
+	}}}
+}
+
+// FuzzRequestsAtEngine executes requests of all kinds in one engine, without the checks of a node, and asks it for what
+// they name.
+func FuzzRequestsAtEngine(f *testing.F) {
+	for seed := range uint64(seedsPlayed) {
+		f.Add(seed)
+	}
+	f.Fuzz(requestsAtEngine)
+}
+
+func requestsAtEngine(t *testing.T, seed uint64) {
+	e := engine.New(engine.DefaultConfig(1))
+	apply := func(c engine.Command) engine.Result {
+		b := engine.Batch{Time: e.Time() + engine.LogTime(50*time.Millisecond), Commands: []engine.Command{c}}
+		return e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: b}).Results[0]
+	}
+	apply(&engine.BecomeLeader{Node: "n1", Term: 1})
+	if seed%2 > 0 {
+		apply(&engine.RaiseLevel{Term: 1, Level: engine.LastLevel})
+	}
+	names := []string{"ops", "reader", "user", "team", "nobody"}
+	all := make([]*nodestest.Random, len(names))
+	open := func(i int) {
+		all[i].Secret = fmt.Appendf(nil, "%s, with the random number %d", names[i], all[i].Uint64())
+		if opened, yes := apply(serve.Command(opening(all[i].Secret), names[i])).(*engine.Opened); yes {
+			all[i].Begin(uint64(opened.Session))
+		}
+	}
+	for i := range all {
+		all[i] = &nodestest.Random{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+		open(i)
+	}
+	for n := range engineRequests {
+		i := n % len(all)
+		frame := all[i].Request()
+		if n == engineRequests/2 { // the first half has no rules
+			frame = &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
+				Header: all[i].Header(), Acl: &lockstepv1.ACL{Rules: nodestest.Cast()},
+			}}}
+		}
+		command := serve.Command(frame, names[i])
+		if command == nil {
+			look(e.View().For(names[i]), frame)
+			continue
+		}
+		switch a := apply(command).(type) {
+		case *engine.Granted:
+			all[i].Notice(uint64(a.Grant.Token))
+		case *engine.Refused:
+			if all[i].Ended(lockstepv1.Reason(a.Reason)) {
+				open(i)
+			}
+		}
+	}
+	require.NoError(t, e.CheckInvariants())
+}
+
+// look reads what a request names.
+func look(v *engine.Sight, f *lockstepv1.ClientFrame) {
+	path, after := serve.Path(f), f.GetListLocks().GetAfter()+f.GetListWaiters().GetAfterPath()
+	for range v.Locks(path, after) {
+	}
+	for range v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())) {
+	}
+	for range v.Sessions(engine.SessionID(f.GetListSessions().GetAfter())) {
+	}
+	v.Lock(path)
+	v.RulesOf(path)
+	v.Explain(path, int(f.GetExplain().GetLimit()))
+	v.Meets(path)
+}

@@ -1,0 +1,111 @@
+package serve
+
+import (
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// row says how a node handles one kind of request. who, fresh, cost and answer are required.
+type row struct {
+	who access
+	// path names the field with the path that a read asks about. The node checks that path, and the rights at it. The
+	// paths of a command are in the command: the engine checks them, and the rights that hold at its place in the log.
+	path  protoreflect.Name
+	fresh recency
+	cost  cost
+	// check returns what is wrong with the other fields of a request in every state, or "". It is nil if there are none,
+	// or if engine.Check sees them all.
+	check func(*lockstepv1.ClientFrame) string
+	// command translates the request for the engine. It is set if fresh is inLog.
+	command func(*request) engine.Command
+	// answer replies once, now or later. The node calls it when the other columns are satisfied.
+	answer func(*request)
+}
+
+// access says who may send a request. A command with a header also needs its session bound on the connection.
+type access uint8
+
+const (
+	// anybody needs no right. The answer has only what the principal may read.
+	anybody access = iota + 1
+	// anyRight needs a right at some path.
+	anyRight
+	// knowsSecret needs the secret of a session, which is part of the request.
+	knowsSecret
+	// ownSession needs the request's session bound on the connection.
+	ownSession
+	// affectsOthers is checked by the engine. While there are no rules, it is for operators.
+	affectsOthers
+	// operatorsOnly is for operators.
+	operatorsOnly
+	// readsBelow needs the right to read something at or below the path, which is a prefix.
+	readsBelow
+	// readsLock needs the right to read the lock at the path.
+	readsLock
+	// readsHistory needs the right to read everything at and below the path, which is a prefix.
+	readsHistory
+)
+
+// recency says how fresh an answer must be, and therefore which node gives it.
+type recency uint8
+
+const (
+	// inLog is decided at its place in the log. The leader calls answer in the order of arrival, so answer must not block.
+	inLog recency = iota + 1
+	// byLeader is like inLog for a request that is no command. Its answer asks for a quorum check if it needs one.
+	byLeader
+	// linearizable is answered by the leader after a quorum check.
+	linearizable
+	// asRequested is linearizable, unless the request's Consistency allows staleness. Then any node answers. The answer
+	// comes from the request's view.
+	asRequested
+	// quorumProbed is answered by any node, after it has found out whether a quorum answers.
+	quorumProbed
+	// rightsKnown is answered by any node that knows who has which rights.
+	rightsKnown
+)
+
+// cost says what a request takes of its principal's quota and shares.
+type cost uint8
+
+const (
+	// ordinary counts as one request, or as many as its command weighs. So do large, bySession and search.
+	ordinary cost = iota + 1
+	// givesBack counts as one request. It gets through for another second when the quota is used up, because others may
+	// wait for it.
+	givesBack
+	// binds counts towards a larger quota of its own.
+	binds
+	// large waits for the principal's turn, and is charged the time that its answer takes.
+	large
+	// bySession is large if its session has many grants and waiters.
+	bySession
+	// search is charged the time that its answer takes, once for each node.
+	search
+)
+
+// bodies is the set of all requests.
+var bodies = new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body")
+
+// unknown is the row of frames without a body that this node knows. Nobody may send them.
+var unknown = &row{cost: ordinary, check: func(*lockstepv1.ClientFrame) string {
+	return "the request has no body that this node knows: is the client newer than the node?"
+}}
+
+// rowOf returns the row of a request.
+func rowOf(f *lockstepv1.ClientFrame) *row {
+	if field := f.ProtoReflect().WhichOneof(bodies); field != nil {
+		if r := table[field.Name()]; r != nil {
+			return r
+		}
+	}
+	return unknown
+}
+
+// bodyOf returns the message in a frame that has a row.
+func bodyOf(f *lockstepv1.ClientFrame) protoreflect.Message {
+	m := f.ProtoReflect()
+	return m.Get(m.WhichOneof(bodies)).Message()
+}

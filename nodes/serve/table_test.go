@@ -1,0 +1,126 @@
+package serve
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/mode"
+)
+
+func TestEveryRequestHasAWholeRow(t *testing.T) {
+	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
+		r, fields := rowOf(frame), request.Descriptor().Fields()
+		require.NotSame(t, unknown, r, "add a row to table.go")
+		assert.NotZero(t, r.who, "say who may send it")
+		assert.NotZero(t, r.fresh, "say how fresh its answer must be")
+		assert.NotZero(t, r.cost, "say what it costs")
+		assert.NotNil(t, r.answer, "say who answers it")
+		assert.Equal(t, r.fresh == inLog, r.command != nil, "the log decides commands, and only those")
+		assert.Equal(t, r.fresh == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
+		if r.fresh == inLog || r.fresh == byLeader {
+			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these rights")
+			assert.NotContains(t, []cost{large, bySession, search}, r.cost, "only reads are charged these costs")
+		}
+		names := r.command == nil && (fields.ByName("path") != nil || fields.ByName("prefix") != nil)
+		assert.Equal(t, names, fields.ByName(r.path) != nil, "a read says which of its fields is the path")
+		assert.Equal(t, names && r.who != ownSession, r.who == readsBelow || r.who == readsLock || r.who == readsHistory,
+			"a read needs the right to read its path")
+	})
+	assert.Len(t, table, bodies.Fields().Len(), "a row has no request")
+	assert.NotEmpty(t, wrong(new(lockstepv1.ClientFrame)))
+}
+
+func TestServicesAndRowsAgree(t *testing.T) {
+	answers := new(lockstepv1.NodeFrame).ProtoReflect().Descriptor().Fields()
+	methods := map[protoreflect.FullName]int{}
+	for i, services := 0, bodies.ParentFile().Services(); i < services.Len(); i++ {
+		for j := range services.Get(i).Methods().Len() {
+			method := services.Get(i).Methods().Get(j)
+			methods[method.Input().FullName()]++
+			assert.Equal(t, method.Name(), method.Input().Name())
+			for k := range method.Output().Fields().Len() {
+				field := method.Output().Fields().Get(k)
+				same := answers.ByNumber(field.Number())
+				assert.True(t, same != nil && same.Name() == field.Name() && same.Message() == field.Message(),
+					"%s is not in NodeFrame", field.FullName())
+			}
+		}
+	}
+	rows := map[protoreflect.FullName]int{}
+	for name := range table {
+		rows[bodies.Fields().ByName(name).Message().FullName()]++
+	}
+	assert.Equal(t, rows, methods, "each request has one method in client.proto")
+}
+
+// eachRequest calls f with an empty request of each kind.
+func eachRequest(t *testing.T, f func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message)) {
+	t.Helper()
+	for i := range bodies.Fields().Len() {
+		field := bodies.Fields().Get(i)
+		t.Run(string(field.Name()), func(t *testing.T) {
+			frame := new(lockstepv1.ClientFrame)
+			inner := frame.ProtoReflect().NewField(field)
+			frame.ProtoReflect().Set(field, inner)
+			f(t, frame, inner.Message())
+		})
+	}
+}
+
+func TestSessionOfEveryRequestThatNamesOne(t *testing.T) {
+	eachRequest(t, func(t *testing.T, frame *lockstepv1.ClientFrame, request protoreflect.Message) {
+		named := nameSession(request, 7)
+		q, _ := parsed(frame, "")
+		if who := q.row.who; who == ownSession || q.command != nil && who != anyRight && who != knowsSecret {
+			require.True(t, named)
+			assert.EqualValues(t, 7, q.session)
+		} else {
+			assert.Zero(t, q.session, "not bound by naming it")
+			assert.True(t, !named || who == knowsSecret, "a request for a session needs its secret, or the session bound")
+		}
+	})
+}
+
+// nameSession sets the field header.session or session of a request.
+func nameSession(m protoreflect.Message, id uint64) bool {
+	if header := m.Descriptor().Fields().ByName("header"); header != nil {
+		m = m.Mutable(header).Message()
+	}
+	field := m.Descriptor().Fields().ByName("session")
+	if field == nil {
+		return false
+	}
+	m.Set(field, protoreflect.ValueOfUint64(id))
+	return true
+}
+
+func TestAcquireIsTranslatedWhole(t *testing.T) {
+	frame := &lockstepv1.ClientFrame{Id: 3, Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
+		Header: &lockstepv1.RequestHeader{
+			Session: 1, Incarnation: 2, Sequence: 3, AcknowledgedThrough: 2,
+			SeenThrough: &lockstepv1.Position{Index: 9, N: 4},
+		},
+		Owner: 5, Path: "/a/b", Mode: lockstepv1.Mode_MODE_SHARED, WaitNs: -1, HoldNs: int64(time.Minute), DelayNs: int64(time.Second),
+		Persistent: true,
+		And:        []*lockstepv1.LockRequest{{Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, Of: 5}},
+	}}}
+	want := &engine.Acquire{
+		Request: engine.Request{Session: 1, Incarnation: 2, Sequence: 3, AckedThrough: 2, SeenThrough: engine.Position{Index: 9, N: 4}},
+		Owner:   5, Path: "/a/b", Mode: engine.Shared, Wait: engine.WaitForever, Hold: time.Minute, Delay: time.Second,
+		Persistent: true, And: []engine.LockRequest{{Path: "/c", Mode: mode.Permit, Permits: 2, Of: 5}},
+	}
+	assert.Equal(t, want, Command(frame, "someone"))
+}
+
+func TestModesThatDoNotFitAreNoModes(t *testing.T) {
+	for _, m := range []lockstepv1.Mode{-1, 256 + lockstepv1.Mode_MODE_EXCLUSIVE, 1 << 30} {
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{Mode: m}}}
+		assert.Zero(t, Command(frame, "").(*engine.Acquire).Mode)
+	}
+}
