@@ -125,7 +125,7 @@ func TestPorcupineOrdersManyWaitersInFewSteps(t *testing.T) {
 	a := r.join("c1")
 	var ops []uint64
 	for owner := range uint64(waiters) {
-		ops = append(ops, a.call(history.Call{Operation: history.OpAcquire, Session: a.session, Owner: owner, Path: "/p", Mode: history.Exclusive}))
+		ops = append(ops, a.call(callOf(a.request(acquireOf(owner, "/p", history.Exclusive, -1)))))
 	}
 	for i, op := range ops {
 		a.returned(op, ok(uint64(waiters-i), 0))
