@@ -240,9 +240,9 @@ history: build ## judge a stored history and draw it: FILE=run.jsonl (PAGE=run.h
 sim-bench: build guest ## how fast the simulated world is on one core, against what is wanted
 	@$(SIM) bench --runs $(COUNT) $(SIM_ARGS)
 
-# The same lockstepd, but one whose clocks and disk can be made to go wrong.
+# The same lockstepd, but one that records what it applies, and has mutants.
 .PHONY: chaos
-chaos: build woven ## faults on real processes for TIME (1m): kills, stops, cuts, wrong clocks, bad disks (SEED=n)
+chaos: build woven ## faults on real processes for TIME (1m): kills, stops, cuts, exchanged disks (SEED=n)
 	@mkdir -p $(BIN)/chaos
 	$(GO_BUILD) -tags probes -overlay $(MUTANTS) -o $(BIN)/chaos/lockstepd ./cmd/lockstepd
 	@$(SIM) chaos --time $(or $(TIME),1m) $(if $(SEED),--seed $(SEED)) $(CHAOS_ARGS)

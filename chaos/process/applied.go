@@ -71,7 +71,13 @@ func (w *Cluster) testify() (*testimony, error) {
 			text = rest
 		}
 	}
-	return t, t.finish()
+	if err := t.finish(); err != nil {
+		return nil, err
+	}
+	for i := range t.events {
+		t.events[i].at -= w.began // nodes do not know when the run began
+	}
+	return t, nil
 }
 
 // begins records that a process takes part, because it applies its first entry.

@@ -14,7 +14,6 @@ import (
 	"lockstep/chaos/process/agent"
 	"lockstep/client"
 	"lockstep/cmd/procgroup"
-	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
 )
 
@@ -75,7 +74,7 @@ func (c *clientProcess) start(resume bool) error {
 	w.sessions = append(w.sessions, s)
 	begin, err := json.Marshal(agent.Begin{
 		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
-		Nodes: w.addresses(), Cluster: clusterName, From: c.from,
+		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from,
 		CA: w.pki.ca, Certificate: w.pki.client.Cert, Key: w.pki.client.Key,
 	})
 	if err != nil {
@@ -84,7 +83,7 @@ func (c *clientProcess) start(resume bool) error {
 	w.tell(c.name, history.ProcessStarted, "")
 	ready := make(chan struct{})
 	s.child, err = procgroup.Run(procgroup.Program{
-		Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Errors: log, Env: []string{control.Variable + "=" + c.page.Path()},
+		Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Errors: log,
 		Line: func(line []byte) {
 			<-ready
 			if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {

@@ -19,8 +19,8 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
-	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
+	"lockstep/transport/clocks/system"
 )
 
 // Cluster runs the processes of one run. Its exported methods implement fault.Target and are safe for
@@ -29,12 +29,12 @@ type Cluster struct {
 	cfg      Config
 	plan     plan.Plan
 	planText string
-	// began is when the run began on the common clock, wall the time of day at that moment.
-	began, wall time.Duration
-	clock       clockwork.Clock
-	block       block
-	relay       *relay.Relay
-	pki         pki
+	// began is when the run began on the common clock.
+	began time.Duration
+	clock clockwork.Clock
+	block block
+	relay *relay.Relay
+	pki   pki
 	// own holds the events that the run itself records.
 	own *book
 	// board and resources are shared by all client processes.
@@ -74,12 +74,11 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	w := &Cluster{
-		cfg: cfg, plan: p, planText: p.String(), began: control.Now(), clock: clockwork.NewRealClock(),
+		cfg: cfg, plan: p, planText: p.String(), began: system.Common(), clock: clockwork.NewRealClock(),
 		resources: workload.NewGuarded(),
 	}
-	w.wall = time.Duration(w.clock.Now().UnixNano())
 	w.own = &book{now: w.Now}
-	for _, dir := range []string{"control", "data", "logs", "pki", "applied"} {
+	for _, dir := range []string{"data", "logs", "pki", "applied"} {
 		if err := os.MkdirAll(w.path(dir), 0o700); err != nil {
 			return nil, fmt.Errorf("process: %w", err)
 		}
@@ -117,24 +116,16 @@ func (w *Cluster) furnish() error {
 		w.nodes = append(w.nodes, made)
 	}
 	for i, name := range w.plan.Clients() {
-		m, err := newMachine(w, name)
-		if err != nil {
-			return err
-		}
 		ip := w.block.ip(kindClient, i+1)
 		w.relay.Know(name, ip)
-		w.clients = append(w.clients, &clientProcess{machine: m, number: i, from: ip.String() + ":0"})
+		w.clients = append(w.clients, &clientProcess{machine: machine{name: name, world: w}, number: i, from: ip.String() + ":0"})
 	}
 	return w.certify()
 }
 
 // newNode creates the machine of a node; number counts from 1.
 func (w *Cluster) newNode(name string, number int) (*node, error) {
-	m, err := newMachine(w, name)
-	if err != nil {
-		return nil, err
-	}
-	n := &node{machine: m, place: w.block.place(number), id: name}
+	n := &node{machine: machine{name: name, world: w}, place: w.block.place(number), id: name}
 	w.relay.Know(name, w.block.ip(kindNode, number))
 	return n, w.relay.Serve(name, n.place.front, n.place.behind)
 }
@@ -157,7 +148,7 @@ func (w *Cluster) addresses() map[string]string {
 func (w *Cluster) Capabilities() fault.Capabilities { return Can }
 
 // Now implements fault.Time.
-func (w *Cluster) Now() time.Duration { return control.Now() - w.began }
+func (w *Cluster) Now() time.Duration { return system.Common() - w.began }
 
 // Wait implements fault.Time.
 func (w *Cluster) Wait(ctx context.Context, until time.Duration) error {

@@ -38,18 +38,15 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Can lists the capabilities of this target. A hook in lockstepd makes the log's disk fail, stall,
-// slow down or fill up, because nothing else can do that to a single process. The only supported
-// membership change is a replacement. Transfers and snapshots cannot be requested, and QUIC
-// connections cannot be reset from outside.
-const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanCrash | fault.CanPause | seesStops |
-	fault.CanSlowDisk | fault.CanStallDisk | fault.CanFailDisk | fault.CanFillDisk |
-	fault.CanExchange | fault.CanReplace | fault.CanIntrude |
-	fault.CanSkewNodes | fault.CanSkewClients | fault.CanJump | fault.CanCrashClients | fault.CanTell
+// Can lists the capabilities of this target. Clocks and disks are those of the machine, so only the
+// simulator makes them go wrong. The only supported membership change is a replacement. Transfers
+// and snapshots cannot be requested, and QUIC connections cannot be reset from outside.
+const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanCrash | fault.CanPause |
+	fault.CanExchange | fault.CanReplace | fault.CanIntrude | fault.CanCrashClients | fault.CanTell
 
 // Fit removes from a plan what lockstepd has no settings for, and what a busy machine cannot keep
 // up with. Limits of the state, batches and quorum checks are those of production, timeouts are at
-// least as long, and all nodes are voters.
+// least as long, all nodes are voters, and all clocks are right.
 func Fit(p plan.Plan) plan.Plan {
 	drawn, s := p.Settings, plan.DefaultSettings()
 	s.Duration, s.LiveWithin, s.CoreClients = drawn.Duration, max(drawn.LiveWithin, time.Minute), drawn.CoreClients
@@ -70,6 +67,6 @@ func Fit(p plan.Plan) plan.Plan {
 	s.SilenceTimeout = max(drawn.SilenceTimeout, time.Second)
 	s.BackoffMin, s.BackoffMax = drawn.BackoffMin, drawn.BackoffMax
 	s.TTL, s.Grace = drawn.TTL, drawn.Grace
-	p.Settings = s
+	p.Settings, p.Clocks = s, nil
 	return p
 }

@@ -10,9 +10,6 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/process/agent"
 	"lockstep/chaos/process/relay"
-	"lockstep/internal/probe/control"
-	"lockstep/linearizability/history"
-	"lockstep/transport/clocks/skewed"
 )
 
 // quality combines the settings and a link's faults.
@@ -102,13 +99,16 @@ func (w *Cluster) Stop(name string) error {
 	return err
 }
 
-// Pause implements fault.Processes.
+// Pause implements fault.Processes. It cannot suspend a machine.
 func (w *Cluster) Pause(name string, how fault.Pausing) error {
+	if how == fault.PauseMachine {
+		return fault.ErrUnsupported
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	m, err := w.machine(name)
 	if err == nil {
-		m.pause(how)
+		m.pause()
 	}
 	return err
 }
@@ -128,16 +128,8 @@ func (w *Cluster) Resume(name string) error {
 	return nil
 }
 
-// SetDisk implements fault.Disks.
-func (w *Cluster) SetDisk(name string, q fault.DiskQuality) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.node(name)
-	if err == nil {
-		n.page.SetDisk(control.Disk(q))
-	}
-	return err
-}
+// SetDisk is not supported.
+func (w *Cluster) SetDisk(string, fault.DiskQuality) error { return fault.ErrUnsupported }
 
 // Rot is not supported.
 func (w *Cluster) Rot(string) error { return fault.ErrUnsupported }
@@ -145,28 +137,11 @@ func (w *Cluster) Rot(string) error { return fault.ErrUnsupported }
 // Preempt is not supported: the processor cannot be taken from a single thread.
 func (*Cluster) Preempt(string, fault.Preemption) error { return fault.ErrUnsupported }
 
-// SetRate implements fault.Clocks.
-func (w *Cluster) SetRate(name string, rate fault.Rate) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err == nil {
-		m.setRate(skewed.Million + int64(rate))
-	}
-	return err
-}
+// SetRate is not supported.
+func (w *Cluster) SetRate(string, fault.Rate) error { return fault.ErrUnsupported }
 
-// JumpWall implements fault.Clocks.
-func (w *Cluster) JumpWall(name string, d time.Duration) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err == nil {
-		w.own.Record(history.Clock{Name: name, By: d})
-		m.jumpWall(d)
-	}
-	return err
-}
+// JumpWall is not supported.
+func (w *Cluster) JumpWall(string, time.Duration) error { return fault.ErrUnsupported }
 
 // AddNonvoter is not supported.
 func (w *Cluster) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }

@@ -11,7 +11,6 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/cmd/procgroup"
-	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
 )
 
@@ -54,7 +53,7 @@ func (n *node) start() error {
 	w.tell(n.name, history.ProcessStarted, "")
 	c, err := procgroup.Run(procgroup.Program{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Errors: log, Line: func([]byte) {},
-		Env: []string{control.Variable + "=" + n.page.Path(), appliedVariable + "=" + applied, mutantsVariable + "=" + strings.Join(w.cfg.Mutants, ",")},
+		Env: []string{appliedVariable + "=" + applied, mutantsVariable + "=" + strings.Join(w.cfg.Mutants, ",")},
 	})
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", n.name, err)
@@ -91,7 +90,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 	}
 }
 
-// segmentSize is small, so that a full disk has an effect soon; minFree is close to nothing.
+// segmentSize is small, so that a short run fills and deletes segments; minFree is close to nothing.
 const segmentSize, minFree = "64KiB", "1MiB"
 
 // ended handles the end of a process that was not killed.

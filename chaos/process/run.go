@@ -270,13 +270,11 @@ func (w *Cluster) write(r *RunResult) error {
 	return nil
 }
 
-const million = 1_000_000
-
 // header returns the first line of the history, which describes the run.
 func (w *Cluster) header() history.Header {
 	h := history.Header{
 		Version: history.Version, Seed: w.plan.Seed, Target: history.TargetProcess, Plan: w.planText,
-		Clients: w.plan.Clients(), RatePercent: 1, DriftPercent: float64(w.plan.Drift()) / million * 100, Tick: time.Second,
+		Clients: w.plan.Clients(), RatePercent: 1, Tick: time.Second,
 		RequestTimeout: w.plan.Settings.RequestTimeout,
 		SettleWithin:   w.plan.Settings.LiveWithin, Limits: w.cfg.Limits, Mutants: w.cfg.Mutants,
 	}

@@ -5,12 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"lockstep/chaos/fault"
 )
-
-// seesStops says that the target can see whether all threads of a process have stopped.
-const seesStops = fault.CanSuspend
 
 // stopped reports whether no thread of a process runs.
 func stopped(pid int) bool {

@@ -2,9 +2,5 @@
 
 package process
 
-import "lockstep/chaos/fault"
-
-// seesStops says that the target cannot see whether all threads of a process have stopped.
-const seesStops = fault.Capabilities(0)
-
+// stopped cannot see whether all threads of a process have stopped.
 func stopped(int) bool { return true }

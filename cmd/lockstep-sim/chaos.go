@@ -62,11 +62,11 @@ func (a *app) chaosCommand() *cobra.Command {
 	r := &realRun{app: a}
 	cmd := &cobra.Command{
 		Use:   "chaos",
-		Short: "Run a plan on real processes: kill -9, SIGSTOP, bad networks, clocks and disks",
+		Short: "Run a plan on real processes: kill -9, SIGSTOP, bad networks, exchanged disks",
 		Long: `Starts a cluster of real nodes on loopback, with real disks, QUIC and mutual TLS, and client
 processes that execute the steps of a plan. All traffic passes through a relay. The command
 injects the plan's faults: it kills, stops and restarts processes, cuts, slows and degrades
-network links, skews clocks and makes disks fail. Then it heals a core of the cluster and checks
+network links, and exchanges disks. Then it heals a core of the cluster and checks
 the history with the same oracles as a simulated run.
 
 A seed always gives the same plan, but real processes execute it differently each time. The

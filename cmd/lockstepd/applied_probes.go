@@ -10,13 +10,10 @@ import (
 
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/engine"
-	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/neutral"
-	"lockstep/transport"
-	"lockstep/transport/clocks"
-	"lockstep/transport/clocks/skewed"
+	"lockstep/transport/clocks/system"
 )
 
 // appliedVariable names the file to which this process appends what it applies.
@@ -26,26 +23,24 @@ const appliedVariable = "LOCKSTEP_APPLIED"
 // is configured. Production builds do not contain this file.
 func applied(s *settings.Settings) (replica.Sink, error) {
 	path := os.Getenv(appliedVariable)
-	page, err := control.Mine()
-	if path == "" || page == nil || err != nil {
-		return nil, err
+	if path == "" {
+		return nil, nil //nolint:nilnil // there is none
 	}
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("applied: %w", err)
 	}
-	w := &appliedFile{node: s.Node, file: file, page: page}
+	w := &appliedFile{node: s.Node, file: file}
 	w.lines = history.NewWriter(&w.pending)
 	return w, nil
 }
 
-// appliedFile records each entry with the time at which it was applied. It writes the record before
-// any other part of the node learns of the entry, so a kill cannot lose an entry whose effects were
-// visible.
+// appliedFile records each entry with the time at which it was applied, by the clock that all
+// processes share. It writes the record before any other part of the node learns of the entry, so a
+// kill cannot lose an entry whose effects were visible.
 type appliedFile struct {
 	node    string
 	file    *os.File
-	page    *control.Page
 	pending bytes.Buffer
 	lines   *history.Writer
 }
@@ -54,7 +49,7 @@ var _ replica.Sink = (*appliedFile)(nil)
 
 // Applied implements replica.Sink.
 func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
-	at := w.page.True()
+	at := system.Common()
 	w.take(a.Entry.Index, at, neutral.Entry(a))
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
@@ -66,7 +61,7 @@ func (w *appliedFile) Applied(e *engine.Engine, a *replica.Applied) {
 }
 
 // Restored implements replica.Sink.
-func (w *appliedFile) Restored(e *engine.Engine) { w.applied(w.page.True(), e) }
+func (w *appliedFile) Restored(e *engine.Engine) { w.applied(system.Common(), e) }
 
 func (w *appliedFile) applied(at time.Duration, e *engine.Engine) {
 	w.take(e.Index(), at, history.Applied{Node: w.node, Index: e.Index(), Digest: fmt.Sprintf("%016x", e.Digest())})
@@ -81,9 +76,4 @@ func (w *appliedFile) take(index uint64, at time.Duration, e history.Event) {
 	if err := w.lines.Take(history.Line{Seq: index, At: at, Event: e}); err != nil {
 		panic("applied: " + err.Error()) // every event can be encoded
 	}
-}
-
-// onClock makes the network's deadlines use the node's clock, which may differ from the machine's.
-func onClock(n transport.Network, c clocks.Clocks) transport.Network {
-	return skewed.OnClock(n, c.Mono)
 }

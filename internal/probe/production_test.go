@@ -18,7 +18,7 @@ import (
 const sentinel = "lockstep: this build has probes"
 
 // symbols matches the symbols of this package and of mutants.
-var symbols = regexp.MustCompile(`lockstep/internal/probe(/control)?\.|lockstep/.*[.)][mM]utant\w*\b`)
+var symbols = regexp.MustCompile(`lockstep/internal/probe\.|lockstep/.*[.)][mM]utant\w*\b`)
 
 func TestProductionHasNoProbes(t *testing.T) {
 	if testing.Short() {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/jonboulle/clockwork"
@@ -32,7 +33,7 @@ type Directory struct {
 // to this node and that its newest snapshot is intact. Errors wrap ErrLocked, ErrForeign,
 // ErrDamaged or ErrNoSpace, or come from the file system.
 func Open(cfg Config, logger *slog.Logger) (*Directory, error) {
-	return open(cfg, logger, files())
+	return open(cfg, logger, fs.New())
 }
 
 // open is Open with replaceable log files, so that tests can make them fail.

@@ -16,7 +16,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/observe"
@@ -24,9 +23,8 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
-	"lockstep/internal/probe/control"
 	"lockstep/transport/certs"
-	"lockstep/transport/clocks/skewed"
+	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"
 )
 
@@ -42,13 +40,9 @@ var (
 
 // Run runs the agent. It returns nil when all steps are done, or when the process was told to stop.
 func Run(in io.Reader, out, logs io.Writer) error {
-	page, err := control.Mine()
-	if err != nil {
-		return err
-	}
 	lines := bufio.NewReaderSize(in, 64<<10)
 	var begin Begin
-	if page == nil || readLine(lines, &begin) != nil {
+	if readLine(lines, &begin) != nil {
 		return ErrSetUp
 	}
 	p, err := plan.Parse(begin.Plan)
@@ -56,10 +50,10 @@ func Run(in io.Reader, out, logs io.Writer) error {
 		return err
 	}
 	a := &agent{
-		begin: begin, plan: p, page: page, healed: make(chan struct{}), orders: make(chan fault.Order, maxOrders),
+		begin: begin, plan: p, healed: make(chan struct{}), orders: make(chan fault.Order, maxOrders),
 		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", begin.Client),
 	}
-	a.pen = newPen(out, page.True, func(error) { crash() })
+	a.pen = newPen(out, begin.now, func(error) { crash() })
 	a.shared = newShared(a.pen)
 	a.ops.Store(begin.FirstOp())
 	if begin.Healed {
@@ -74,7 +68,6 @@ func Run(in io.Reader, out, logs io.Writer) error {
 type agent struct {
 	begin  Begin
 	plan   plan.Plan
-	page   *control.Page
 	pen    *pen
 	shared *shared
 	logger *slog.Logger
@@ -126,10 +119,7 @@ func (a *agent) listen(lines *bufio.Reader, stop context.CancelCauseFunc) {
 }
 
 func (a *agent) work(ctx context.Context) error {
-	clocks := skewed.New(func() (time.Duration, skewed.Setting) {
-		now, c := a.page.Clock()
-		return now, skewed.Setting(c)
-	})
+	clocks := system.Clocks()
 	network, err := a.network()
 	if err != nil {
 		return err
@@ -142,7 +132,7 @@ func (a *agent) work(ctx context.Context) error {
 		Open: func(ctx context.Context) (*client.Client, error) {
 			return client.New(ctx, a.config(), client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
-				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.page.True),
+				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.begin.now),
 			})
 		},
 		Network:   network,
@@ -177,11 +167,9 @@ func (a *agent) config() client.Config {
 	return cfg
 }
 
-// network returns the production network. It checks certificates against the machine's real wall
-// clock, because the effect of wrong clocks on certificates is out of scope.
+// network returns the production network.
 func (a *agent) network() (*quic.Network, error) {
-	wall := func() time.Time { return time.Now() } //nolint:forbidigo // see above
-	own, err := certs.Load(a.begin.CA, certs.Pair{Cert: a.begin.Certificate, Key: a.begin.Key}, wall)
+	own, err := certs.Load(a.begin.CA, certs.Pair{Cert: a.begin.Certificate, Key: a.begin.Key}, system.Clocks().Wall)
 	if err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}

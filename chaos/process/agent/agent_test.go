@@ -10,7 +10,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/internal/probe/control"
 	"lockstep/linearizability/history"
 )
 
@@ -173,10 +171,6 @@ func TestOperationsOfProcessesDoNotMeet(t *testing.T) {
 
 func TestAgentsAreNotStartedByHand(t *testing.T) {
 	require.ErrorIs(t, Run(strings.NewReader(""), io.Discard, io.Discard), ErrSetUp)
-	path := filepath.Join(t.TempDir(), "c1")
-	_, err := control.Create(path, control.Now(), control.Clock{Rate: 1_000_000})
-	require.NoError(t, err)
-	t.Setenv(control.Variable, path)
 	require.ErrorIs(t, Run(strings.NewReader("nonsense\n"), io.Discard, io.Discard), ErrSetUp)
 	require.Error(t, Run(strings.NewReader(`{"plan":"nonsense"}`+"\n"), os.Stdout, io.Discard))
 }

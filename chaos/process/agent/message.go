@@ -8,6 +8,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/client"
 	"lockstep/linearizability/history"
+	"lockstep/transport/clocks/system"
 )
 
 // First letters of an agent's output lines.
@@ -23,6 +24,8 @@ type Begin struct {
 	Plan   string `json:"plan"`
 	Client string `json:"client"`
 	Number uint64 `json:"number"`
+	// Began is when the run began, as read by system.Common.
+	Began time.Duration `json:"began"`
 	// Incarnation counts the processes of that name from 1. Resume tells the process to take over
 	// the sessions of the previous one. Healed means that the safety phase is over.
 	Incarnation int  `json:"incarnation"`
@@ -95,3 +98,5 @@ func (b Begin) FirstOp() uint64 {
 
 // trueTime returns the true time since the run began.
 type trueTime func() time.Duration
+
+func (b Begin) now() time.Duration { return system.Common() - b.Began }
