@@ -8,7 +8,8 @@ import (
 
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
-	"lockstep/transport/clocks/skewed"
+	"lockstep/sim/clock"
+	"lockstep/sim/gate"
 )
 
 // exclusive checks that no two clients considered incompatible grants valid at the same moment, and
@@ -67,9 +68,7 @@ func TestSlowClockBreaksExclusion(t *testing.T) {
 		step c1/w1 acquire path=/a keep=20s
 		step c2/w1 think=1s acquire path=/a keep=1s
 	`, func(w *world) {
-		w.clocks["c1"] = skewed.New(func() (time.Duration, skewed.Setting) {
-			return w.now(), skewed.Setting{Rate: skewed.Million / 2}
-		})
+		w.clocks["c1"] = clock.NewProcess(clock.NewTrue(), clock.Million/2, 0).Clocks(gate.New())
 		c1 := w.start("c1", false)
 		w.start("c2", false)
 		w.pass(2 * time.Second)

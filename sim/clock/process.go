@@ -9,7 +9,6 @@ import (
 
 	"lockstep/sim/gate"
 	"lockstep/transport/clocks"
-	"lockstep/transport/clocks/skewed"
 )
 
 // epoch is the reading of a wall clock without offset when the world begins.
@@ -35,7 +34,7 @@ type Process struct {
 
 	mu sync.Mutex
 	// setting has the rate 0 while the machine is suspended, and rate otherwise.
-	setting skewed.Setting
+	setting setting
 	rate    int64
 	// suspendedAt is when the machine was suspended.
 	suspendedAt time.Duration
@@ -51,37 +50,18 @@ type Process struct {
 // has the rate 1,000,000. The wall clock is ahead by offset.
 func NewProcess(w *True, rate int64, offset time.Duration) *Process {
 	wall := time.Duration(epoch.UnixNano()) + offset
-	return &Process{world: w, rate: rate, setting: skewed.Setting{Since: w.Now(), Rate: rate, Wall: wall}}
+	return &Process{world: w, rate: rate, setting: setting{Since: w.Now(), Rate: rate, Wall: wall}}
 }
 
 // Clocks returns the clocks for a process on this machine. Their calls pass the gate.
 func (p *Process) Clocks(g *gate.Gate) clocks.Clocks {
-	read := func() (time.Duration, skewed.Setting) {
-		g.Pass()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.world.Now(), p.setting
-	}
-	c := skewed.NewWithTimers(read, func(d, every time.Duration, f func()) clockwork.Timer { return p.start(g, d, every, f) })
-	c.Mono = &mono{c.Mono, p}
-	return c
+	m := &mono{p, g}
+	return clocks.Clocks{Mono: m, Boot: m.boot, Wall: m.wall}
 }
 
 // Ungated returns the machine's monotonic clock for users outside its processes, such as its
 // network. The clock can be read whether or not a process runs.
 func (p *Process) Ungated() clockwork.Clock { return p.Clocks(gate.New()).Mono }
-
-// mono is the monotonic clock as seen by one process.
-type mono struct {
-	clockwork.Clock
-	machine *Process
-}
-
-// Since returns the time elapsed since t.
-func (m *mono) Since(t time.Time) time.Duration {
-	m.machine.preempt()
-	return m.Clock.Since(t)
-}
 
 // Rate returns the rate of the clocks, in parts per million of true time.
 func (p *Process) Rate() int64 {
@@ -143,18 +123,18 @@ func (p *Process) Wake() {
 	if !p.suspended {
 		return
 	}
-	p.setting.Ahead += skewed.Scale(p.world.Now()-p.suspendedAt, p.rate, skewed.Million)
+	p.setting.Ahead += Scale(p.world.Now()-p.suspendedAt, p.rate, Million)
 	p.suspended = false
 	p.turn(p.rate)
 }
 
 // turn changes the rate and rearms all timers. The caller holds mu.
 func (p *Process) turn(rate int64) {
-	p.setting = p.setting.Turned(p.world.Now(), rate)
+	p.setting = p.setting.turned(p.world.Now(), rate)
 	for e := p.timers.Front(); e != nil; e = e.Next() {
 		e.Value.(*timer).arm()
 	}
 }
 
 // now returns the reading of the monotonic clock. The caller holds mu.
-func (p *Process) now() time.Time { return p.setting.Reading(p.world.Now()) }
+func (p *Process) now() time.Time { return p.setting.reading(p.world.Now()) }

@@ -28,7 +28,8 @@ type timer struct {
 
 var _ clockwork.Timer = (*timer)(nil)
 
-// start starts a timer for the process with the gate g, as skewed.Start does.
+// start starts a timer for the process with the gate g. The timer fires after d and then, unless
+// every is 0, after each every. It calls f in its own goroutine or, if f is nil, sends the time.
 func (p *Process) start(g *gate.Gate, d, every time.Duration, f func()) clockwork.Timer {
 	g.Pass()
 	t := &timer{machine: p, gate: g, every: every, f: f, c: make(chan time.Time, 1)}
@@ -91,7 +92,7 @@ func (t *timer) stop() bool {
 
 // arm sets the world's timer to the time at which the monotonic clock reaches due.
 func (t *timer) arm() {
-	wait := t.machine.setting.Wait(t.machine.world.Now(), t.due)
+	wait := t.machine.setting.wait(t.machine.world.Now(), t.due)
 	if t.alarm == nil {
 		t.alarm = time.AfterFunc(wait, t.ring) //nolint:forbidigo // the guest's timers are the world's
 		return

@@ -12,7 +12,6 @@ import (
 	"lockstep/sim/clock"
 	"lockstep/transport"
 	"lockstep/transport/certs"
-	"lockstep/transport/clocks/skewed"
 	"lockstep/transport/quic"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
@@ -87,7 +86,7 @@ func onClocksOf(clocks *clock.Process, net *quic.Network) transport.Network {
 	return struct {
 		transport.Network
 		io.Closer
-	}{skewed.OnClock(net, clocks.Ungated()), net}
+	}{clock.OnClock(net, clocks.Ungated()), net}
 }
 
 // overDatagrams returns the production network of one process.

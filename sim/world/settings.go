@@ -9,8 +9,8 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
+	"lockstep/sim/clock"
 	"lockstep/sim/disk"
-	"lockstep/transport/clocks/skewed"
 	"lockstep/transport/simnet"
 )
 
@@ -141,4 +141,4 @@ func diskConfig(s plan.Settings) disk.Config {
 
 // onClock returns the true time in which a clock that runs at rate, in parts per million, advances
 // by d.
-func onClock(d time.Duration, rate int64) time.Duration { return skewed.Scale(d, skewed.Million, rate) }
+func onClock(d time.Duration, rate int64) time.Duration { return clock.Scale(d, clock.Million, rate) }

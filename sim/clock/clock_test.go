@@ -1,7 +1,6 @@
-package skewed
+package clock
 
 import (
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,50 +8,29 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/sim/gate"
 	"lockstep/transport"
 	"lockstep/transport/clocks"
 )
 
-// hand sets clocks that run on virtual time.
-type hand struct {
-	began time.Time
-
-	mu sync.Mutex
-	s  Setting
-}
-
-func (h *hand) read() (time.Duration, Setting) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.now(), h.s
-}
-
-func (h *hand) now() time.Duration { return time.Since(h.began) } //nolint:forbidigo // virtual time
-
-func (h *hand) set(change func(now time.Duration, s Setting) Setting) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.s = change(h.now(), h.s)
-}
-
-func inTime(t *testing.T, rate int64, do func(t *testing.T, h *hand, c clocks.Clocks)) {
+func inTime(t *testing.T, rate int64, do func(t *testing.T, p *Process, c clocks.Clocks)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := &hand{began: time.Now(), s: Setting{Rate: rate, Wall: time.Hour}} //nolint:forbidigo // virtual time
-		do(t, h, New(h.read))
+		p := NewProcess(NewTrue(), rate, time.Hour)
+		do(t, p, p.Clocks(gate.New()))
 	})
 }
 
 func pass(d time.Duration) { time.Sleep(d) } //nolint:forbidigo // virtual time
 
 func TestClocksGoAtTheirRate(t *testing.T) {
-	inTime(t, 1_010_000, func(t *testing.T, h *hand, c clocks.Clocks) {
+	inTime(t, 1_010_000, func(t *testing.T, p *Process, c clocks.Clocks) {
 		mono, boot, wall := c.Mono.Now(), c.Boot(), c.Wall()
 		pass(100 * time.Second)
 		assert.Equal(t, 101*time.Second, c.Mono.Since(mono))
 		assert.Equal(t, 101*time.Second, c.Boot()-boot)
 		assert.Equal(t, 101*time.Second, c.Wall().Sub(wall))
-		h.set(func(now time.Duration, s Setting) Setting { return s.Turned(now, Million/2) })
+		p.SetRate(Million / 2)
 		assert.Equal(t, 101*time.Second, c.Mono.Since(mono), "it does not jump")
 		pass(100 * time.Second)
 		assert.Equal(t, 151*time.Second, c.Mono.Since(mono))
@@ -60,41 +38,40 @@ func TestClocksGoAtTheirRate(t *testing.T) {
 }
 
 func TestSuspensionAndJumps(t *testing.T) {
-	inTime(t, Million, func(t *testing.T, h *hand, c clocks.Clocks) {
+	inTime(t, Million, func(t *testing.T, p *Process, c clocks.Clocks) {
 		mono, boot, wall := c.Mono.Now(), c.Boot(), c.Wall()
-		from := h.now()
+		p.Suspend()
 		pass(10 * time.Second)
-		h.set(func(now time.Duration, s Setting) Setting { return s.Slept(from, now) })
+		p.Wake()
 		assert.Zero(t, c.Mono.Since(mono))
 		assert.Equal(t, 10*time.Second, c.Boot()-boot)
 		assert.Equal(t, 10*time.Second, c.Wall().Sub(wall))
-		h.set(func(_ time.Duration, s Setting) Setting { s.Wall -= time.Minute; return s })
+		p.JumpWall(-time.Minute)
 		assert.Equal(t, -50*time.Second, c.Wall().Sub(wall))
 		assert.Zero(t, c.Mono.Since(mono))
 	})
 }
 
-// TestTimersGoByTheirClock checks that timers never fire early, and at most slightly late when the
-// clock's rate changes.
+// TestTimersGoByTheirClock checks that timers fire on time when the clock's rate changes.
 func TestTimersGoByTheirClock(t *testing.T) {
-	inTime(t, Million, func(t *testing.T, h *hand, c clocks.Clocks) {
-		began := h.now()
+	inTime(t, Million, func(t *testing.T, p *Process, c clocks.Clocks) {
+		began := p.world.Now()
 		timer := c.Mono.NewTimer(10 * time.Second)
 		pass(time.Second)
-		h.set(func(now time.Duration, s Setting) Setting { return s.Turned(now, 3*Million) })
+		p.SetRate(3 * Million)
 		shown := <-timer.Chan()
-		assert.InDelta(t, 4, (h.now() - began).Seconds(), longestNap.Seconds())
-		assert.GreaterOrEqual(t, shown.Sub(epoch), 10*time.Second)
-		began = h.now()
+		assert.InDelta(t, 4, (p.world.Now() - began).Seconds(), 0.001)
+		assert.GreaterOrEqual(t, shown.Sub(origin), 10*time.Second)
+		began = p.world.Now()
 		done := make(chan struct{})
 		c.Mono.AfterFunc(3*time.Second, func() { close(done) })
 		<-done
-		assert.InDelta(t, 1, (h.now() - began).Seconds(), 0.001)
+		assert.InDelta(t, 1, (p.world.Now() - began).Seconds(), 0.001)
 	})
 }
 
 func TestTimersStopAndStartAgain(t *testing.T) {
-	inTime(t, Million, func(t *testing.T, h *hand, c clocks.Clocks) {
+	inTime(t, Million, func(t *testing.T, p *Process, c clocks.Clocks) {
 		timer := c.Mono.NewTimer(time.Second)
 		assert.True(t, timer.Stop())
 		assert.False(t, timer.Stop())
@@ -106,18 +83,18 @@ func TestTimersStopAndStartAgain(t *testing.T) {
 		}
 		assert.False(t, timer.Reset(time.Second))
 		<-timer.Chan()
-		assert.Equal(t, 3*time.Second, h.now())
+		assert.Equal(t, 3*time.Second, p.world.Now().Truncate(time.Microsecond))
 		ticker := c.Mono.NewTicker(time.Second)
 		for range 3 {
 			<-ticker.Chan()
 		}
-		assert.Equal(t, 6*time.Second, h.now())
+		assert.Equal(t, 6*time.Second, p.world.Now().Truncate(time.Microsecond))
 		ticker.Reset(2 * time.Second)
 		<-ticker.Chan()
-		assert.Equal(t, 8*time.Second, h.now())
+		assert.Equal(t, 8*time.Second, p.world.Now().Truncate(time.Microsecond))
 		ticker.Stop()
 		c.Mono.Sleep(time.Second)
-		assert.Equal(t, 9*time.Second, h.now())
+		assert.Equal(t, 9*time.Second, p.world.Now().Truncate(time.Microsecond))
 	})
 }
 
@@ -131,7 +108,7 @@ func (d *deadlined) SetReadDeadline(t time.Time) error  { d.read = t; return nil
 func (d *deadlined) SetWriteDeadline(t time.Time) error { d.write = t; return nil }
 
 func TestDeadlinesAreOnTheClock(t *testing.T) {
-	inTime(t, Million, func(t *testing.T, _ *hand, c clocks.Clocks) {
+	inTime(t, Million, func(t *testing.T, _ *Process, c clocks.Clocks) {
 		inner := new(deadlined)
 		n := OnClock(nil, c.Mono).(*network)
 		s := &stream{inner, n.deadlines}

@@ -1,4 +1,4 @@
-package skewed
+package clock
 
 import (
 	"context"
