@@ -201,7 +201,7 @@ sim: build guest ## play 20 random seeds under faults (SEED=n replays one, SEEDS
 	@$(SIM) $(ONE_OR_MANY)
 
 .PHONY: sim-full
-sim-full: build guest ## the same with QUIC over datagrams and raft-wal over files
+sim-full: build guest ## the same with QUIC over datagrams
 	@$(SIM) $(ONE_OR_MANY) --full
 
 # Fuzzers and property tests draw at random, too: the gate plays what they found before.

@@ -65,7 +65,7 @@ function drawn(missing) {
   const flags = [];
   for (const datagrams of [true, false]) {
     const of = missing.filter((k) => k.datagrams === datagrams).map((k) => k.name);
-    while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), ...(datagrams ? ['--network', 'datagrams'] : [])]);
+    while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), ...(datagrams ? ['--full'] : [])]);
   }
   return flags.length > 0 ? flags : [[], []];
 }

@@ -21,10 +21,8 @@ type Limits struct {
 	// Can lists the target's capabilities; 0 means all. Draw omits kinds of faults that need
 	// others.
 	Can fault.Capabilities
-	// Network and Storage force a simulation depth. With 0, the network carries streams and the
-	// storage depth is random.
+	// Network forces a simulation depth. With 0, the network carries streams.
 	Network NetworkDepth
-	Storage StorageDepth
 	// Kinds are the kinds of faults to draw from; nil means all. If Kinds is set, the plan contains
 	// each of them that is possible.
 	Kinds []string
@@ -104,7 +102,7 @@ func Draw(seed uint64, limits Limits) Plan {
 	case SceneFailover:
 		d.failover()
 	}
-	d.depths()
+	d.depth()
 	if limits.Duration > 0 {
 		d.plan.Settings.Duration = limits.Duration
 	}
@@ -145,19 +143,13 @@ func (d *drawing) idle() {
 	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: newAction("open")}}}}
 }
 
-// depths sets the forced simulation depths and draws the others.
-func (d *drawing) depths() {
-	s := &d.plan.Settings
+// depth sets the forced depth of the network. It draws the log's segments for all seeds with
+// datagrams, and for one in four of the others.
+func (d *drawing) depth() {
 	if d.limits.Network != 0 {
-		s.Network = d.limits.Network
+		d.plan.Settings.Network = d.limits.Network
 	}
-	switch {
-	case d.limits.Storage != 0:
-		s.Storage = d.limits.Storage
-	case d.limits.Scene == SceneMixed && random.OneIn(random.New(d.seed, random.DrawCluster, 1), 4):
-		s.Storage = WAL
-	}
-	if s.Storage == WAL && d.limits.Scene == SceneMixed {
+	if d.limits.Scene == SceneMixed && (d.limits.Network == Datagrams || random.OneIn(random.New(d.seed, random.DrawCluster, 1), 4)) {
 		d.segments(random.New(d.seed, random.DrawCluster, 2))
 	}
 }

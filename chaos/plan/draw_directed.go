@@ -72,7 +72,6 @@ func (d *drawing) add(text string) {
 	s := &d.plan.Settings
 	*s = with.Settings
 	s.Duration = cmp.Or(d.limits.Duration, max(s.Duration, before.Settings.Duration))
-	s.Storage = cmp.Or(d.limits.Storage, s.Storage)
 	s.bearable()
 	if !possible(with.Faults, d.plan.Cluster()) {
 		s.Voters = DefaultSettings().Voters

@@ -25,7 +25,6 @@ func genLimits() *rapid.Generator[Limits] {
 			Duration:    rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
 			Can:         fault.Capabilities(rapid.Uint32().Draw(t, "can")) & fault.EverythingCan,
 			Network:     NetworkDepth(rapid.IntRange(0, 2).Draw(t, "network")),
-			Storage:     StorageDepth(rapid.IntRange(0, 2).Draw(t, "storage")),
 			Calm:        rapid.Bool().Draw(t, "calm"),
 			MostClients: rapid.IntRange(0, 8).Draw(t, "clients"),
 			MostRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
@@ -47,9 +46,6 @@ func TestProp_DrawnPlansAreValid(t *testing.T) {
 		}
 		if limits.Network > 0 {
 			require.Equal(t, limits.Network, p.Settings.Network)
-		}
-		if limits.Storage > 0 {
-			require.Equal(t, limits.Storage, p.Settings.Storage)
 		}
 		if limits.Calm {
 			require.Empty(t, p.Faults)

@@ -30,9 +30,8 @@ type Settings struct {
 	// adds them.
 	Voters, Nonvoters, Spares int
 
-	// Network is the simulation depth of the network, Storage that of the disks.
+	// Network is the simulation depth of the network.
 	Network NetworkDepth
-	Storage StorageDepth
 	// Latency is the one-way delay, and Jitter the largest random addition. Bandwidth is in bytes a
 	// second for each direction; 0 means unlimited.
 	Latency, Jitter time.Duration
@@ -44,7 +43,7 @@ type Settings struct {
 	// IdleTimeout, HandshakeTimeout, StreamWindow and MaxStreams configure the transport.
 	IdleTimeout, HandshakeTimeout time.Duration
 	StreamWindow, MaxStreams      int
-	// Segment is the size of a log segment in bytes, if Storage has segments.
+	// Segment is the size of a log segment in bytes.
 	Segment int
 	// SyncTime is the duration of a sync on a healthy disk.
 	SyncTime time.Duration
@@ -95,16 +94,6 @@ const (
 	Datagrams NetworkDepth = 2
 )
 
-// StorageDepth is the level of detail at which disks are simulated.
-type StorageDepth uint8
-
-const (
-	// Simple simulates stores of log entries.
-	Simple StorageDepth = 1
-	// WAL runs the production log on a simulated file system.
-	WAL StorageDepth = 2
-)
-
 // Grace is the share of a TTL that is the grace period: a percentage from 2 to 90, GraceDefault, or
 // GraceSmallest.
 type Grace int
@@ -117,16 +106,10 @@ const (
 	GraceSmallest Grace = 1
 )
 
-var (
-	networkDepths = []string{Streams: "streams", Datagrams: "datagrams"}
-	storageDepths = []string{Simple: "simple", WAL: "wal"}
-)
+var networkDepths = []string{Streams: "streams", Datagrams: "datagrams"}
 
 // String returns the name of the depth.
 func (d NetworkDepth) String() string { return field.NameOf(d, networkDepths) }
-
-// String returns the name of the depth.
-func (d StorageDepth) String() string { return field.NameOf(d, storageDepths) }
 
 // ElectionTimeout returns the election timeout: Election percent of HeartbeatTimeout.
 func (s Settings) ElectionTimeout() time.Duration { return percentOf(s.HeartbeatTimeout, s.Election) }

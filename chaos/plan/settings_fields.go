@@ -36,7 +36,6 @@ func (s *Settings) fields() []field.Field {
 		field.Count("spares", &s.Spares, 0, 3, 0),
 
 		field.OneOf("network", &s.Network, networkDepths, Streams),
-		field.OneOf("storage", &s.Storage, storageDepths, Simple),
 		field.Duration("latency", &s.Latency, 0, 2*sec, ms),
 		field.Duration("jitter", &s.Jitter, 0, 2*sec, 0),
 		field.Count("bandwidth", &s.Bandwidth, 0, 1<<40, 0),

@@ -20,16 +20,15 @@ var targets = []struct {
 	name    string
 	scene   plan.Scene
 	network plan.NetworkDepth
-	storage plan.StorageDepth
 	// virtual is the duration of a run; 0: set by the scene.
 	virtual time.Duration
 	// least is the required number of virtual seconds, or of operations, per real second.
 	least float64
 }{
-	{"idle, streams", plan.SceneIdle, plan.Streams, plan.Simple, time.Hour, 300},
-	{"idle, datagrams and wal", plan.SceneIdle, plan.Datagrams, plan.WAL, 0, 20},
-	{"load, streams", plan.SceneLoad, plan.Streams, plan.Simple, 2 * time.Second, 500},
-	{"load, datagrams and wal", plan.SceneLoad, plan.Datagrams, plan.WAL, time.Second, 100},
+	{"idle, streams", plan.SceneIdle, plan.Streams, time.Hour, 300},
+	{"idle, datagrams", plan.SceneIdle, plan.Datagrams, 0, 20},
+	{"load, streams", plan.SceneLoad, plan.Streams, 2 * time.Second, 500},
+	{"load, datagrams", plan.SceneLoad, plan.Datagrams, time.Second, 100},
 }
 
 // mostShare is the maximum share of a run's real time that the WIT oracle may take.
@@ -97,7 +96,7 @@ by its target. Other load on the machine lowers the figures.`,
 func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
-		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Network: t.network, Storage: t.storage, Duration: t.virtual}}
+		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Network: t.network, Duration: t.virtual}}
 		var all []measured
 		for seed := range uint64(runs) {
 			j, err := play(cmd.Context(), recipe.Draw(seed+1), judge.Options{SmallIsFine: true})

@@ -26,7 +26,6 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"typo in a flag", "swarm --seds 3", `no such flag: --seds (did you mean "--seeds"?)`},
 		{"typo in a scene", "draw --seed 1 --scene lood", `did you mean "load"?`},
 		{"typo in a kind", "draw --seed 1 --kinds zombi", `did you mean "zombie"?`},
-		{"typo in a depth", "draw --seed 1 --network datagram", `did you mean "datagrams"?`},
 		{"unknown bug", "draw --seed 1 --with-mutant M99", `unknown name "M99"`},
 		{"unknown mutant", "draw --seed 1 --mutant M99", `unknown mutant "M99"`},
 		{"unknown oracle", "draw --seed 1 --silent WAT", `did you mean "WATCH"?`},

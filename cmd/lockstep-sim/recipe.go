@@ -17,20 +17,18 @@ import (
 
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
-	full, calm              bool
-	network, storage, scene string
-	duration                time.Duration
-	kinds, mutants, silent  []string
-	clients, rate, steps    int
-	mutant                  string
+	full, calm             bool
+	scene                  string
+	duration               time.Duration
+	kinds, mutants, silent []string
+	clients, rate, steps   int
+	mutant                 string
 }
 
 func drawn(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
 	flags := cmd.Flags()
-	flags.BoolVar(&r.full, "full", false, "use the production transport over simulated datagrams, and the production log over simulated files")
-	flags.StringVar(&r.network, "network", "", "simulated network: streams, datagrams (default streams)")
-	flags.StringVar(&r.storage, "storage", "", "simulated storage: simple, wal (default: chosen by the seed)")
+	flags.BoolVar(&r.full, "full", false, "use the production transport over simulated datagrams")
 	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default mixed)")
 	flags.DurationVar(&r.duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
 	flags.StringSliceVar(&r.kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
@@ -42,7 +40,7 @@ func drawn(cmd *cobra.Command) *recipeFlags {
 	flags.IntVar(&r.steps, "steps", 0, "maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
 	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
-		"network": {"streams", "datagrams"}, "storage": {"simple", "wal"}, "scene": scenes(),
+		"scene": scenes(),
 		"kinds": kindNames(), "with-mutant": mutantNames(), "mutant": mutantNames(), "silent": catalog.Oracles(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
@@ -71,22 +69,13 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	recipe := swarm.Recipe{Mutants: r.mutants, Silent: r.silent, Steps: r.steps}
 	l := &recipe.Limits
 	if r.full {
-		*l = swarm.FullDepth()
+		l.Network = plan.Datagrams
 	}
 	l.Duration, l.Kinds, l.Calm, l.MostClients, l.MostRate = r.duration, r.kinds, r.calm, r.clients, r.rate
-	for flag, c := range map[string]struct {
-		text string
-		set  func(string) error
-	}{
-		"scene":   {r.scene, func(s string) (err error) { l.Scene, err = plan.ParseScene(s); return err }},
-		"network": {r.network, oneOf(&l.Network, plan.Streams, plan.Datagrams)},
-		"storage": {r.storage, oneOf(&l.Storage, plan.Simple, plan.WAL)},
-	} {
-		if c.text == "" {
-			continue
-		}
-		if err := c.set(c.text); err != nil {
-			return swarm.Recipe{}, usage("%s: --%s: %w", cmd.CommandPath(), flag, err)
+	if r.scene != "" {
+		var err error
+		if l.Scene, err = plan.ParseScene(r.scene); err != nil {
+			return swarm.Recipe{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}
 	return recipe, nil
@@ -99,7 +88,7 @@ func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 	if err != nil {
 		return swarm.Recipe{}, usage("%s: --mutant: %w", cmd.CommandPath(), err)
 	}
-	for _, flag := range []string{"full", "network", "storage", "scene", "time", "kinds", "calm", "clients", "rate", "with-mutant"} {
+	for _, flag := range []string{"full", "scene", "time", "kinds", "calm", "clients", "rate", "with-mutant"} {
 		if cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --mutant already sets --%s: leave out one of them", cmd.CommandPath(), flag)
 		}
@@ -107,21 +96,6 @@ func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 	recipe := mutants.RecipeOf(mutant.Name)
 	recipe.Silent, recipe.Steps = r.silent, r.steps
 	return recipe, nil
-}
-
-// oneOf returns a function that sets a value by its name.
-func oneOf[T interface{ String() string }](at *T, all ...T) func(string) error {
-	return func(text string) error {
-		var names []string
-		for _, v := range all {
-			if v.String() == text {
-				*at = v
-				return nil
-			}
-			names = append(names, v.String())
-		}
-		return usage("%q is not one of %s%s", text, strings.Join(names, ", "), suggest.Ask(text, names))
-	}
 }
 
 // known returns an error for the first word that is not a known name.

@@ -10,27 +10,25 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	for _, depth := range []Depth{Simple, Full} {
-		for _, kind := range []Crash{CrashLoses, CrashTears, CrashKeeps} {
-			t.Run(depth.String()+"/"+kind.String(), func(t *testing.T) {
-				storetest.Run(t, func(t *testing.T) storetest.Bed {
-					t.Helper()
-					b := newBed(t, Config{Depth: depth, SegmentSize: 8 << 10})
-					b.OnCrash(kind)
-					var l *Life
-					return storetest.Bed{
-						Open: func(*testing.T) raftwire.Stores {
-							l = b.open()
-							return l.Stores()
-						},
-						Close: func(t *testing.T) {
-							t.Helper()
-							require.NoError(t, l.Close())
-						},
-						Crash: func(*testing.T) { b.Crash() },
-					}
-				})
+	for _, kind := range []Crash{CrashLoses, CrashTears, CrashKeeps} {
+		t.Run(kind.String(), func(t *testing.T) {
+			storetest.Run(t, func(t *testing.T) storetest.Bed {
+				t.Helper()
+				b := newBed(t, Config{SegmentSize: 8 << 10})
+				b.OnCrash(kind)
+				var l *Life
+				return storetest.Bed{
+					Open: func(*testing.T) raftwire.Stores {
+						l = b.open()
+						return l.Stores()
+					},
+					Close: func(t *testing.T) {
+						t.Helper()
+						require.NoError(t, l.Close())
+					},
+					Crash: func(*testing.T) { b.Crash() },
+				}
 			})
-		}
+		})
 	}
 }

@@ -3,7 +3,7 @@ package disk
 import "bytes"
 
 // Contents is a copy of a disk's data. The zero Contents is that of a new disk.
-type Contents struct{ medium medium }
+type Contents struct{ medium *medium }
 
 // Copy copies the visible data, as a file system snapshot does.
 func (d *Disk) Copy() Contents {
@@ -13,8 +13,8 @@ func (d *Disk) Copy() Contents {
 	return Contents{from.copyTo(&device{cfg: d.device.cfg})}
 }
 
-// Exchange replaces the data on the disk with a copy of other contents of the same depth. No
-// process may have the disk open.
+// Exchange replaces the data on the disk with a copy of other contents. No process may have
+// the disk open.
 func (d *Disk) Exchange(c Contents) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -28,24 +28,21 @@ func (d *Disk) Exchange(c Contents) {
 }
 
 // on returns the data on the disk.
-func (d *Disk) on() medium {
+func (d *Disk) on() *medium {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.medium
 }
 
-func (s *simple) copyTo(dev *device) medium {
-	dev.used = s.seen.Size()
-	return &simple{device: dev, seen: s.seen.Clone(), durable: s.seen.Clone()}
-}
-
-func (f *full) copyTo(dev *device) medium {
-	c := newFull(dev)
-	for at, file := range f.names.seen {
+// copyTo copies the visible data to a medium of another device. The caller holds the mutexes of both
+// devices.
+func (m *medium) copyTo(dev *device) *medium {
+	c := newMedium(dev)
+	for at, file := range m.names.seen {
 		same := &inode{seen: bytes.Clone(file.seen), durable: bytes.Clone(file.seen), room: file.room}
 		c.names.seen[at], c.names.durable[at] = same, same
 	}
-	c.meta.seen, c.meta.durable = f.meta.seen.clone(), f.meta.seen.clone()
+	c.meta.seen, c.meta.durable = m.meta.seen.clone(), m.meta.seen.clone()
 	dev.used = c.size()
 	return c
 }

@@ -24,53 +24,51 @@ func seeded(t *testing.T, cfg Config, seed uint64) *bed {
 // TestACrashInTheMiddleOfAnAppend crashes before the sync ends. Acknowledged entries survive. The
 // kind of crash decides what happens to the others.
 func TestACrashInTheMiddleOfAnAppend(t *testing.T) {
-	for _, depth := range []Depth{Simple, Full} {
-		for kind, may := range map[Crash][]uint64{
-			CrashLoses: {5},
-			CrashKeeps: {9},
-			CrashTears: {5, 6, 7, 8, 9},
-		} {
-			t.Run(depth.String()+"/"+kind.String(), func(t *testing.T) {
-				seen := map[uint64]int{}
-				torn := uint64(0)
-				for seed := range uint64(60) {
-					synctest.Test(t, func(t *testing.T) {
-						b := seeded(t, Config{Depth: depth, SyncTime: time.Second}, seed)
-						b.OnCrash(kind)
-						log := b.open().Stores().Log
-						require.NoError(t, log.StoreLogs(entries(1, 5)))
-						ended := outcome(func() error { return log.StoreLogs(entries(6, 9)) })
-						mono.Sleep(500 * time.Millisecond)
-						b.Crash()
-						require.Equal(t, errEnded, <-ended)
-						l := b.open()
-						last := lastIndex(t, l)
-						require.Contains(t, may, last)
-						for index := uint64(1); index <= last; index++ {
-							var e raft.Log
-							require.NoError(t, l.Stores().Log.GetLog(index, &e))
-							require.Equal(t, entry(index).Data, e.Data)
-						}
-						seen[last]++
-						torn += b.Stats().Torn
-						b.Crash()
-					})
-				}
-				if kind == CrashTears {
-					require.Greater(t, len(seen), 1, "chance decides")
-					require.NotZero(t, torn, "some are torn")
-				}
-			})
-		}
+	for kind, may := range map[Crash][]uint64{
+		CrashLoses: {5},
+		CrashKeeps: {9},
+		CrashTears: {5, 6, 7, 8, 9},
+	} {
+		t.Run(kind.String(), func(t *testing.T) {
+			seen := map[uint64]int{}
+			torn := uint64(0)
+			for seed := range uint64(60) {
+				synctest.Test(t, func(t *testing.T) {
+					b := seeded(t, Config{SyncTime: time.Second}, seed)
+					b.OnCrash(kind)
+					log := b.open().Stores().Log
+					require.NoError(t, log.StoreLogs(entries(1, 5)))
+					ended := outcome(func() error { return log.StoreLogs(entries(6, 9)) })
+					mono.Sleep(500 * time.Millisecond)
+					b.Crash()
+					require.Equal(t, errEnded, <-ended)
+					l := b.open()
+					last := lastIndex(t, l)
+					require.Contains(t, may, last)
+					for index := uint64(1); index <= last; index++ {
+						var e raft.Log
+						require.NoError(t, l.Stores().Log.GetLog(index, &e))
+						require.Equal(t, entry(index).Data, e.Data)
+					}
+					seen[last]++
+					torn += b.Stats().Torn
+					b.Crash()
+				})
+			}
+			if kind == CrashTears {
+				require.Greater(t, len(seen), 1, "chance decides")
+				require.NotZero(t, torn, "some are torn")
+			}
+		})
 	}
 }
 
 // TestATornWriteIsTorn inspects the bytes: a random subset of the sectors of one write is new.
 func TestATornWriteIsTorn(t *testing.T) {
-	b := newBed(t, Config{Depth: Full})
+	b := newBed(t, Config{})
 	b.OnCrash(CrashTears)
 	l := b.open()
-	files := &files{b.medium.(*full), l}
+	files := &files{b.medium, l}
 	f, err := files.Create(logDir, "some.file", 8*sector)
 	require.NoError(t, err)
 	require.NoError(t, f.Sync())
@@ -93,8 +91,8 @@ func TestATornWriteIsTorn(t *testing.T) {
 // TestNamesAreDurableWithTheirDirectory loses files whose contents were synced, because their
 // directory was not.
 func TestNamesAreDurableWithTheirDirectory(t *testing.T) {
-	b := newBed(t, Config{Depth: Full})
-	files := &files{b.medium.(*full), b.open()}
+	b := newBed(t, Config{})
+	files := &files{b.medium, b.open()}
 	make1 := func(name string) {
 		f, err := files.Create(snapshotDir, name, 0)
 		require.NoError(t, err)
@@ -122,8 +120,8 @@ func TestNamesAreDurableWithTheirDirectory(t *testing.T) {
 func TestASyncDoesNotMakeUpForOneThatFailed(t *testing.T) {
 	lost := 0
 	for seed := range uint64(20) {
-		b := seeded(t, Config{Depth: Full}, seed)
-		files := &files{b.medium.(*full), b.open()}
+		b := seeded(t, Config{}, seed)
+		files := &files{b.medium, b.open()}
 		f, err := files.Create(logDir, "some.file", 0)
 		require.NoError(t, err)
 		require.NoError(t, f.Sync())
@@ -163,7 +161,7 @@ func TestWhatAKilledProcessLeftIsDurableBeforeItIsRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := seeded(t, Config{Depth: Full, SyncTime: time.Second}, 3)
+				b := seeded(t, Config{SyncTime: time.Second}, 3)
 				log := c.open(t, b)
 				require.NoError(t, log.StoreLogs(entries(1, 5)))
 				c.fault(b)
@@ -201,13 +199,13 @@ func openOurs(t *testing.T, b *bed) raft.LogStore {
 // openPlain opens raft-wal without the additions of nodes/disk/stores.
 func openPlain(t *testing.T, b *bed) raft.LogStore {
 	t.Helper()
-	m := b.medium.(*full)
+	m := b.medium
 	l := &Life{disk: b.Disk, ended: make(chan struct{})}
 	b.life = l
 	w, err := wal.Open(logDir,
 		wal.WithSegmentSize(b.device.cfg.SegmentSize),
 		wal.WithSegmentFiler(segment.NewFiler(logDir, &files{m, l})),
-		wal.WithMetaStore(&metaStore{full: m, life: l}))
+		wal.WithMetaStore(&metaStore{medium: m, life: l}))
 	require.NoError(t, err)
 	l.inner.close = w.Close
 	return &logDoor{l, w}
@@ -223,7 +221,7 @@ func TestADeletionWaitsForTheNextSegment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			broken := 0
 			for range 200 {
-				b := newBed(t, Config{Depth: Full, SegmentSize: 4 << 10})
+				b := newBed(t, Config{SegmentSize: 4 << 10})
 				log := c.open(t, b)
 				require.NoError(t, log.StoreLogs(entries(1, 40)))
 				err := log.DeleteRange(35, 40)
@@ -247,7 +245,7 @@ func TestADeletionWaitsForTheNextSegment(t *testing.T) {
 
 // TestCallsOfAPausedProcessWait pauses the process through Process.Pass.
 func TestCallsOfAPausedProcessWait(t *testing.T) {
-	atBothDepths(t, Config{SyncTime: time.Second}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{SyncTime: time.Second}, func(t *testing.T, b *bed) {
 		var gate atomic.Pointer[chan struct{}]
 		open, paused := make(chan struct{}), make(chan struct{})
 		close(open)
@@ -265,7 +263,7 @@ func TestCallsOfAPausedProcessWait(t *testing.T) {
 }
 
 func TestAProcessIsKilledWhileItOpens(t *testing.T) {
-	atBothDepths(t, Config{SyncTime: time.Second}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{SyncTime: time.Second}, func(t *testing.T, b *bed) {
 		ended := outcome(func() error { _, err := b.Open(Process{}); return err })
 		mono.Sleep(500 * time.Millisecond)
 		b.Crash()

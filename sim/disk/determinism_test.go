@@ -14,34 +14,28 @@ import (
 )
 
 // TestTheSameCallsHaveTheSameEffects runs several lives with faults and crashes in the middle of
-// appends, twice from the same seed, and compares everything that a process could see. A full disk
+// appends, twice from the same seed, and compares everything that a process could see. A disk
 // has a goroutine beside its caller, so its behaviour follows from the seed only if scheduling is
-// deterministic, as in the simulated program. The test therefore uses one processor. Under the race
-// detector, which randomizes scheduling, it tests only the simple disk.
+// deterministic, as in the simulated program. The test therefore uses one processor.
 func TestTheSameCallsHaveTheSameEffects(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	depths := []Depth{Simple, Full}
-	if raced {
-		depths = depths[:1]
+	if testing.Short() {
+		t.Skip("not with -short: make race passes it, and the race detector randomizes scheduling")
 	}
-	for _, depth := range depths {
-		t.Run(depth.String(), func(t *testing.T) {
-			different := map[string]bool{}
-			for seed := range uint64(8) {
-				first, second := record(t, depth, seed), record(t, depth, seed)
-				require.Equal(t, first, second)
-				different[first] = true
-			}
-			require.Len(t, different, 8, "the seed decides")
-		})
+	different := map[string]bool{}
+	for seed := range uint64(8) {
+		first, second := record(t, seed), record(t, seed)
+		require.Equal(t, first, second)
+		different[first] = true
 	}
+	require.Len(t, different, 8, "the seed decides")
 }
 
-func record(t *testing.T, depth Depth, seed uint64) string {
+func record(t *testing.T, seed uint64) string {
 	t.Helper()
 	sum := sha256.New()
 	synctest.Test(t, func(t *testing.T) {
-		b := seeded(t, Config{Depth: depth, SegmentSize: 4 << 10, SyncTime: time.Millisecond, SyncJitter: 5 * time.Millisecond}, seed)
+		b := seeded(t, Config{SegmentSize: 4 << 10, SyncTime: time.Millisecond, SyncJitter: 5 * time.Millisecond}, seed)
 		plan := rand.New(rand.NewPCG(seed, 99))
 		begun := mono.Now()
 		for life := range 10 {

@@ -17,23 +17,9 @@ type Disk struct {
 	device *device
 
 	mu     sync.Mutex
-	medium medium
+	medium *medium
 	// life is the process that has the disk open, or nil.
 	life *Life
-}
-
-// medium is the data on a disk of either depth.
-type medium interface {
-	// open begins a life and reads the existing data.
-	open(l *Life, p Process) (lifeStores, error)
-	// crash decides which unsynced writes survive.
-	crash(how Crash)
-	// rot damages a byte of a part and describes which. It returns "" if there is no data to
-	// damage.
-	rot(part Part) string
-	// copyTo copies the visible data to a medium of another device. The caller holds the mutexes of
-	// both devices.
-	copyTo(dev *device) medium
 }
 
 // lifeStores holds the stores of one life, and the function that closes them.
@@ -63,14 +49,6 @@ func New(cfg Config, clock clockwork.Clock, chance *rand.Rand) (*Disk, error) {
 	}
 	dev := &device{cfg: cfg, clock: clock, chance: chance}
 	return &Disk{device: dev, medium: newMedium(dev)}, nil
-}
-
-// newMedium returns the data of a new disk.
-func newMedium(dev *device) medium {
-	if dev.cfg.Depth == Full {
-		return newFull(dev)
-	}
-	return newSimple(dev)
 }
 
 // Open begins the life of a process. It must be called on a goroutine of that process, because it

@@ -10,30 +10,26 @@ import (
 // BenchmarkAppend appends entries of 1 kB, and now and then truncates the log's beginning, as
 // compaction does.
 func BenchmarkAppend(b *testing.B) {
-	for _, depth := range []Depth{Simple, Full} {
-		b.Run(depth.String(), func(b *testing.B) {
-			d, err := New(Config{Depth: depth, SegmentSize: 1 << 20}, mono, rand.New(rand.NewPCG(1, 2)))
-			if err != nil {
+	d, err := New(Config{SegmentSize: 1 << 20}, mono, rand.New(rand.NewPCG(1, 2)))
+	if err != nil {
+		b.Fatal(err)
+	}
+	l, err := d.Open(Process{})
+	if err != nil {
+		b.Fatal(err)
+	}
+	log, data := l.Stores().Log, make([]byte, 1000)
+	b.ReportAllocs()
+	index := uint64(0)
+	for b.Loop() {
+		index++
+		if err := log.StoreLog(&raft.Log{Index: index, Term: 1, Data: data}); err != nil {
+			b.Fatal(err)
+		}
+		if index%5000 == 0 {
+			if err := log.DeleteRange(1, index-1000); err != nil {
 				b.Fatal(err)
 			}
-			l, err := d.Open(Process{})
-			if err != nil {
-				b.Fatal(err)
-			}
-			log, data := l.Stores().Log, make([]byte, 1000)
-			b.ReportAllocs()
-			index := uint64(0)
-			for b.Loop() {
-				index++
-				if err := log.StoreLog(&raft.Log{Index: index, Term: 1, Data: data}); err != nil {
-					b.Fatal(err)
-				}
-				if index%5000 == 0 {
-					if err := log.DeleteRange(1, index-1000); err != nil {
-						b.Fatal(err)
-					}
-				}
-			}
-		})
+		}
 	}
 }

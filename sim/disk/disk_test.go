@@ -82,6 +82,7 @@ func TestACrashEndsTheCallsOfItsProcess(t *testing.T) {
 		ended = outcome(func() error { _, err := l.Stores().Log.LastIndex(); return err })
 		require.Equal(t, errEnded, <-ended, "a call that comes later")
 		require.Zero(t, lastIndex(t, b.open()))
+		b.Crash()
 	})
 }
 

@@ -18,7 +18,7 @@ var (
 	_ raft.SnapshotSink      = (*sinkDoor)(nil)
 )
 
-// logStore is the log of either depth.
+// logStore is the log behind a door.
 type logStore interface {
 	raft.LogStore
 	raft.MonotonicLogStore

@@ -10,74 +10,61 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func atEachDepth(t *testing.T, test func(t *testing.T, depth Depth)) {
-	t.Helper()
-	for _, depth := range []Depth{Simple, Full} {
-		t.Run(depth.String(), func(t *testing.T) { test(t, depth) })
-	}
-}
-
 func TestAcknowledgedEntriesSurviveAPowerFailure(t *testing.T) {
-	atEachDepth(t, func(t *testing.T, depth Depth) {
-		b := newBed(t, Config{Depth: depth})
-		require.NoError(t, b.open().Stores().Log.StoreLogs(entries(1, 5)))
-		b.Crash()
-		require.Equal(t, uint64(5), lastIndex(t, b.open()))
-	})
+	b := newBed(t, Config{})
+	require.NoError(t, b.open().Stores().Log.StoreLogs(entries(1, 5)))
+	b.Crash()
+	require.Equal(t, uint64(5), lastIndex(t, b.open()))
 }
 
 // A process may read entries that a killed process wrote but did not sync. They must be durable
 // before the process acts on them.
 func TestEntriesThatWereReadSurviveAPowerFailure(t *testing.T) {
-	atEachDepth(t, func(t *testing.T, depth Depth) {
-		synctest.Test(t, func(t *testing.T) {
-			b := newBed(t, Config{Depth: depth, SyncTime: time.Second})
-			log := b.open().Stores().Log
-			require.NoError(t, log.StoreLogs(entries(1, 5)))
-			outcome(func() error { return log.StoreLogs(entries(6, 9)) })
-			mono.Sleep(500 * time.Millisecond)
-			b.OnCrash(CrashKeeps)
-			b.Crash()
-			read := lastIndex(t, b.open())
-			b.OnCrash(CrashLoses)
-			b.Crash()
-			require.Equal(t, read, lastIndex(t, b.open()))
-			b.Crash()
-		})
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t, Config{SyncTime: time.Second})
+		log := b.open().Stores().Log
+		require.NoError(t, log.StoreLogs(entries(1, 5)))
+		outcome(func() error { return log.StoreLogs(entries(6, 9)) })
+		mono.Sleep(500 * time.Millisecond)
+		b.OnCrash(CrashKeeps)
+		b.Crash()
+		read := lastIndex(t, b.open())
+		b.OnCrash(CrashLoses)
+		b.Crash()
+		require.Equal(t, read, lastIndex(t, b.open()))
+		b.Crash()
 	})
 }
 
 func TestSnapshotThatCanBeOpenedIsWhole(t *testing.T) {
-	atEachDepth(t, func(t *testing.T, depth Depth) {
-		for seed := range uint64(50) {
-			b := seeded(t, Config{Depth: depth}, seed)
-			sink, err := b.open().Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
-			require.NoError(t, err)
-			_, err = sink.Write(make([]byte, 1000))
-			require.NoError(t, err)
-			_, err = io.WriteString(sink, "the end")
-			require.NoError(t, err)
-			require.NoError(t, sink.Close())
-			b.OnCrash(CrashTears)
-			b.Crash()
-			kept, err := b.open().Stores().Snapshots.List()
-			require.NoError(t, err)
-			require.NotEmpty(t, kept)
-			_, source, err := b.life.Stores().Snapshots.Open(kept[0].ID)
-			require.NoError(t, err)
-			data, err := io.ReadAll(source)
-			require.NoError(t, err)
-			require.Len(t, data, 1007)
-			require.Equal(t, "the end", string(data[1000:]))
-		}
-	})
+	for seed := range uint64(50) {
+		b := seeded(t, Config{}, seed)
+		sink, err := b.open().Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		require.NoError(t, err)
+		_, err = sink.Write(make([]byte, 1000))
+		require.NoError(t, err)
+		_, err = io.WriteString(sink, "the end")
+		require.NoError(t, err)
+		require.NoError(t, sink.Close())
+		b.OnCrash(CrashTears)
+		b.Crash()
+		kept, err := b.open().Stores().Snapshots.List()
+		require.NoError(t, err)
+		require.NotEmpty(t, kept)
+		_, source, err := b.life.Stores().Snapshots.Open(kept[0].ID)
+		require.NoError(t, err)
+		data, err := io.ReadAll(source)
+		require.NoError(t, err)
+		require.Len(t, data, 1007)
+		require.Equal(t, "the end", string(data[1000:]))
+	}
 }
 
 // raft-wal loses the end of the log if entries are deleted while it is about to start a new
 // segment.
 func TestLogGoesOnAfterADeletionAtTheEndOfASegment(t *testing.T) {
 	for range 200 {
-		b := newBed(t, Config{Depth: Full, SegmentSize: 4 << 10})
+		b := newBed(t, Config{SegmentSize: 4 << 10})
 		log := b.open().Stores().Log
 		require.NoError(t, log.StoreLogs(entries(1, 40)))
 		require.NoError(t, log.DeleteRange(35, 40))

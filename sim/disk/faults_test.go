@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -11,19 +12,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// atBothDepths runs a test on a disk of each depth, in virtual time.
-func atBothDepths(t *testing.T, cfg Config, test func(t *testing.T, b *bed)) {
+// onDisk runs a test on a disk with small segments, in virtual time.
+func onDisk(t *testing.T, cfg Config, test func(t *testing.T, b *bed)) {
 	t.Helper()
-	for _, depth := range []Depth{Simple, Full} {
-		t.Run(depth.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				cfg.Depth, cfg.SegmentSize = depth, 8<<10
-				b := newBed(t, cfg)
-				test(t, b)
-				b.Crash()
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		cfg.SegmentSize = 8 << 10
+		b := newBed(t, cfg)
+		test(t, b)
+		b.Crash()
+	})
 }
 
 func took(t *testing.T, call func() error) time.Duration {
@@ -34,7 +31,7 @@ func took(t *testing.T, call func() error) time.Duration {
 }
 
 func TestASlowSyncDelaysTheAcknowledgement(t *testing.T) {
-	atBothDepths(t, Config{SyncTime: time.Millisecond}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{SyncTime: time.Millisecond}, func(t *testing.T, b *bed) {
 		log := b.open().Stores().Log
 		require.NoError(t, log.StoreLogs(entries(1, 1))) // also makes the file name durable
 		require.Equal(t, time.Millisecond, took(t, func() error { return log.StoreLogs(entries(2, 4)) }))
@@ -47,7 +44,7 @@ func TestASlowSyncDelaysTheAcknowledgement(t *testing.T) {
 }
 
 func TestAStallHoldsEveryCallUntilItEnds(t *testing.T) {
-	atBothDepths(t, Config{}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{}, func(t *testing.T, b *bed) {
 		l := b.open()
 		stores := l.Stores()
 		require.NoError(t, stores.Log.StoreLogs(entries(1, 3)))
@@ -81,7 +78,7 @@ func TestAStallHoldsEveryCallUntilItEnds(t *testing.T) {
 }
 
 func TestAFullDiskRefusesWhatNeedsRoom(t *testing.T) {
-	atBothDepths(t, Config{}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{}, func(t *testing.T, b *bed) {
 		stores := b.open().Stores()
 		require.NoError(t, stores.Log.StoreLogs(entries(1, 100)))
 		require.NoError(t, stores.Stable.Set([]byte("vote"), []byte("n2")))
@@ -117,45 +114,48 @@ func TestAFullDiskRefusesWhatNeedsRoom(t *testing.T) {
 }
 
 func TestACapacityIsTheEnd(t *testing.T) {
-	b := newBed(t, Config{Capacity: 2000})
-	log := b.open().Stores().Log
-	require.NoError(t, log.StoreLogs(entries(1, 10)))
-	require.ErrorIs(t, log.StoreLogs(entries(11, 20)), ErrNoSpace)
-	require.NoError(t, log.DeleteRange(1, 5))
-	require.NoError(t, log.StoreLogs(entries(11, 15)))
+	b := newBed(t, Config{Capacity: 64 << 10, SegmentSize: 4 << 10})
+	snapshot := func(size int) error {
+		sink, err := b.life.Stores().Snapshots.Create(1, 10, 1, raft.Configuration{}, 1, nil)
+		require.NoError(t, err)
+		_, err = sink.Write(make([]byte, size))
+		if err != nil {
+			return errors.Join(err, sink.Cancel())
+		}
+		return sink.Close()
+	}
+	b.open()
+	require.ErrorIs(t, snapshot(300<<10), ErrNoSpace)
+	require.NoError(t, snapshot(16<<10), "the refused snapshot has freed its space")
 }
 
 // TestAFailedSyncMayLoseItsWrite shows both possible results of an append whose sync failed.
 func TestAFailedSyncMayLoseItsWrite(t *testing.T) {
-	for _, depth := range []Depth{Simple, Full} {
-		t.Run(depth.String(), func(t *testing.T) {
-			lost, kept := 0, 0
-			for seed := range uint64(40) {
-				b := seeded(t, Config{Depth: depth, SegmentSize: 8 << 10}, seed)
-				log := b.open().Stores().Log
-				require.NoError(t, log.StoreLogs(entries(1, 3)))
-				b.FailSyncs()
-				require.ErrorIs(t, log.StoreLogs(entries(4, 4)), ErrSync)
-				require.NotZero(t, b.Stats().FailedSyncs)
-				b.Restore()
-				b.Crash()
-				switch last := lastIndex(t, b.open()); last {
-				case 3:
-					lost++
-				case 4:
-					kept++
-				default:
-					require.Fail(t, "neither", "last index %d", last)
-				}
-			}
-			require.NotZero(t, lost)
-			require.NotZero(t, kept)
-		})
+	lost, kept := 0, 0
+	for seed := range uint64(40) {
+		b := seeded(t, Config{SegmentSize: 8 << 10}, seed)
+		log := b.open().Stores().Log
+		require.NoError(t, log.StoreLogs(entries(1, 3)))
+		b.FailSyncs()
+		require.ErrorIs(t, log.StoreLogs(entries(4, 4)), ErrSync)
+		require.NotZero(t, b.Stats().FailedSyncs)
+		b.Restore()
+		b.Crash()
+		switch last := lastIndex(t, b.open()); last {
+		case 3:
+			lost++
+		case 4:
+			kept++
+		default:
+			require.Fail(t, "neither", "last index %d", last)
+		}
 	}
+	require.NotZero(t, lost)
+	require.NotZero(t, kept)
 }
 
 func TestRotIsReadBack(t *testing.T) {
-	atBothDepths(t, Config{}, func(t *testing.T, b *bed) {
+	onDisk(t, Config{}, func(t *testing.T, b *bed) {
 		stores := b.open().Stores()
 		require.Empty(t, b.Rot(PartSnapshots), "there are none")
 		require.NoError(t, stores.Log.StoreLogs(entries(1, 20)))
@@ -195,13 +195,13 @@ func TestRotIsReadBack(t *testing.T) {
 // TestNoRottenByteOfALogIsFatalToTheProgram damages every byte of the log's files, one at a time.
 // raft-wal must not panic on any of them, because a panic ends the whole simulated world.
 func TestNoRottenByteOfALogIsFatalToTheProgram(t *testing.T) {
-	b := newBed(t, Config{Depth: Full, SegmentSize: 4 << 10})
+	b := newBed(t, Config{SegmentSize: 4 << 10})
 	l := b.open()
 	for index := uint64(1); index <= 30; index++ {
 		require.NoError(t, l.Stores().Log.StoreLogs(entries(index, index)))
 	}
 	require.NoError(t, l.Close())
-	m := b.medium.(*full)
+	m := b.medium
 	for _, name := range m.names.list(logDir) {
 		file := m.names.seen[place{logDir, name}]
 		for at := range file.written() {

@@ -17,7 +17,7 @@ var (
 
 // files gives one process access to the files of a disk.
 type files struct {
-	*full
+	*medium
 	life *Life
 }
 

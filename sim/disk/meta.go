@@ -79,7 +79,7 @@ var _ types.MetaStore = (*metaStore)(nil)
 
 // metaStore is the meta file as seen by one process.
 type metaStore struct {
-	*full
+	*medium
 	life *Life
 }
 

@@ -148,27 +148,23 @@ func TestU8_OursHaltsAndTellsTheTruth(t *testing.T) {
 
 // TestU8_OursHaltsAtARottenEntry damages a byte of an entry that a lagging follower needs.
 func TestU8_OursHaltsAtARottenEntry(t *testing.T) {
-	for _, depth := range []disk.Depth{disk.Simple, disk.Full} {
-		t.Run(depth.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newWiredOn(t, 1, disk.Config{Depth: depth})
-				defer c.stop()
-				c.start()
-				n1 := c.nodes["n1"]
-				for range 20 {
-					require.NoError(t, n1.propose("something"))
-				}
-				n1.crash()
-				halted := false
-				for range 100 { // some bytes of the files are not read, or say when an entry was appended
-					require.NotEmpty(t, n1.disk.Rot(disk.PartLog))
-					if halted = n1.startRotten(); halted {
-						break
-					}
-					n1.crash()
-				}
-				require.True(t, halted)
-			})
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newWiredOn(t, 1, disk.Config{})
+		defer c.stop()
+		c.start()
+		n1 := c.nodes["n1"]
+		for range 20 {
+			require.NoError(t, n1.propose("something"))
+		}
+		n1.crash()
+		halted := false
+		for range 100 { // some bytes of the files are not read, or say when an entry was appended
+			require.NotEmpty(t, n1.disk.Rot(disk.PartLog))
+			if halted = n1.startRotten(); halted {
+				break
+			}
+			n1.crash()
+		}
+		require.True(t, halted)
+	})
 }

@@ -87,9 +87,9 @@ func TestU2_PlainVotesForACandidateThatLacksWhatIsCommitted(t *testing.T) {
 		granted, err = n1.standFor(5, 1, 1)
 		require.NoError(t, err)
 		require.False(t, granted, "n1 lacks the entry")
-		n3.disk.SlowSync(time.Second)
-		go n2.standFor(6, 2, 4)             //nolint:errcheck // n3 crashes meanwhile
-		mono.Sleep(2500 * time.Millisecond) // the term is there, the vote's term, not its candidate
+		n3.disk.SlowSync(500 * time.Millisecond) // a write takes two syncs
+		go n2.standFor(6, 2, 4)                  //nolint:errcheck // n3 crashes meanwhile
+		mono.Sleep(2500 * time.Millisecond)      // the term is there, the vote's term, not its candidate
 		n3.disk.Crash()
 		n3.disk.Restore()
 		n3.restart()

@@ -14,7 +14,7 @@ type Recipe struct {
 	// Limits restricts the draw. Draw sets Limits.Can to the capabilities of a simulated world of
 	// the plan's depth.
 	Limits plan.Limits
-	// Full selects the seeds that are drawn with the limits of FullDepth instead. nil selects none.
+	// Full selects the seeds that are played at full depth: with QUIC over datagrams. nil selects none.
 	Full func(seed uint64) bool
 	// Plant lists the mutants to activate, Silent the oracles to switch off.
 	Mutants, Silent []string
@@ -26,18 +26,11 @@ type Recipe struct {
 	Flags  string
 }
 
-// FullDepth returns the limits of `make sim-full`: the production transport over datagrams, and the
-// production log over simulated files.
-func FullDepth() plan.Limits {
-	return plan.Limits{Network: plan.Datagrams, Storage: plan.WAL}
-}
-
 // limits returns the limits for one seed.
 func (r Recipe) limits(seed uint64) plan.Limits {
 	l := r.Limits
 	if r.Full != nil && r.Full(seed) {
-		full := FullDepth()
-		l.Network, l.Storage = full.Network, full.Storage
+		l.Network = plan.Datagrams
 	}
 	return l
 }
@@ -73,7 +66,7 @@ func (r Recipe) Command(seed uint64) string {
 	case len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil:
 	case same(plain, plan.Limits{}):
 		target = "sim"
-	case same(plain, FullDepth()):
+	case same(plain, plan.Limits{Network: plan.Datagrams}):
 		target = "sim-full"
 	}
 	if target == "" {
@@ -111,10 +104,7 @@ func (r Recipe) flags() string {
 		return b.String()
 	}
 	l := r.Limits
-	full := l.Network == plan.Datagrams && l.Storage == plan.WAL
-	add(full, "full")
-	add(!full && l.Network != 0, "network %v", l.Network)
-	add(!full && l.Storage != 0, "storage %v", l.Storage)
+	add(l.Network == plan.Datagrams, "full")
 	add(l.Scene != 0, "scene %v", l.Scene)
 	add(l.Duration != 0, "time %v", l.Duration)
 	add(len(l.Kinds) > 0, "kinds %s", strings.Join(l.Kinds, ","))

@@ -10,7 +10,7 @@ import (
 )
 
 func TestCommandReplaysTheRecipe(t *testing.T) {
-	full, long := FullDepth(), FullDepth()
+	full, long := plan.Limits{Network: plan.Datagrams}, plan.Limits{Network: plan.Datagrams}
 	long.Duration = 30 * time.Minute
 	for _, c := range []struct {
 		name   string
@@ -22,7 +22,6 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 		{"full depth", Recipe{Limits: full}, "make sim-full SEED=7"},
 		{"full depth, longer", Recipe{Limits: long}, "make sim-full SEED=7 TIME=30m0s"},
 		{"a scene", Recipe{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
-		{"one depth", Recipe{Limits: plan.Limits{Storage: plan.WAL}}, "bin/lockstep-sim run --seed 7 --storage wal"},
 		{"mutants", Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"LIVE", "WIT"}}, "bin/lockstep-sim run --seed 7 --silent LIVE,WIT --with-mutant readers-pass-writer"},
 		{"full, with a mutant", Recipe{Limits: full, Mutants: []string{"readers-pass-writer"}}, "bin/lockstep-sim run --seed 7 --full --with-mutant readers-pass-writer"},
 		{"some kinds", Recipe{Limits: plan.Limits{Kinds: []string{"crash", "ring"}, MostClients: 2}}, "bin/lockstep-sim run --seed 7 --kinds crash,ring --clients 2"},
@@ -38,7 +37,7 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 
 func TestRecipeDrawsForItsDepth(t *testing.T) {
 	for seed := range uint64(50) {
-		for _, f := range (Recipe{Limits: FullDepth()}).Draw(seed).Faults {
+		for _, f := range (Recipe{Limits: plan.Limits{Network: plan.Datagrams}}).Draw(seed).Faults {
 			assert.NotEqual(t, "reset-streams", f.Kind(), "seed %d", seed)
 		}
 		for _, f := range (Recipe{}).Draw(seed).Faults {

@@ -199,7 +199,7 @@ func Header(p plan.Plan, enabled []string) history.Header {
 		RequestTimeout: p.Settings.RequestTimeout,
 		SettleWithin:   s.LiveWithin, Limits: historyLimits(limits(s)), Mutants: enabled,
 	}
-	if s.Network == plan.Datagrams || s.Storage == plan.WAL {
+	if s.Network == plan.Datagrams {
 		h.Target = history.TargetSimFull
 	}
 	for _, n := range s.Nodes() {

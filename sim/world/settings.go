@@ -132,11 +132,7 @@ func quality(s plan.Settings, worse fault.LinkQuality) simnet.Quality {
 func chance(millionths int) float64 { return min(float64(millionths)/million, 1) }
 
 func diskConfig(s plan.Settings) disk.Config {
-	cfg := disk.Config{SegmentSize: s.Segment, SyncTime: s.SyncTime, SyncJitter: s.SyncTime / 4}
-	if s.Storage == plan.WAL {
-		cfg.Depth = disk.Full
-	}
-	return cfg
+	return disk.Config{SegmentSize: s.Segment, SyncTime: s.SyncTime, SyncJitter: s.SyncTime / 4}
 }
 
 // onClock returns the true time in which a clock that runs at rate, in parts per million, advances

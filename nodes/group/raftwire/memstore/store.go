@@ -3,10 +3,10 @@ package memstore
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
+	"maps"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 )
@@ -18,71 +18,86 @@ var (
 	_ raft.SnapshotStore     = (*Store)(nil)
 )
 
-// ErrDamaged is returned by reads that detect damaged data.
-var ErrDamaged = errors.New("memstore: damaged")
-
 // Store is the log, the stable store and the snapshots of a node. All methods may be called from
 // any goroutine.
-type Store struct{ disk Disk }
+type Store struct {
+	mu sync.Mutex
+	// first is the index of the first entry, if there is one.
+	first   uint64
+	entries []raft.Log
+	values  map[string][]byte
+	// snapshots are in order of index, the newest last.
+	snapshots []*snapshot
+}
 
-// New returns an empty Store for tests.
-func New() *Store { return On(&memory{image: NewImage()}) }
+// New returns an empty Store.
+func New() *Store { return &Store{values: make(map[string][]byte)} }
 
-// On returns the Store on a disk.
-func On(d Disk) *Store { return &Store{d} }
-
-// Clone returns a copy for tests, like a restored backup.
+// Clone returns a copy, like a restored backup.
 func (s *Store) Clone() *Store {
-	c := &memory{}
-	s.disk.Look(func(i *Image) { c.image = i.Clone() })
-	return On(c)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &Store{first: s.first, entries: slices.Clone(s.entries), values: maps.Clone(s.values), snapshots: slices.Clone(s.snapshots)}
 }
 
 // Corrupt applies change to the stored data of an entry, to simulate bit rot. It returns false if
 // the entry is missing.
-func (s *Store) Corrupt(index uint64, change func(e *raft.Log)) (there bool) {
-	s.disk.Look(func(i *Image) {
-		if e := i.Entry(index); e != nil {
-			change(e)
-			there = true
-		}
-	})
-	return there
+func (s *Store) Corrupt(index uint64, change func(e *raft.Log)) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entry(index)
+	if e != nil {
+		change(e)
+	}
+	return e != nil
+}
+
+// last returns the index of the last entry, or 0 if the log is empty. The caller holds mu.
+func (s *Store) last() uint64 {
+	if len(s.entries) == 0 {
+		return 0
+	}
+	return s.first + uint64(len(s.entries)) - 1
+}
+
+// entry returns an entry, or nil if it is missing. The caller holds mu.
+func (s *Store) entry(index uint64) *raft.Log {
+	if len(s.entries) == 0 || index < s.first || index > s.last() {
+		return nil
+	}
+	return &s.entries[index-s.first]
 }
 
 // IsMonotonic returns true, because the log has no gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
 // FirstIndex returns the index of the first entry, or 0 if the log is empty.
-func (s *Store) FirstIndex() (first uint64, err error) {
-	s.disk.Look(func(i *Image) {
-		if len(i.Entries) > 0 {
-			first = i.First
-		}
-	})
-	return first, nil
+func (s *Store) FirstIndex() (uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.entries) == 0 {
+		return 0, nil
+	}
+	return s.first, nil
 }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
-func (s *Store) LastIndex() (last uint64, err error) {
-	s.disk.Look(func(i *Image) { last = i.Last() })
-	return last, nil
+func (s *Store) LastIndex() (uint64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last(), nil
 }
 
 // GetLog copies an entry into e. It returns raft.ErrLogNotFound if the entry is missing.
 func (s *Store) GetLog(index uint64, e *raft.Log) error {
-	err := s.disk.Ready()
-	if err != nil {
-		return err
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	have := s.entry(index)
+	if have == nil {
+		return raft.ErrLogNotFound
 	}
-	s.disk.Look(func(i *Image) {
-		if have := i.Entry(index); have != nil {
-			*e = clone(have)
-		} else {
-			err = raft.ErrLogNotFound
-		}
-	})
-	return err
+	*e = clone(have)
+	return nil
 }
 
 func clone(e *raft.Log) raft.Log {
@@ -94,33 +109,59 @@ func clone(e *raft.Log) raft.Log {
 // StoreLog appends one entry.
 func (s *Store) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends entries, which must continue the log.
+// StoreLogs appends entries, which must continue the log. If it returns an error, it has appended none.
 func (s *Store) StoreLogs(entries []*raft.Log) error {
-	if len(entries) == 0 {
-		return nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.last()
+	for _, e := range entries {
+		if last > 0 && e.Index != last+1 {
+			return fmt.Errorf("memstore: entry %d after %d", e.Index, last)
+		}
+		last = e.Index
 	}
-	c := &Append{make([]raft.Log, len(entries))}
-	for i, e := range entries {
-		c.Entries[i] = clone(e)
+	for _, e := range entries {
+		if len(s.entries) == 0 {
+			s.first = e.Index
+		}
+		s.entries = append(s.entries, clone(e))
 	}
-	return s.disk.Write(c)
+	return nil
 }
 
 // DeleteRange deletes entries at the beginning or at the end of the log.
-func (s *Store) DeleteRange(first, last uint64) error { return s.disk.Write(&Remove{first, last}) }
+func (s *Store) DeleteRange(first, last uint64) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	first, last = max(first, s.first), min(last, s.last())
+	switch {
+	case len(s.entries) == 0 || last < first:
+	case first == s.first:
+		n := last - s.first + 1
+		clear(s.entries[:n]) // frees the entries, though the array remains
+		s.entries, s.first = s.entries[n:], last+1
+	case last == s.last():
+		clear(s.entries[first-s.first:])
+		s.entries = s.entries[:first-s.first]
+	default:
+		return fmt.Errorf("memstore: deleting %d to %d would leave a gap", first, last)
+	}
+	return nil
+}
 
 // Set stores a value.
 func (s *Store) Set(key, value []byte) error {
-	return s.disk.Write(&Set{string(key), bytes.Clone(value)})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.values[string(key)] = bytes.Clone(value)
+	return nil
 }
 
 // Get returns a value, or nil if the key is missing.
-func (s *Store) Get(key []byte) (value []byte, err error) {
-	if err := s.disk.Ready(); err != nil {
-		return nil, err
-	}
-	s.disk.Look(func(i *Image) { value = bytes.Clone(i.Values[string(key)]) })
-	return value, nil
+func (s *Store) Get(key []byte) ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return bytes.Clone(s.values[string(key)]), nil
 }
 
 // SetUint64 stores a number.
@@ -135,42 +176,7 @@ func (s *Store) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("%w: the value of %q has %d bytes", ErrDamaged, key, len(value))
+		return 0, fmt.Errorf("memstore: damaged: the value of %q has %d bytes", key, len(value))
 	}
 	return binary.LittleEndian.Uint64(value), nil
-}
-
-// List lists the snapshots, the newest first.
-func (s *Store) List() (metas []*raft.SnapshotMeta, err error) {
-	if err := s.disk.Ready(); err != nil {
-		return nil, err
-	}
-	s.disk.Look(func(i *Image) {
-		for _, one := range slices.Backward(i.Snapshots) {
-			meta := one.Meta
-			metas = append(metas, &meta)
-		}
-	})
-	return metas, nil
-}
-
-// Open opens a snapshot after verifying its checksum.
-func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	if err := s.disk.Ready(); err != nil {
-		return nil, nil, err
-	}
-	var found *Snapshot
-	s.disk.Look(func(i *Image) {
-		if at := slices.IndexFunc(i.Snapshots, func(one *Snapshot) bool { return one.Meta.ID == id }); at >= 0 {
-			found = i.Snapshots[at]
-		}
-	})
-	if found == nil {
-		return nil, nil, fmt.Errorf("memstore: no snapshot %q", id)
-	}
-	if sum := checksum(found.Data); sum != found.sum {
-		return nil, nil, fmt.Errorf("%w: snapshot %s: checksum %08x, stored %08x", ErrDamaged, id, sum, found.sum)
-	}
-	meta := found.Meta
-	return &meta, io.NopCloser(bytes.NewReader(found.Data)), nil
 }

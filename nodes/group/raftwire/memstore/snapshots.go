@@ -1,0 +1,93 @@
+package memstore
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// kept is the number of snapshots that a Store keeps, as in nodes/disk.
+const kept = 2
+
+var errFinished = errors.New("memstore: the snapshot is finished")
+
+// snapshot is a raft.SnapshotSink until it has ended, and immutable afterwards.
+type snapshot struct {
+	store *Store
+	meta  raft.SnapshotMeta
+	data  []byte
+	ended bool
+}
+
+// Create begins a snapshot.
+func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, _ raft.Transport,
+) (raft.SnapshotSink, error) {
+	return &snapshot{store: s, meta: raft.SnapshotMeta{
+		Version: version, ID: fmt.Sprintf("%020d-%020d", index, term), Index: index, Term: term,
+		Configuration: configuration.Clone(), ConfigurationIndex: configurationIndex,
+	}}, nil
+}
+
+// ID returns the name of the snapshot.
+func (k *snapshot) ID() string { return k.meta.ID }
+
+// Write appends to the snapshot.
+func (k *snapshot) Write(p []byte) (int, error) {
+	if k.ended {
+		return 0, errFinished
+	}
+	k.data = append(k.data, p...)
+	return len(p), nil
+}
+
+// Close publishes the snapshot, and removes all except the newest snapshots.
+func (k *snapshot) Close() error {
+	if k.ended {
+		return nil
+	}
+	k.ended, k.meta.Size = true, int64(len(k.data))
+	s := k.store
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := append(slices.DeleteFunc(s.snapshots, func(old *snapshot) bool { return old.ID() == k.ID() }), k)
+	slices.SortStableFunc(all, func(a, b *snapshot) int {
+		return cmp.Or(cmp.Compare(a.meta.Index, b.meta.Index), cmp.Compare(a.meta.Term, b.meta.Term))
+	})
+	s.snapshots = all[max(0, len(all)-kept):]
+	return nil
+}
+
+// Cancel discards the snapshot, unless it is published.
+func (k *snapshot) Cancel() error {
+	k.ended = true
+	return nil
+}
+
+// List lists the snapshots, the newest first.
+func (s *Store) List() (metas []*raft.SnapshotMeta, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range slices.Backward(s.snapshots) {
+		meta := one.meta
+		metas = append(metas, &meta)
+	}
+	return metas, nil
+}
+
+// Open opens a snapshot.
+func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := slices.IndexFunc(s.snapshots, func(one *snapshot) bool { return one.ID() == id })
+	if at < 0 {
+		return nil, nil, fmt.Errorf("memstore: no snapshot %q", id)
+	}
+	meta := s.snapshots[at].meta
+	return &meta, io.NopCloser(bytes.NewReader(s.snapshots[at].data)), nil
+}
