@@ -49,7 +49,9 @@ func (m *mono) NewTicker(d time.Duration) clockwork.Ticker {
 }
 
 // AfterFunc calls f in its own goroutine after d.
-func (m *mono) AfterFunc(d time.Duration, f func()) clockwork.Timer { return m.machine.start(m.gate, d, 0, f) }
+func (m *mono) AfterFunc(d time.Duration, f func()) clockwork.Timer {
+	return m.machine.start(m.gate, d, 0, f)
+}
 
 // ticker is a timer whose Reset and Stop return nothing.
 type ticker struct{ clockwork.Timer }
