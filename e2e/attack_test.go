@@ -18,8 +18,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/pki"
 	"lockstep/e2e/harness"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

@@ -12,7 +12,7 @@ import (
 	"os"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/cmd/lockstepd/pki"
+	"lockstep/internal/pki"
 	"lockstep/transport"
 )
 

@@ -24,7 +24,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/pki"
+	"lockstep/internal/pki"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 	"lockstep/transport/certs"

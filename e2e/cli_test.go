@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/pki"
 	"lockstep/e2e/harness"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

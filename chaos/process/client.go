@@ -13,7 +13,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/chaos/process/agent"
 	"lockstep/client"
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
 

@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"lockstep/chaos/fault"
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
 

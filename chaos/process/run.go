@@ -11,7 +11,7 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/process/agent"
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
 

@@ -16,9 +16,9 @@ import (
 	"lockstep/cmd/lockstep/bench"
 	"lockstep/cmd/lockstep/latency"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/procgroup"
 	"lockstep/cmd/version"
 	"lockstep/internal/locate"
+	"lockstep/internal/procgroup"
 )
 
 // startTimeout bounds how long a cluster started for a measurement may take to elect a leader.

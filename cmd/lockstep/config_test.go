@@ -14,7 +14,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstepd/pki"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/pki"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/internal/clientfile"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

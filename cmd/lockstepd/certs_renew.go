@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstepd/pki"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

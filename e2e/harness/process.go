@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 )
 
 // lineInterval is how often a process is checked.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"lockstep/cmd/lockstepd/pki"
+	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 

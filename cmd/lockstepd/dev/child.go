@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/procgroup"
+	"lockstep/internal/procgroup"
 )
 
 const (
