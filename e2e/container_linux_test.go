@@ -13,15 +13,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/dev"
 	"lockstep/e2e/harness"
 )
 
 // TestFirstProcessOfAContainer runs a node as process 1, as a user without rights. The kernel ignores
 // signals that such a process does not handle, and makes it the parent of all orphans.
 func TestFirstProcessOfAContainer(t *testing.T) {
-	layout, plan, err := dev.Prepare(dev.Config{Data: t.TempDir(), Nodes: 1, Ports: harness.Ports()})
-	require.NoError(t, err)
+	layout, plan := harness.Prepare(t, t.TempDir(), 1)
 	program := harness.Binary(t, "lockstepd")
 	node := exec.CommandContext(t.Context(), program, "serve", "--config", layout.Config("n1"))
 	const user = 7411

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/dev"
 	"lockstep/e2e/harness"
 )
 
@@ -19,8 +18,7 @@ import (
 // in one line, and that its exit code says whether a retry helps.
 func TestNodeRefusesToStart(t *testing.T) {
 	root := t.TempDir()
-	layout, plan, err := dev.Prepare(dev.Config{Data: root, Nodes: 3, Ports: harness.Ports()})
-	require.NoError(t, err)
+	layout, plan := harness.Prepare(t, root, 3)
 	serve := func(t *testing.T, args ...string) (int, string) {
 		t.Helper()
 		p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: append([]string{"serve"}, args...)})

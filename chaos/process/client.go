@@ -74,8 +74,7 @@ func (c *clientProcess) start(resume bool) error {
 	w.sessions = append(w.sessions, s)
 	begin, err := json.Marshal(agent.Begin{
 		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
-		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from,
-		CA: w.pki.ca, Certificate: w.pki.client.Cert, Key: w.pki.client.Key,
+		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
 	})
 	if err != nil {
 		return err

@@ -19,9 +19,12 @@ import (
 	"lockstep/chaos/process/relay"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
+	"lockstep/internal/launch"
 	"lockstep/linearizability/history"
 	"lockstep/transport/clocks/system"
 )
+
+const clusterName = "chaos"
 
 // Cluster runs the processes of one run. Its exported methods implement fault.Target and are safe for
 // concurrent use, except End, the counterpart of New, which must be called from one goroutine.
@@ -30,11 +33,11 @@ type Cluster struct {
 	plan     plan.Plan
 	planText string
 	// began is when the run began on the common clock.
-	began time.Duration
-	clock clockwork.Clock
-	block block
-	relay *relay.Relay
-	pki   pki
+	began  time.Duration
+	clock  clockwork.Clock
+	block  block
+	relay  *relay.Relay
+	layout launch.Layout
 	// own holds the events that the run itself records.
 	own *book
 	// board and resources are shared by all client processes.
@@ -75,10 +78,10 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	}
 	w := &Cluster{
 		cfg: cfg, plan: p, planText: p.String(), began: system.Common(), clock: clockwork.NewRealClock(),
-		resources: workload.NewGuarded(),
+		layout: launch.Layout{Root: cfg.Dir}, resources: workload.NewGuarded(),
 	}
 	w.own = &book{now: w.Now}
-	for _, dir := range []string{"data", "logs", "pki", "applied"} {
+	for _, dir := range []string{"logs", "applied"} {
 		if err := os.MkdirAll(w.path(dir), 0o700); err != nil {
 			return nil, fmt.Errorf("process: %w", err)
 		}
@@ -95,18 +98,21 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	return w, nil
 }
 
-// furnish creates the machines and the files they need.
+// furnish creates the machines and the files they need. All client processes share one principal,
+// because only then may one take over the sessions of another.
 func (w *Cluster) furnish() error {
 	w.relay.Know(operator, w.block.ip(kindOperator, 1))
 	var members []string
 	for _, n := range w.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
+	files := &launch.Plan{Cluster: clusterName}
 	for i, name := range slices.Concat(members, w.plan.Strangers()) {
 		made, err := w.newNode(name, i+1)
 		if err != nil {
 			return err
 		}
+		files.Members = append(files.Members, launch.Member{Node: name, Address: made.place.front, Admin: made.place.admin})
 		if i >= len(members) {
 			w.strangers = append(w.strangers, made)
 			continue
@@ -120,7 +126,7 @@ func (w *Cluster) furnish() error {
 		w.relay.Know(name, ip)
 		w.clients = append(w.clients, &clientProcess{machine: machine{name: name, world: w}, number: i, from: ip.String() + ":0"})
 	}
-	return w.certify()
+	return w.layout.Write(files)
 }
 
 // newNode creates the machine of a node; number counts from 1.

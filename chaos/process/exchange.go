@@ -21,7 +21,7 @@ const (
 )
 
 // data returns the node's data directory.
-func (n *node) data() string { return n.world.path("data", n.name) }
+func (n *node) data() string { return n.world.layout.Data(n.name) }
 
 // CopyDisk implements fault.Exchanges.
 func (w *Cluster) CopyDisk(name string) error {

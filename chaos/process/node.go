@@ -77,17 +77,16 @@ func (w *Cluster) serveArgs(n *node) []string {
 		}
 		members = append(members, name+"="+at)
 	}
-	return []string{
-		"serve", "--node", n.id, "--cluster", clusterName, "--listen", n.place.behind, "--advertise", n.place.front,
-		"--data", n.data(), "--members", strings.Join(members, ","),
-		"--tls-ca", w.path("pki", "ca.pem"), "--tls-certificate", w.path("pki", n.id+".pem"), "--tls-key", w.path("pki", n.id+"-key.pem"),
-		"--admin-listen", n.place.admin, "--log-level", "info", "--log-format", "text",
+	// A stranger may use the configuration and the certificate of another node, but never its place or its disk.
+	return w.layout.Serve(n.id,
+		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
+		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),
 		"--raft-leader-lease", s.LeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),
 		"--raft-snapshot-threshold", strconv.Itoa(s.SnapshotThreshold), "--raft-snapshot-interval", s.SnapshotInterval.String(),
 		"--raft-trailing-logs", strconv.Itoa(s.TrailingLogs), "--raft-write-deadline", s.WriteDeadline.String(),
-		"--disk-min-free", minFree, "--disk-segment-size", segmentSize, "--stop-timeout", s.StopTimeout.String(), "--form-after", "0s",
-	}
+		"--disk-min-free", minFree, "--disk-segment-size", segmentSize, "--stop-timeout", s.StopTimeout.String(),
+	)
 }
 
 // segmentSize is small, so that a short run fills and deletes segments; minFree is close to nothing.

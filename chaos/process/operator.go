@@ -9,14 +9,11 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"time"
 
 	"lockstep/chaos/random"
 	"lockstep/client"
 	"lockstep/linearizability/history"
-	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/quic"
 )
 
 // operator is the client that changes the cluster. It has no machine that faults could affect.
@@ -63,14 +60,8 @@ func (n *node) loseOwn() error {
 
 // operate connects the operator to the cluster. The returned function disconnects it.
 func (w *Cluster) operate(ctx context.Context) (*client.Client, func(), error) {
-	wall := func() time.Time { return time.Now() } //nolint:forbidigo // certificates are checked against the machine's clock
-	own, err := certs.Load(w.pki.ca, w.pki.client, wall)
-	if err != nil {
-		return nil, nil, fmt.Errorf("process: %w", err)
-	}
-	cfg, logger := quic.DefaultConfig(), slog.New(slog.DiscardHandler)
-	cfg.DialFrom = w.block.ip(kindOperator, 1).String() + ":0"
-	network, err := quic.New(cfg, quic.Deps{Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: logger})
+	logger := slog.New(slog.DiscardHandler)
+	network, err := w.layout.Network(w.block.ip(kindOperator, 1).String()+":0", logger)
 	if err != nil {
 		return nil, nil, fmt.Errorf("process: %w", err)
 	}

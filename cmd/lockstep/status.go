@@ -13,8 +13,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/version"
+	"lockstep/internal/launch"
 	"lockstep/internal/locate"
 )
 
@@ -113,7 +113,7 @@ func (a *app) explainSilence(nodes []render.Node) {
 		return
 	}
 	for i := range nodes {
-		if why := (dev.Layout{Root: found.DataDir}).Down(nodes[i].Node); why != "" && nodes[i].Status == nil {
+		if why := (launch.Layout{Root: found.DataDir}).Down(nodes[i].Node); why != "" && nodes[i].Status == nil {
 			nodes[i].Problem = why
 		}
 	}

@@ -15,10 +15,11 @@ import (
 	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/version"
+	"lockstep/internal/launch"
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
-	cfg := dev.Config{Ports: dev.UsualPorts()}
+	cfg := dev.Config{Ports: launch.UsualPorts()}
 	level := settings.New().Flags.Lookup("log-level")
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -34,8 +35,8 @@ halted because its disk is full is not, and "lockstep status" says why it is dow
   lockstepd dev --data /tmp/play --nodes 5`,
 		Args: nothing,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > dev.MaxNodes) {
-				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, dev.MaxNodes)
+			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > launch.MaxNodes) {
+				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, launch.MaxNodes)
 			}
 			cfg.Verbose = level.Value.String() == "debug"
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
@@ -65,7 +66,6 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	defer asker.close()
 	return dev.Run(ctx, hurry, cfg, dev.Deps{
 		Program: program,
-		Certify: dev.Certify,
 		Ask:     asker.ask,
 		Out:     stdout,
 		Serve:   []string{"--log-level", level},
@@ -75,7 +75,7 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 // asker requests the cluster's health through an ordinary client.
 type asker struct{ client *client.Client }
 
-func (a *asker) ask(ctx context.Context, l dev.Layout, p *dev.Plan) dev.Health {
+func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
 	if a.client == nil {
 		c, err := client.Open(ctx, client.WithDataDir(l.Root), client.WithAgent(version.Agent("lockstepd-dev")))
 		if err != nil {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"syscall"
 
-	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/launch"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 )
@@ -41,9 +41,9 @@ func codeOf(err error) exits.Code {
 		return exits.DiskFull
 	case errors.Is(err, disk.ErrDamaged), errors.Is(err, nodes.ErrOutdated), errors.Is(err, syscall.EIO):
 		return exits.Disk
-	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, dev.ErrBusy):
+	case errors.Is(err, disk.ErrLocked), errors.Is(err, syscall.EADDRINUSE), errors.Is(err, launch.ErrBusy):
 		return exits.Busy
-	case errors.Is(err, dev.ErrPlan):
+	case errors.Is(err, launch.ErrPlan):
 		return exits.Config
 	default:
 		return exits.Failure

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/launch"
 	"lockstep/internal/locate"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
@@ -152,8 +152,8 @@ func TestCodes(t *testing.T) {
 		{"too little space", disk.ErrNoSpace, exits.DiskFull},
 		{"no space", &os.PathError{Op: "write", Err: syscall.ENOSPC}, exits.DiskFull},
 		{"failing disk", &os.PathError{Op: "sync", Err: syscall.EIO}, exits.Disk},
-		{"dev directory in use", dev.ErrBusy, exits.Busy},
-		{"dev directory of something else", dev.ErrPlan, exits.Config},
+		{"dev directory in use", launch.ErrBusy, exits.Busy},
+		{"dev directory of something else", launch.ErrPlan, exits.Config},
 		{"anything else", errors.New("?"), exits.Failure},
 	} {
 		t.Run(c.name, func(t *testing.T) {

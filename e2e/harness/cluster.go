@@ -20,7 +20,7 @@ import (
 
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/dev"
+	"lockstep/internal/launch"
 	"lockstep/internal/point"
 )
 
@@ -72,30 +72,25 @@ type Node struct {
 	// Program is the path of another version's lockstepd. If it is empty, the node runs this version.
 	Program string
 
-	config string
-	args   []string
+	args []string
 }
 
 // StartCluster starts a cluster and waits until it is healthy.
 func StartCluster(t testing.TB, o Options) *Cluster {
 	t.Helper()
-	if o.Nodes == 0 {
-		o.Nodes = 3
-	}
 	c := &Cluster{Data: t.TempDir(), options: o}
-	layout, plan, err := dev.Prepare(dev.Config{Data: c.Data, Nodes: o.Nodes, Ports: Ports()})
-	require.NoError(t, err)
+	_, plan := Prepare(t, c.Data, o.Nodes)
 	if o.Relayed {
 		c.Relay = relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))
 		t.Cleanup(c.Relay.Close)
 		c.Relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for _, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, config: layout.Config(m.Node), args: o.Serve}
+		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, args: c.layout().Serve(m.Node, o.Serve...)}
 		if o.Relayed {
 			behind := FreeUDP(t)
 			require.NoError(t, c.Relay.Serve(n.Name, m.Address, behind))
-			n.args = append([]string{"--listen", behind, "--advertise", m.Address}, o.Serve...)
+			n.args = c.layout().Serve(m.Node, append([]string{"--listen", behind, "--advertise", m.Address}, o.Serve...)...)
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -112,18 +107,28 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	return c
 }
 
+// Prepare lays out a cluster in a directory, and starts no node.
+func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) {
+	t.Helper()
+	layout := launch.Layout{Root: dir}
+	plan, err := layout.Prepare(nodes, Ports())
+	require.NoError(t, err)
+	return layout, plan
+}
+
+func (c *Cluster) layout() launch.Layout { return launch.Layout{Root: c.Data} }
+
 // Spare creates a node that belongs to no cluster and has no list of members. It does not start the
 // node.
 func (c *Cluster) Spare(t testing.TB) *Node {
 	t.Helper()
-	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeUDP(t), args: c.options.Serve}
-	dir := filepath.Join(c.Data, n.Name)
-	n.config = filepath.Join(dir, "node.yaml")
+	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeUDP(t)}
+	n.args = c.layout().Serve(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
-		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", dir, "--host", "127.0.0.1",
+		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", c.layout().NodeDir(n.Name), "--host", "127.0.0.1",
 	}})
 	require.Zero(t, p.Wait(t), p.Output())
-	require.NoError(t, os.WriteFile(n.config, fmt.Appendf(nil,
+	require.NoError(t, os.WriteFile(c.layout().Config(n.Name), fmt.Appendf(nil,
 		"node: %s\ncluster: %s\nlisten: %s\ndata: data\ntls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: \"\"\n",
 		n.Name, c.status.Cluster(), n.Address), 0o600))
 	c.Nodes = append(c.Nodes, n)
@@ -134,14 +139,14 @@ func (c *Cluster) Spare(t testing.TB) *Node {
 func (c *Cluster) Wipe(t testing.TB, n *Node) {
 	t.Helper()
 	require.True(t, n.Process.Ended())
-	require.NoError(t, os.RemoveAll(filepath.Join(c.Data, n.Name, "data")))
+	require.NoError(t, os.RemoveAll(c.layout().Data(n.Name)))
 }
 
 // Ports returns a random range in which to look for free ports. It is below the system's ephemeral
 // ports, which clients could occupy while a node is down. Concurrent tests on this machine look in
 // other ranges.
-func Ports() dev.Ports {
-	return dev.Ports{UDP: 10_000 + rand.IntN(20_000), TCP: 10_000 + rand.IntN(20_000)}
+func Ports() launch.Ports {
+	return launch.Ports{UDP: 10_000 + rand.IntN(20_000), TCP: 10_000 + rand.IntN(20_000)}
 }
 
 // FreeUDP returns a loopback address whose UDP port is currently free.
@@ -180,8 +185,7 @@ func (n *Node) Start(t testing.TB) {
 	if program == "" {
 		program = Binary(t, "lockstepd")
 	}
-	command := append([]string{program, "serve", "--config", n.config}, n.args...)
-	command = append(slices.Clone(n.Enter), command...)
+	command := slices.Concat(n.Enter, []string{program}, n.args)
 	n.Process = Start(t, Command{Path: command[0], Args: command[1:]})
 }
 

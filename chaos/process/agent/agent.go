@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -23,9 +22,8 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
-	"lockstep/transport/certs"
+	"lockstep/internal/launch"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/quic"
 )
 
 // maxOrders bounds the pending orders; further ones are dropped.
@@ -120,7 +118,7 @@ func (a *agent) listen(lines *bufio.Reader, stop context.CancelCauseFunc) {
 
 func (a *agent) work(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := a.network()
+	network, err := launch.Layout{Root: a.begin.Dir}.Network(a.begin.From, a.logger)
 	if err != nil {
 		return err
 	}
@@ -165,17 +163,4 @@ func (a *agent) config() client.Config {
 	cfg.DialTimeout, cfg.RequestTimeout, cfg.SilenceTimeout = s.DialTimeout, s.RequestTimeout, s.SilenceTimeout
 	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
 	return cfg
-}
-
-// network returns the production network.
-func (a *agent) network() (*quic.Network, error) {
-	own, err := certs.Load(a.begin.CA, certs.Pair{Cert: a.begin.Certificate, Key: a.begin.Key}, system.Clocks().Wall)
-	if err != nil {
-		return nil, fmt.Errorf("agent: %w", err)
-	}
-	cfg := quic.DefaultConfig()
-	cfg.DialFrom = a.begin.From
-	return quic.New(cfg, quic.Deps{
-		Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: a.logger,
-	})
 }

@@ -35,10 +35,8 @@ type Begin struct {
 	Nodes   map[string]string `json:"nodes"`
 	Cluster string            `json:"cluster"`
 	From    string            `json:"from"`
-	// CA, Certificate and Key are PEM.
-	CA          []byte `json:"ca"`
-	Certificate []byte `json:"certificate"`
-	Key         []byte `json:"key"`
+	// Dir is the directory of the cluster, as package launch lays it out.
+	Dir string `json:"dir"`
 }
 
 // Say is a call or notice of an agent. Calls have an ID, which the answer repeats. Exactly

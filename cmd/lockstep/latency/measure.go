@@ -7,17 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/dev"
+	"lockstep/internal/launch"
 	"lockstep/transport"
-	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/quic"
 )
 
 // ErrNoCluster is returned by Measure when the directory has no cluster of `lockstepd dev`. Only
@@ -47,14 +42,14 @@ func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 	if cfg.Acquires < 1 || cfg.Acquires > maxAcquires || cfg.Warmup < 0 {
 		return Breakdown{}, fmt.Errorf("latency: %d acquires after a warm-up of %d: want 1 to %d after at least 0", cfg.Acquires, cfg.Warmup, maxAcquires)
 	}
-	plan, err := dev.Layout{Root: cfg.Data}.Plan()
+	plan, err := launch.Layout{Root: cfg.Data}.Plan()
 	if err != nil {
 		return Breakdown{}, err
 	}
 	if plan == nil {
 		return Breakdown{}, fmt.Errorf("%w in %s", ErrNoCluster, cfg.Data)
 	}
-	calls, err := acquire(ctx, cfg)
+	calls, err := acquire(ctx, cfg, plan)
 	if err != nil {
 		return Breakdown{}, err
 	}
@@ -74,8 +69,8 @@ func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 }
 
 // acquire runs the acquires and releases, and returns the client's timestamps of each acquire.
-func acquire(ctx context.Context, cfg Config) ([]clientTimes, error) {
-	c, noted, err := open(ctx, cfg)
+func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes, error) {
+	c, noted, err := open(ctx, cfg, plan)
 	if err != nil {
 		return nil, err
 	}
@@ -114,31 +109,16 @@ func nanos(t time.Time) int64 {
 }
 
 // open connects to the cluster through a tap.
-func open(ctx context.Context, cfg Config) (*client.Client, *tap, error) {
-	dir := dev.Layout{Root: cfg.Data}.ClientDir()
-	var files [4][]byte
-	for i, name := range []string{"endpoints", "ca.pem", "client.pem", "client-key.pem"} {
-		var err error
-		if files[i], err = os.ReadFile(filepath.Join(dir, name)); err != nil {
-			return nil, nil, err
-		}
-	}
-	clocks := system.Clocks()
-	credentials, err := certs.Load(files[1], certs.Pair{Cert: files[2], Key: files[3]}, clocks.Wall)
-	if err != nil {
-		return nil, nil, err
-	}
-	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: quic.UDP, Credentials: func() *certs.Credentials { return credentials }, Logger: slog.New(slog.DiscardHandler),
-	})
+func open(ctx context.Context, cfg Config, plan *launch.Plan) (*client.Client, *tap, error) {
+	network, err := launch.Layout{Root: cfg.Data}.Network("", slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, nil, err
 	}
 	noted := &tap{Network: network}
-	clientConfig := client.DefaultConfig(strings.Split(strings.TrimSpace(string(files[0])), ",")...)
+	clientConfig := client.DefaultConfig(plan.Addresses()...)
 	clientConfig.Agent = cfg.Agent
 	release := func() { _ = network.Close() } // every connection is closed already
-	c, err := client.New(ctx, clientConfig, client.Deps{Network: noted, Clocks: clocks, Rand: random(), Closed: release})
+	c, err := client.New(ctx, clientConfig, client.Deps{Network: noted, Clocks: system.Clocks(), Rand: random(), Closed: release})
 	if err != nil {
 		release()
 		return nil, nil, err

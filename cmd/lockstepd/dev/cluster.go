@@ -4,7 +4,6 @@ package dev
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"lockstep/internal/launch"
 	"lockstep/internal/locate"
 )
 
@@ -32,11 +32,11 @@ const (
 type Config struct {
 	// Data is the data directory.
 	Data string
-	// Nodes is the size of a new cluster, 1 to MaxNodes. 0 means the size of the existing cluster,
+	// Nodes is the size of a new cluster, 1 to launch.MaxNodes. 0 means the size of the existing cluster,
 	// or three for a new one.
 	Nodes int
 	// Ports are the first ports that a new cluster tries.
-	Ports Ports
+	Ports launch.Ports
 	// Color prints the names of the nodes in color.
 	Color bool
 	// Verbose also shows what the nodes log while they stop cleanly.
@@ -55,11 +55,8 @@ type Health struct {
 type Deps struct {
 	// Program is the path of the lockstepd executable.
 	Program string
-	// Certify issues the certificates that are missing: the authority's, one for each node, and one
-	// for clients. It may be called repeatedly.
-	Certify func(Layout, *Plan) error
 	// Ask returns the health of a running cluster.
-	Ask func(context.Context, Layout, *Plan) Health
+	Ask func(context.Context, launch.Layout, *launch.Plan) Health
 	// Out receives messages for the user and the nodes' output.
 	Out io.Writer
 	// Serve are additional arguments of `lockstepd serve`, such as a log level.
@@ -70,13 +67,13 @@ type Deps struct {
 // at once when hurry is closed. It returns an error if the cluster could not be started, or if no
 // node can be restarted.
 func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) error {
-	layout := Layout{Root: cfg.Data}
-	lock, err := layout.claim()
+	layout := launch.Layout{Root: cfg.Data}
+	lock, err := layout.Claim()
 	if err != nil {
 		return err
 	}
 	defer lock.Close()
-	plan, err := prepare(layout, cfg, deps)
+	plan, err := layout.Prepare(cfg.Nodes, cfg.Ports)
 	if err != nil {
 		return err
 	}
@@ -84,79 +81,9 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	return c.run(ctx, hurry)
 }
 
-// Prepare creates the files of the cluster if they are missing, without starting it.
-func Prepare(cfg Config) (Layout, *Plan, error) {
-	layout := Layout{Root: cfg.Data}
-	lock, err := layout.claim()
-	if err != nil {
-		return layout, nil, err
-	}
-	defer lock.Close()
-	plan, err := prepare(layout, cfg, Deps{Certify: Certify})
-	return layout, plan, err
-}
-
-// prepare creates the files of the cluster if they are missing.
-func prepare(layout Layout, cfg Config, deps Deps) (*Plan, error) {
-	if cfg.Nodes < 0 || cfg.Nodes > MaxNodes {
-		return nil, fmt.Errorf("%w: %d nodes: want 1 to %d", ErrPlan, cfg.Nodes, MaxNodes)
-	}
-	plan, err := layout.Plan()
-	if err != nil {
-		return nil, err
-	}
-	if plan == nil {
-		if plan, err = pick(orThree(cfg.Nodes), cfg.Ports); err != nil {
-			return nil, err
-		}
-	} else {
-		if cfg.Nodes != 0 && cfg.Nodes != len(plan.Members) {
-			return nil, fmt.Errorf("%w: %s has a cluster of %d nodes, not %d: leave --nodes out, or start a new cluster with another --data",
-				ErrPlan, layout.Root, len(plan.Members), cfg.Nodes)
-		}
-		if err := plan.taken(); err != nil {
-			return nil, err
-		}
-	}
-	if err := deps.Certify(layout, plan); err != nil {
-		return nil, err
-	}
-	return plan, layout.write(plan)
-}
-
-func orThree(n int) int {
-	if n == 0 {
-		return 3
-	}
-	return n
-}
-
-// write writes the missing files. It writes the plan last, so that an interrupted first start is
-// repeated.
-func (l Layout) write(p *Plan) error {
-	for _, m := range p.Members {
-		if _, err := os.Stat(l.Config(m.Node)); errors.Is(err, os.ErrNotExist) {
-			if err := write(l.Config(m.Node), l.nodeConfig(p, m), 0o600); err != nil {
-				return fmt.Errorf("%w: %w", ErrPlan, err)
-			}
-		}
-	}
-	if err := write(filepath.Join(l.ClientDir(), "endpoints"), p.endpoints(), 0o644); err != nil {
-		return fmt.Errorf("%w: %w", ErrPlan, err)
-	}
-	data, err := json.MarshalIndent(p, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := write(l.planFile(), append(data, '\n'), 0o644); err != nil {
-		return fmt.Errorf("%w: %w", ErrPlan, err)
-	}
-	return nil
-}
-
 type cluster struct {
-	layout   Layout
-	plan     *Plan
+	layout   launch.Layout
+	plan     *launch.Plan
 	deps     Deps
 	children []*child
 	verbose  bool
@@ -164,7 +91,7 @@ type cluster struct {
 	given    atomic.Int32
 }
 
-func newCluster(layout Layout, plan *Plan, cfg Config, deps Deps) *cluster {
+func newCluster(layout launch.Layout, plan *launch.Plan, cfg Config, deps Deps) *cluster {
 	c := &cluster{layout: layout, plan: plan, deps: deps, verbose: cfg.Verbose}
 	for i, m := range plan.Members {
 		prefix := m.Node + " | "
@@ -173,7 +100,7 @@ func newCluster(layout Layout, plan *Plan, cfg Config, deps Deps) *cluster {
 		}
 		c.children = append(c.children, &child{
 			name: m.Node, path: deps.Program,
-			args:   append([]string{"serve", "--config", layout.Config(m.Node)}, deps.Serve...),
+			args:   layout.Serve(m.Node, deps.Serve...),
 			output: &prefixer{mu: &c.out, w: deps.Out, prefix: []byte(prefix)},
 			say:    c.say,
 		})
@@ -190,12 +117,12 @@ func (c *cluster) say(format string, args ...any) {
 
 // keep keeps a node running. If it gives the node up, it records the reason for `lockstep status`.
 func (c *cluster) keep(ctx context.Context, node *child) error {
-	if err := c.layout.setDown(node.name, ""); err != nil {
+	if err := c.layout.SetDown(node.name, ""); err != nil {
 		c.say("%v", err)
 	}
 	given := node.supervise(ctx)
 	if given != nil {
-		if err := c.layout.setDown(node.name, given.Error()); err != nil {
+		if err := c.layout.SetDown(node.name, given.Error()); err != nil {
 			c.say("%v", err)
 		}
 	}

@@ -5,9 +5,7 @@ package dev
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -24,6 +22,7 @@ import (
 
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/launch"
 	"lockstep/internal/locate"
 )
 
@@ -84,8 +83,7 @@ func deps(t *testing.T, out *output) Deps {
 	require.NoError(t, err)
 	return Deps{
 		Program: program,
-		Certify: func(Layout, *Plan) error { return nil },
-		Ask: func(_ context.Context, _ Layout, p *Plan) Health {
+		Ask: func(_ context.Context, _ launch.Layout, p *launch.Plan) Health {
 			return Health{Leader: p.Members[0].Node, Answering: strings.Count(out.String(), "serves")}
 		},
 		Out: out,
@@ -129,7 +127,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 	t.Setenv(locate.EnvConfig, os.DevNull)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:7411\n"), 0o600))
-	c := &cluster{layout: Layout{Root: "./data"}, plan: &Plan{}}
+	c := &cluster{layout: launch.Layout{Root: "./data"}, plan: &launch.Plan{}}
 	assert.Contains(t, c.banner(Health{}, 0), "lock /demo -- sh")
 	require.NoError(t, os.WriteFile("client.yaml", []byte("clusters: {orders: {endpoints: ['a:1'], ca: a, cert: b, key: c}}\n"), 0o600))
 	t.Setenv(locate.EnvConfig, "client.yaml")
@@ -138,7 +136,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 
 func TestStartsRemembersAndStops(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: UsualPorts()})
+	w := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
 	w.eventually(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
@@ -152,7 +150,7 @@ func TestStartsRemembersAndStops(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := start(t, Config{Data: dir, Ports: UsualPorts()})
+	again := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
 	again.eventually(t, "The cluster is healthy")
 	require.NoError(t, again.end(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -163,7 +161,7 @@ func TestStartsRemembersAndStops(t *testing.T) {
 // A node's last lines are shown if it does not stop cleanly.
 func TestFailureToStopIsShown(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: UsualPorts()})
+	w := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
 	w.eventually(t, "The cluster is healthy")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "farewell"), []byte("74"), 0o600))
 	require.NoError(t, w.end(t))
@@ -175,15 +173,15 @@ func TestFailureToStopIsShown(t *testing.T) {
 // `lockstepd serve` accepts the configurations that dev writes.
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := prepare(Layout{dir}, Config{Nodes: 5, Ports: UsualPorts()}, deps(t, &output{}))
+	plan, err := launch.Layout{Root: dir}.Prepare(5, launch.UsualPorts())
 	require.NoError(t, err)
 	for _, m := range plan.Members {
 		l := settings.New()
-		require.NoError(t, l.ReadFile(Layout{dir}.Config(m.Node)))
+		require.NoError(t, l.ReadFile(launch.Layout{Root: dir}.Config(m.Node)))
 		require.NoError(t, l.Validate())
 		assert.Equal(t, m.Node, l.Node)
 		assert.Len(t, l.Members, 5)
-		assert.Equal(t, filepath.Join(dir, m.Node, "data"), l.Data)
+		assert.Equal(t, launch.Layout{Root: dir}.Data(m.Node), l.Data)
 	}
 	endpoints, err := os.ReadFile(filepath.Join(dir, "client", "endpoints"))
 	require.NoError(t, err)
@@ -191,7 +189,7 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsWhatCrashed(t *testing.T) {
-	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: UsualPorts()})
+	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: launch.UsualPorts()})
 	w.eventually(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
@@ -206,11 +204,11 @@ func TestGivesUpWhereRestartingDoesNotHelp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.DiskFull)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 2, Ports: UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 2, Ports: launch.UsualPorts()})
 	w.eventually(t, "n1 halted because its disk is full: make room")
 	w.eventually(t, "1 of 2 nodes are left")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
-	layout := Layout{dir}
+	layout := launch.Layout{Root: dir}
 	require.Eventually(t, func() bool { return strings.HasPrefix(layout.Down("n1"), "n1 ") }, 10*time.Second, 10*time.Millisecond)
 	assert.Empty(t, layout.Down("n2"))
 	require.NoError(t, w.end(t))
@@ -220,7 +218,7 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.Config)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.UsualPorts()})
 	err := <-w.result
 	w.result <- nil
 	require.Error(t, err)
@@ -229,67 +227,12 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 
 func TestRefusesADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.UsualPorts()})
 	w.eventually(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{Data: dir, Ports: UsualPorts()}, deps(t, &output{}))
-	require.ErrorIs(t, err, ErrBusy)
+	err := Run(t.Context(), nil, Config{Data: dir, Ports: launch.UsualPorts()}, deps(t, &output{}))
+	require.ErrorIs(t, err, launch.ErrBusy)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
 	require.NoError(t, w.end(t))
-}
-
-func TestRefusesAnotherSize(t *testing.T) {
-	dir := t.TempDir()
-	d := deps(t, &output{})
-	_, err := prepare(Layout{dir}, Config{Nodes: 1, Ports: UsualPorts()}, d)
-	require.NoError(t, err)
-	_, err = prepare(Layout{dir}, Config{Nodes: 3, Ports: UsualPorts()}, d)
-	require.ErrorIs(t, err, ErrPlan)
-	assert.Contains(t, err.Error(), "has a cluster of 1 nodes, not 3")
-	_, err = prepare(Layout{dir}, Config{Nodes: 10, Ports: UsualPorts()}, d)
-	require.ErrorIs(t, err, ErrPlan)
-}
-
-func TestRefusesAPortThatSomebodyTook(t *testing.T) {
-	dir := t.TempDir()
-	d := deps(t, &output{})
-	plan, err := prepare(Layout{dir}, Config{Nodes: 1, Ports: UsualPorts()}, d)
-	require.NoError(t, err)
-	conn, err := net.ListenPacket("udp", plan.Members[0].Address)
-	require.NoError(t, err)
-	defer conn.Close()
-	_, err = prepare(Layout{dir}, Config{Ports: UsualPorts()}, d)
-	require.ErrorIs(t, err, ErrBusy)
-	assert.Contains(t, err.Error(), plan.Members[0].Address+" of n1 is in use")
-}
-
-func TestTakesOtherPortsWhenTheUsualOnesAreTaken(t *testing.T) {
-	// The plan avoids the usual port, whether this test or another process holds it.
-	if conn, err := net.ListenPacket("udp", loopback(UsualPorts().UDP)); err == nil {
-		defer conn.Close()
-	}
-	plan, err := pick(3, UsualPorts())
-	require.NoError(t, err)
-	assert.NotEqual(t, loopback(UsualPorts().UDP), plan.Members[0].Address)
-	require.NoError(t, plan.taken())
-}
-
-func TestRefusesAForeignPlan(t *testing.T) {
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"version": 99}`), 0o600))
-	_, err := Layout{dir}.Plan()
-	require.ErrorIs(t, err, ErrPlan)
-}
-
-func TestFailedCertificatesAreNoFirstStart(t *testing.T) {
-	dir := t.TempDir()
-	d := deps(t, &output{})
-	broken := errors.New("no entropy")
-	d.Certify = func(Layout, *Plan) error { return broken }
-	_, err := prepare(Layout{dir}, Config{Ports: UsualPorts()}, d)
-	require.ErrorIs(t, err, broken)
-	plan, err := Layout{dir}.Plan()
-	require.NoError(t, err)
-	assert.Nil(t, plan)
 }
 
 func TestEachLineHasThePrefixAndAnEnd(t *testing.T) {

@@ -1,4 +1,4 @@
-package dev
+package launch
 
 import (
 	"bytes"
@@ -49,6 +49,14 @@ func (l Layout) NodeDir(node string) string { return filepath.Join(l.Root, node)
 // Config returns the path of a node's configuration file.
 func (l Layout) Config(node string) string { return filepath.Join(l.NodeDir(node), "node.yaml") }
 
+// Serve returns the arguments with which lockstepd runs a node. The flags override its configuration.
+func (l Layout) Serve(node string, flags ...string) []string {
+	return append([]string{"serve", "--config", l.Config(node)}, flags...)
+}
+
+// Data returns the data directory of one node.
+func (l Layout) Data(node string) string { return filepath.Join(l.NodeDir(node), "data") }
+
 // downFile is the file in which a node's directory says why the node is not restarted.
 const downFile = "down"
 
@@ -58,8 +66,8 @@ func (l Layout) Down(node string) string {
 	return strings.TrimSpace(string(why))
 }
 
-// setDown records why a node stays down. An empty reason removes the record.
-func (l Layout) setDown(node, why string) error {
+// SetDown records why a node stays down. An empty reason removes the record.
+func (l Layout) SetDown(node, why string) error {
 	file := filepath.Join(l.NodeDir(node), downFile)
 	if why != "" {
 		return write(file, []byte(why+"\n"), 0o600)
@@ -120,11 +128,11 @@ func (l Layout) nodeConfig(p *Plan, m Member) []byte {
 	return []byte(b.String())
 }
 
-// endpoints returns the content of the file from which clients read the addresses.
-func (p *Plan) endpoints() []byte {
+// Addresses returns the addresses of the members.
+func (p *Plan) Addresses() []string {
 	var addresses []string
 	for _, m := range p.Members {
 		addresses = append(addresses, m.Address)
 	}
-	return []byte(strings.Join(addresses, ",") + "\n")
+	return addresses
 }

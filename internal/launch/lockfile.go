@@ -1,6 +1,6 @@
 //go:build unix
 
-package dev
+package launch
 
 import (
 	"errors"
@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// claim locks the data directory until the returned file is closed or the process ends.
-func (l Layout) claim() (*os.File, error) {
+// Claim locks the data directory until the returned file is closed or the process ends. It returns
+// ErrBusy if another process has locked it.
+func (l Layout) Claim() (*os.File, error) {
 	if err := os.MkdirAll(l.Root, 0o700); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrPlan, err)
 	}

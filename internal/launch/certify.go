@@ -1,8 +1,9 @@
-package dev
+package launch
 
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 
 	"lockstep/internal/pki"
 	"lockstep/transport/certs"
+	"lockstep/transport/clocks/system"
+	"lockstep/transport/quic"
 )
 
 // Principal is the principal of the clients of a development cluster.
@@ -18,10 +21,10 @@ const Principal = "operator"
 // renewBefore is how long before a certificate expires the next start renews it.
 const renewBefore = 60 * 24 * time.Hour
 
-// Certify issues the certificates that are missing: the authority's, one for each node, and one for
+// certify issues the certificates that are missing: the authority's, one for each node, and one for
 // clients. It renews those that expire soon.
-func Certify(l Layout, p *Plan) error {
-	now := time.Now()
+func (l Layout) certify(p *Plan) error {
+	now := system.Clocks().Wall()
 	if missing(l.pki(), pki.CAFile) {
 		if err := pki.Init(l.pki(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
 			return fmt.Errorf("create the certificate authority: %w", err)
@@ -54,6 +57,25 @@ func Certify(l Layout, p *Plan) error {
 		return fmt.Errorf("issue the certificate for clients: %w", err)
 	}
 	return nil
+}
+
+// Network returns a network with the certificate of the cluster's clients. It sends from the address
+// from, or from any if that is empty. The caller must close it.
+func (l Layout) Network(from string, logger *slog.Logger) (*quic.Network, error) {
+	var files [3][]byte
+	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
+		var err error
+		if files[i], err = os.ReadFile(filepath.Join(l.ClientDir(), name)); err != nil {
+			return nil, err
+		}
+	}
+	own, err := certs.Load(files[0], certs.Pair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
+	if err != nil {
+		return nil, err
+	}
+	cfg := quic.DefaultConfig()
+	cfg.DialFrom = from
+	return quic.New(cfg, quic.Deps{Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: logger})
 }
 
 func renew(authority *certs.Authority, dir string, validity certs.Validity) error {

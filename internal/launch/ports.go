@@ -1,4 +1,4 @@
-package dev
+package launch
 
 import (
 	"fmt"
@@ -23,7 +23,7 @@ const maxTries = 1000
 // pick returns the plan of a new cluster of n nodes. It holds all ports until it has found enough,
 // so that it picks none twice.
 func pick(n int, from Ports) (*Plan, error) {
-	p := &Plan{Version: planVersion, Cluster: Cluster}
+	p := &Plan{Cluster: Cluster}
 	var held []io.Closer
 	defer func() {
 		for _, h := range held {

@@ -1,0 +1,62 @@
+package launch
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestRefusesAnotherSize(t *testing.T) {
+	dir := t.TempDir()
+	_, err := Layout{dir}.Prepare(1, UsualPorts())
+	require.NoError(t, err)
+	_, err = Layout{dir}.Prepare(3, UsualPorts())
+	require.ErrorIs(t, err, ErrPlan)
+	assert.Contains(t, err.Error(), "has a cluster of 1 nodes, not 3")
+	_, err = Layout{dir}.Prepare(10, UsualPorts())
+	require.ErrorIs(t, err, ErrPlan)
+}
+
+func TestRefusesAPortThatSomebodyTook(t *testing.T) {
+	dir := t.TempDir()
+	plan, err := Layout{dir}.Prepare(1, UsualPorts())
+	require.NoError(t, err)
+	conn, err := net.ListenPacket("udp", plan.Members[0].Address)
+	require.NoError(t, err)
+	defer conn.Close()
+	_, err = Layout{dir}.Prepare(0, UsualPorts())
+	require.ErrorIs(t, err, ErrBusy)
+	assert.Contains(t, err.Error(), plan.Members[0].Address+" of n1 is in use")
+}
+
+func TestTakesOtherPortsWhenTheUsualOnesAreTaken(t *testing.T) {
+	// The plan avoids the usual port, whether this test or another process holds it.
+	if conn, err := net.ListenPacket("udp", loopback(UsualPorts().UDP)); err == nil {
+		defer conn.Close()
+	}
+	plan, err := pick(3, UsualPorts())
+	require.NoError(t, err)
+	assert.NotEqual(t, loopback(UsualPorts().UDP), plan.Members[0].Address)
+	require.NoError(t, plan.taken())
+}
+
+func TestRefusesAForeignPlan(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"version": 99}`), 0o600))
+	_, err := Layout{dir}.Plan()
+	require.ErrorIs(t, err, ErrPlan)
+}
+
+func TestFailedCertificatesAreNoFirstStart(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(Layout{dir}.pki(), nil, 0o600))
+	_, err := Layout{dir}.Prepare(0, UsualPorts())
+	require.ErrorContains(t, err, "certificate authority")
+	plan, err := Layout{dir}.Plan()
+	require.NoError(t, err)
+	assert.Nil(t, plan)
+}
