@@ -3,6 +3,7 @@ package lockstep_test
 import (
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,6 +19,7 @@ var (
 	link     = regexp.MustCompile(`\]\(([^)#]+)(#[^)]*)?\)`)
 	section  = regexp.MustCompile(`\]\(([^)#]*\.md)?#([^)]+)\)`)
 	heading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	named    = regexp.MustCompile("(?i)\\bpackage\\s+`([a-z0-9/]+)`")
 	unlinked = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
@@ -65,6 +67,29 @@ func TestDocumentationPointsAtSectionsThatExist(t *testing.T) {
 		}
 	})
 	require.Greater(t, links, 40, "the test looks at the wrong place")
+}
+
+// Each "package `x`" is a package of this project, by its name or its import path.
+func TestDocumentationNamesPackagesThatExist(t *testing.T) {
+	var packages []string
+	forEachImport(t, func(file, _ string) { packages = append(packages, path.Join("/lockstep", path.Dir(file))) })
+	packages = slices.Compact(packages)
+	names := 0
+	forEachPage(t, func(page, text string) {
+		// A page that lies beside code means a package near it, unless it gives the path.
+		near := path.Join("/lockstep", strings.Split(path.Dir(page), "/")[0])
+		if near == "/lockstep/docs" {
+			near = "/lockstep"
+		}
+		for _, m := range named.FindAllStringSubmatch(text, -1) {
+			exists := slices.ContainsFunc(packages, func(p string) bool {
+				return strings.HasSuffix(p, "/"+m[1]) && (strings.Contains(m[1], "/") || inside(p, near))
+			})
+			assert.True(t, exists, "%s names the package %s, which is not in %s", page, m[1], near[1:])
+			names++
+		}
+	})
+	require.Greater(t, names, 5, "the test looks at the wrong place")
 }
 
 // forEachPage calls visit for each page of the documentation.
