@@ -27,8 +27,9 @@ export RAPID_SEED := 1
 endif
 # `make lint` does what `go test` would do with go vet.
 GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
-# In CI it also fails for tests that are skipped without a reason.
-REPORT := $(GO) run ./cmd/testreport
+# gotestsum prints what `go test` writes into a pipe. Package skips fails if no test ran, and in CI for tests that are
+# skipped without a reason.
+REPORT := $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --raw-command -- $(GO) run ./internal/skips
 
 # Everything but the tests with real processes, which `make e2e` runs alone so
 # that nothing else competes with their clocks.

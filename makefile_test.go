@@ -32,6 +32,34 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 	}
 }
 
+// The gate fails for each way in which tests can end badly, and says why.
+func TestReportsOfTests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: runs other tests")
+	}
+	for name, c := range map[string]struct {
+		folder, setting string
+		says            []string
+	}{
+		"a skip without a reason":   {"tiny", "TINY=", []string{"TestNeedsATool: tiny_test.go:11: no such tool", "must explain every skipped test"}},
+		"a failure and its order":   {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
+		"a panic":                   {"tiny", "TINY=panic", []string{"it was asked to panic"}},
+		"an exit":                   {"tiny", "TINY=exit", []string{"about to exit"}},
+		"a choice that fits nobody": {"tiny", "RUN=Nobody", []string{"no test ran"}},
+		"what cannot be compiled":   {"broken", "TINY=", []string{"undefined: missing"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), "make", "probes", "CI=true", "RUN=", c.setting,
+				"PROBED_PACKAGES=./internal/skips/testdata/"+c.folder)
+			out, err := cmd.CombinedOutput()
+			require.Error(t, err, "%s", out)
+			for _, text := range c.says {
+				assert.Contains(t, string(out), text)
+			}
+		})
+	}
+}
+
 // A hunt goes on in the guest if the native program does not build. Here nothing builds, and echo
 // takes the simulator's place.
 func TestHuntGoesOnWithoutTheNativeProgram(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const tiny = "lockstep/cmd/testreport/testdata/tiny"
+const tiny = "lockstep/internal/skips/testdata/tiny"
 
-// Each case reports the output of the go command for a package in testdata.
+// Each case checks the output of the go command for a package in testdata.
 func TestVerdict(t *testing.T) {
 	const both = tiny + " TestNeedsATool no tool\n" + tiny + " TestHasParts/one no part\n"
 	for name, c := range map[string]struct {
@@ -26,24 +26,23 @@ func TestVerdict(t *testing.T) {
 		fails     string // what the error says; empty: none
 		prints    []string
 	}{
-		"explained skips":            {folder: "tiny", skips: both, prints: []string{"ok  \t" + tiny, "5 passed, 0 failed, 2 skipped"}},
+		"explained skips":            {folder: "tiny", skips: both},
 		"a skip without a reason":    {folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "must explain every skipped test", prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: no such tool"}},
-		"what -short leaves out":     {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"4 passed, 0 failed, 3 skipped"}},
+		"what -short leaves out":     {folder: "tiny", skips: both, arguments: []string{"-short"}},
 		"the same outside CI":        {folder: "tiny", lenient: true, prints: []string{"skipped: " + tiny + " TestNeedsATool"}},
 		"a reason without a skip":    {folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "must explain every skipped test", prints: []string{"no longer skipped: " + tiny + " TestPasses"}},
-		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n", prints: []string{"ok  \t" + tiny}},
-		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed", prints: []string{"it was asked to fail", "FAIL\t" + tiny, "4 passed, 1 failed"}},
-		"a failure's order":          {folder: "tiny", tiny: "fail", skips: both, arguments: []string{"-shuffle=7"}, fails: "tests failed", prints: []string{"-test.shuffle 7"}},
-		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed", prints: []string{"it was asked to panic"}},
-		"an exit":                    {folder: "tiny", tiny: "exit", skips: both, fails: "tests failed", prints: []string{"about to exit"}},
-		"what cannot be compiled":    {folder: "broken", fails: "tests failed", prints: []string{"undefined: missing"}},
+		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n"},
+		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
+		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed"},
+		"an exit":                    {folder: "tiny", tiny: "exit", skips: both, fails: "tests failed"},
+		"what cannot be compiled":    {folder: "broken", fails: "tests failed"},
 		"a choice that fits nobody":  {folder: "tiny", arguments: []string{"-run", "Nobody"}, fails: "no test ran"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			allowed, err := parseSkips(c.skips)
 			require.NoError(t, err)
 			var out bytes.Buffer
-			err = read(bytes.NewReader(goTest(t, c.tiny, append(c.arguments, "./testdata/"+c.folder)...)), &out, allowed, !c.lenient)
+			err = check(bytes.NewReader(goTest(t, c.tiny, append(c.arguments, "./testdata/"+c.folder)...)), &out, allowed, !c.lenient)
 			if c.fails == "" {
 				require.NoError(t, err)
 			} else {
@@ -75,7 +74,7 @@ func TestEachExplainedTestExists(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEmpty(t, allowed)
 	for skipped := range allowed {
-		name, _, _ := strings.Cut(skipped.Name, "/")
+		name, _, _ := strings.Cut(skipped.Test, "/")
 		files, err := filepath.Glob(filepath.Join("..", "..", strings.TrimPrefix(skipped.Package, "lockstep"), "*_test.go"))
 		require.NoError(t, err)
 		found := false
