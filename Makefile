@@ -260,7 +260,7 @@ chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle 
 	  if [ $$status != 14 ]; then echo "!!! a run without clients ended with $$status, not as vacuous"; exit 1; fi; echo 'a run without clients is vacuous, as it must be'
 
 # Real processes make something else of a schedule each time, but it is the same schedule.
-CHAOS_SEEDS := 15 23
+CHAOS_SEEDS := 15 27
 .PHONY: chaos-ci
 chaos-ci: chaos-canary ## fixed schedules on real processes, 30 s each, and a mutant that they must catch
 	@for seed in $(CHAOS_SEEDS); do $(SIM) chaos --seed $$seed --time 30s || exit; done
