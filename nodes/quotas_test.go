@@ -82,7 +82,7 @@ func TestLongSearchesCountForMore(t *testing.T) {
 			require.NotNil(t, ask(i, i).GetGranted())
 			require.True(t, i == 1 || ask(i-1, i).GetQueued() != nil)
 		}
-		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 50})
+		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "busy", Requests: 200})
 		circles := 0
 		for circles < 50 && ask(length, 1).GetRefusal() != nil {
 			circles++
