@@ -2,6 +2,7 @@ package quic
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"math/rand/v2"
 	"net"
@@ -12,6 +13,8 @@ import (
 
 	"github.com/jonboulle/clockwork"
 	quicgo "github.com/quic-go/quic-go"
+
+	"lockstep/transport/certs"
 )
 
 const (
@@ -59,7 +62,7 @@ type handshakes struct {
 type handshake struct {
 	host netip.Prefix
 	at   time.Time
-	// node is the name in the certificate of an accepted node.
+	// node is what nodeOf returns for an accepted peer.
 	node string
 	// counts is false while the client is connected, and once the handshake is old.
 	counts, old bool
@@ -99,7 +102,7 @@ func (h *handshakes) fail(host netip.Prefix) {
 	h.suspects.add(host, h.clock.Now())
 }
 
-// succeed is called when a peer is accepted. node is its name, or empty for a client.
+// succeed is called when a peer is accepted. node is from nodeOf.
 func (h *handshakes) succeed(s *handshake, node string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,6 +112,16 @@ func (h *handshakes) succeed(s *handshake, node string) {
 	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}
+}
+
+// nodeOf returns the name and the serial number in the certificate of a node, or "" for a client. With the name alone, the
+// holder of a revoked certificate could make a suspect of the member that has this name now.
+func nodeOf(shown *x509.Certificate) string {
+	_, node, _ := certs.Identity(shown) // greet reports the error
+	if node == "" {
+		return ""
+	}
+	return node + " " + shown.SerialNumber.String()
 }
 
 // begunBy returns how many connections a node has begun within countedFor.
@@ -245,10 +258,10 @@ func (h *handshakes) proceed(ctx context.Context, closed <-chan struct{}) error 
 	return nil
 }
 
-// accepted is called with the context of a connection whose peer is accepted. node is its name, or empty for a client.
-func (h *handshakes) accepted(ctx context.Context, node string) {
+// accepted is called with the context of a connection whose peer is accepted, and with the peer's certificate.
+func (h *handshakes) accepted(ctx context.Context, shown *x509.Certificate) {
 	if a, known := ctx.Value(arrivalKey{}).(*arrival); known && a.unlessFailed() {
-		h.succeed(a.began, node)
+		h.succeed(a.began, nodeOf(shown))
 		context.AfterFunc(ctx, func() { h.end(a.began) })
 	}
 }

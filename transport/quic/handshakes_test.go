@@ -2,7 +2,10 @@ package quic
 
 import (
 	"context"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"fmt"
+	"math/big"
 	"net"
 	"net/netip"
 	"testing"
@@ -49,7 +52,7 @@ func (f flood) connect(address string) (end func()) {
 	f.t.Helper()
 	ctx, end, err := f.begin(address)
 	require.NoError(f.t, err, address)
-	f.accepted(ctx, "")
+	f.accepted(ctx, &x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
 	return end
 }
 
@@ -241,7 +244,7 @@ func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
 			for range connections {
 				ctx, end, err := f.begin(address)
 				require.NoError(t, err)
-				f.accepted(ctx, "n9")
+				f.accepted(ctx, nodeCertificate("n9", 1))
 				end()
 			}
 			synctest.Wait()
@@ -252,5 +255,34 @@ func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
 		}
 		assert.Equal(t, maxHandshakes, roomAfter("192.0.2.1:1", maxOfNode))
 		assert.Equal(t, maxSuspect, roomAfter("192.0.2.2:1", maxOfNode+1))
+	})
+}
+
+func nodeCertificate(node string, serial int64) *x509.Certificate {
+	return &x509.Certificate{
+		Subject: pkix.Name{CommonName: "node/" + node}, SerialNumber: big.NewInt(serial),
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+	}
+}
+
+// A member whose key was stolen gets a new certificate, and keeps its name.
+func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const thief, member = "192.0.2.1:1", "192.0.2.2:1"
+		f := newFlood(t)
+		connect := func(address string, serial int64) {
+			ctx, end, err := f.begin(address)
+			require.NoError(t, err)
+			f.accepted(ctx, nodeCertificate("n2", serial))
+			end()
+		}
+		for range maxOfNode + 1 {
+			connect(thief, 1)
+		}
+		connect(member, 2)
+		synctest.Wait()
+		f.clock.Advance(countedFor + time.Millisecond)
+		began, _ := f.fill(member)
+		assert.Equal(t, maxHandshakes, began)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
-	"lockstep/transport/certs"
 )
 
 // listener accepts connections after they were greeted.
@@ -104,8 +103,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 		_ = quicConn.CloseWithError(code, reason)
 		return
 	}
-	_, node, _ := certs.Identity(shown[0]) // greet reports the error
-	l.network.handshakes.accepted(quicConn.Context(), node)
+	l.network.handshakes.accepted(quicConn.Context(), shown[0])
 	if len(l.ready) == cap(l.ready) { // only this goroutine adds to it
 		l.network.deps.Logger.Warn("refused a connection: too many wait to be accepted", "remote", quicConn.RemoteAddr().String())
 		_ = quicConn.CloseWithError(codeBusy, "too many connections wait to be accepted")
