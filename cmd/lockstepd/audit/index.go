@@ -149,7 +149,7 @@ func appendField(to []byte, mark string, data []byte) []byte {
 }
 
 // packBlock packs the first lines of a text into one block, and returns the others. fields begin the header.
-func packBlock(to *bytes.Buffer, packer *gzip.Writer, fields, text []byte) (rest []byte, err error) {
+func packBlock(to *bytes.Buffer, packer *gzip.Writer, fields, text []byte, work *effort) (rest []byte, err error) {
 	n := min(blockBytes, len(text))
 	if end := bytes.IndexByte(text[n:], '\n'); end >= 0 {
 		n += end + 1
@@ -159,6 +159,7 @@ func packBlock(to *bytes.Buffer, packer *gzip.Writer, fields, text []byte) (rest
 	keys := map[uint64]bool{}
 	b := block{extent: extentOf(text[:n], func(line []byte, _ audit.Account, _ bool) {
 		audit.KeysOf(line, func(key []byte) { keys[hash(key)] = true })
+		work.did(line)
 	})}
 	b.Keys = newKeySet(keys)
 	about, err := json.Marshal(b)
@@ -168,8 +169,11 @@ func packBlock(to *bytes.Buffer, packer *gzip.Writer, fields, text []byte) (rest
 	to.Reset()
 	packer.Reset(to)
 	packer.Extra = appendField(slices.Clip(fields), blockMark, append(make([]byte, 4), about...))
-	if _, err := packer.Write(text[:n]); err != nil {
-		return nil, err
+	for part := range slices.Chunk(text[:n], stintBytes) {
+		if _, err := packer.Write(part); err != nil {
+			return nil, err
+		}
+		work.did(part)
 	}
 	if err := packer.Close(); err != nil {
 		return nil, err

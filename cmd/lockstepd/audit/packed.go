@@ -18,8 +18,6 @@ const (
 	packed = ".gz"
 	// format is how files are packed. Those of earlier versions are packed again, in the background.
 	format = 2
-	// After each block, the goroutine that packs rests for packRest times as long as it took.
-	packRest = 3
 	// little is the part of a file below which a principal's records count with those of all others who wrote little.
 	little = 64
 )
@@ -52,9 +50,10 @@ func hash[T string | []byte](text T) uint64 {
 	return h
 }
 
-func summarize(text []byte) *summary {
+func summarize(text []byte, work *effort) *summary {
 	s, all := &summary{Format: format, Begin: audit.First(text).Time, Bytes: len(text), Accounts: map[accountID]int{}}, map[audit.Account]int{}
 	s.extent = extentOf(text, func(line []byte, a audit.Account, gap bool) {
+		work.did(line)
 		if !gap {
 			all[a] += len(line)
 		}
@@ -78,22 +77,22 @@ func (f *files) pack(path string, text []byte) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	about, err := json.Marshal(summarize(text))
+	work := f.newEffort()
+	about, err := json.Marshal(summarize(text, work))
 	if err != nil {
 		return err
 	}
 	var block bytes.Buffer
 	packer, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 	for fields := appendField(nil, summaryMark, about); len(text) > 0; fields = nil {
-		begun := time.Now()
-		if text, err = packBlock(&block, packer, fields, text); err != nil {
+		if text, err = packBlock(&block, packer, fields, text, work); err != nil {
 			return err
 		}
 		if _, err := to.Write(block.Bytes()); err != nil {
 			return err
 		}
-		if err := f.rest(packRest * time.Since(begun)); err != nil {
-			return err
+		if work.err != nil {
+			return work.err
 		}
 	}
 	return to.Sync()
