@@ -93,7 +93,7 @@ linters:
     generated: strict
     rules:
       # Commands live at the edge: they read the real clock and print.
-      - path: ^(cmd|e2e|examples)/
+      - path: ^(cmd|e2e|docs/examples|internal/pki)/
         linters: [forbidigo]
       # "EventQueued: Path, Session, ..." reads better than a sentence in a closed set.
       - linters: [revive]

@@ -174,7 +174,7 @@ func (e *Error) text() string {
 	}
 	b.WriteString(e.Op)
 	add(" ", e.Path)
-	add(": ", unprefixed(e.what()))
+	add(": ", e.what())
 	add(": ", e.Detail)
 	if e.Holder != nil {
 		where := ""
@@ -216,18 +216,18 @@ func unprefixed(err error) string {
 	return strings.TrimPrefix(text, prefix)
 }
 
-// what says in general what happened. It is nil if the detail or the cause says the same more precisely.
-func (e *Error) what() error {
+// what says in general what happened. It is empty if the detail or the cause says the same more precisely.
+func (e *Error) what() string {
 	var narrower *Error
 	switch {
 	case e.Reason == "" && e.Err == ErrInvalid && (e.Detail != "" || e.Cause != nil): //nolint:errorlint // no other error is meant
-		return nil
+		return ""
 	case e.Reason != "" && errors.As(e.Cause, &narrower) && narrower.Op == "" && errors.Is(narrower, e.Err) && narrower.Reason != "":
-		return nil
+		return ""
 	case e.Reason != "":
-		return e.Reason
+		return unprefixed(e.Reason)
 	}
-	return e.Err
+	return unprefixed(e.Err)
 }
 
 // Unwrap returns Err, and Reason and Cause if they are set.

@@ -34,8 +34,14 @@ func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
 		require.NoError(t, cl.Admin().SetRules(t.Context(), "/flat", client.RuleHierarchy(false)))
 		refused := 0
 		for _, paths := range [][2]string{
-			{"/a", "/a"}, {"/a", "/a/b/c"}, {"/a/b/c", "/a"}, {"/a", "/ab"}, {"/a/b", "/a/c"},
-			{"/flat/a", "/flat/a"}, {"/flat/a", "/flat/a/b"}, {"/flat/a/b", "/flat/a"},
+			{"/a", "/a"},
+			{"/a", "/a/b/c"},
+			{"/a/b/c", "/a"},
+			{"/a", "/ab"},
+			{"/a/b", "/a/c"},
+			{"/flat/a", "/flat/a"},
+			{"/flat/a", "/flat/a/b"},
+			{"/flat/a/b", "/flat/a"},
 		} {
 			for outerName, outer := range ways {
 				require.NoError(t, cl.Do(t.Context(), paths[0], func(ctx context.Context, _ *client.Grant) error {

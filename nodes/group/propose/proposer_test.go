@@ -443,7 +443,7 @@ func TestEntryDoesNotWaitForThoseWhomTheirQuotaHoldsBack(t *testing.T) {
 		select {
 		case third := <-l.entries:
 			require.Len(t, third.Commands, 1)
-		case <-time.After(10 * time.Second):
+		case <-clockwork.NewRealClock().After(10 * time.Second):
 			t.Fatal("the command of another principal waits for ten commands, of which the quota allows one")
 		}
 	}
