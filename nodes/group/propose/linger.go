@@ -33,9 +33,9 @@ func (p *Proposer) linger(n int, took time.Duration) {
 	p.mu.Unlock()
 }
 
-// awaited returns how many commands of an entry have a successor that is worth waiting for. It leaves out the principals
-// that have sent more than their quotas allow while the entry was in flight. Lingering cannot make them faster, and all
-// others would wait with them.
+// awaited returns how many commands of an entry have a successor that is worth waiting for. It leaves out those of the service
+// itself. It also leaves out the principals that have sent more than their quotas allow while the entry was in flight.
+// Lingering cannot make them faster, and all others would wait with them.
 func awaited(batch []pending, took time.Duration) (n int) {
 	var sent map[string]int
 	for i := range batch {
@@ -47,7 +47,8 @@ func awaited(batch []pending, took time.Duration) (n int) {
 		}
 	}
 	for i := range batch {
-		if w := &batch[i]; w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds()) {
+		w := &batch[i]
+		if w.Principal != "" && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds())) {
 			n++
 		}
 	}

@@ -448,3 +448,23 @@ func TestEntryDoesNotWaitForThoseWhomTheirQuotaHoldsBack(t *testing.T) {
 		}
 	}
 }
+
+// Short holds make the service add a Tick to many entries. Nobody answers to that.
+func TestEntryDoesNotWaitForTheService(t *testing.T) {
+	clock := clockwork.NewFakeClock()
+	p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
+	submit(t, p, 1)
+	first := <-l.entries
+	submit(t, p, 1)
+	require.NoError(t, p.SubmitOwn(&engine.Tick{}, make(waiter, 1)))
+	l.commit(first, term)
+	second := <-l.entries
+	submit(t, p, 1)
+	clock.Advance(time.Millisecond)
+	l.commit(second, term)
+	select {
+	case <-l.entries:
+	case <-clockwork.NewRealClock().After(10 * time.Second):
+		t.Fatal("the next entry waits")
+	}
+}
