@@ -11,6 +11,8 @@ const (
 	plainPlaces     = 8
 	placesPerWeight = 4
 	bytesPerWeight  = 1024
+	// pathPerWeight is for the bytes of one path, which every node writes to its audit log twice, and indexes there.
+	pathPerWeight = 128
 	// looksPerWeight is low for the time that looks take, because all nodes search at once, and all requests wait meanwhile.
 	looksPerWeight = 16
 	// weightOfCancel is for a request that may have stood in many queues, and weightOfRules for a command that makes
@@ -24,14 +26,15 @@ const (
 func Weight(c Command) int {
 	switch c := c.(type) {
 	case *Acquire:
-		places, bytes, previous := depth(c.Path), len(c.Path), c.Path
+		places, bytes, long, previous := depth(c.Path), len(c.Path), len(c.Path)/pathPerWeight, c.Path
 		for i := range c.And {
 			path := c.And[i].Path
 			places += depth(path) - sharedSegments(previous, path)
 			bytes += len(path)
+			long += len(path) / pathPerWeight
 			previous = path
 		}
-		return weightOf(places) + bytes/bytesPerWeight
+		return weightOf(places) + max(long, bytes/bytesPerWeight)
 	case *Release:
 		return weightOf(depth(c.Path))
 	case *Convert:

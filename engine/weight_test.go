@@ -20,6 +20,7 @@ func TestWeight(t *testing.T) {
 		want    int
 	}{
 		"one lock":                   {&Acquire{Path: "/a/b/c"}, 1},
+		"a long one":                 {&Acquire{Path: "/" + strings.Repeat("l", MaxPathBytes-1)}, 5},
 		"a deep one":                 {&Acquire{Path: deep}, 7},
 		"its neighbours":             {&Acquire{Path: deep, And: and(deep[:len(deep)-1]+"e", deep[:len(deep)-1]+"f")}, 7},
 		"others that are deep":       {&Acquire{Path: deep, And: and("/b"+deep[2:], "/c"+deep[2:])}, 23},
