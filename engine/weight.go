@@ -34,7 +34,7 @@ func Weight(c Command) int {
 			long += len(path) / pathPerWeight
 			previous = path
 		}
-		return weightOf(places) + max(long, bytes/bytesPerWeight)
+		return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
 	case *Release:
 		return weightOf(depth(c.Path))
 	case *Convert:
