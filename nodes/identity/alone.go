@@ -123,5 +123,5 @@ func (k *Keeper) yield(node string, said *lockstepv1.Introduction) {
 			"save a snapshot of that cluster, and restore it, which begins an epoch above both", k.cfg.Node, own.Epoch)
 	}
 	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Halt(k.outdated())
+	k.deps.Halt(outdatedError(k.record.Outdated))
 }

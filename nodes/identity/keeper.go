@@ -3,6 +3,7 @@ package identity
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -128,7 +129,7 @@ func Open(cfg Config, deps Deps) (*Keeper, error) {
 		return nil, err
 	}
 	if k.record.Outdated != "" {
-		return nil, k.outdated()
+		return nil, fmt.Errorf("%w: %s", ErrOutdated, k.record.Outdated)
 	}
 	if !k.record.Silent {
 		k.record.Start++

@@ -32,7 +32,7 @@ func (k *Keeper) recall(node string, m *lockstepv1.DiskMemory) {
 	probe.Reached(probe.IdentityRolledBack)
 	k.record.Outdated = fmt.Sprintf("%s; %s remembers that %s", copied(k.cfg.Node), node, lost)
 	save(k.deps.Raft, recordKey, k.record)
-	k.deps.Halt(k.outdated())
+	k.deps.Halt(outdatedError(k.record.Outdated))
 }
 
 // remember records what another node says about its disk. It rejects a disk that was further ahead
