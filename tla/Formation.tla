@@ -37,8 +37,8 @@
 (* process whose disk is behind that progress halts.  Nothing here depends *)
 (* on it.                                                                  *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/identity, nodes/group/raftwire (members.go, voters.go),    *)
-(* nodes (members.go, members_settle.go).                                  *)
+(* STANDS FOR.  nodes/identity, nodes/group/raftwire (members.go,          *)
+(* voters.go), nodes (members.go, members_settle.go).                      *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

@@ -35,7 +35,8 @@
 (* elections have no effect, and all other entries of a term are one.      *)
 (*                                                                         *)
 (* STANDS FOR.  nodes (members.go, members_settle.go, rails.go),           *)
-(* nodes/group/raftwire (standin.go, voters.go), nodes/identity (members.go).    *)
+(* nodes/group/raftwire (standin.go, voters.go), nodes/identity            *)
+(* (members.go).                                                           *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

@@ -19,8 +19,8 @@
 (* (the module assumes that Raft works), changes of voters, and time.      *)
 (* Without time there are no stale reads and no limits on waiting.         *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/group/quorum, nodes/serve (reads.go, fresh.go),            *)
-(* nodes/group/leadership (leadership.go), nodes/group/replica.                        *)
+(* STANDS FOR.  nodes/group/quorum, nodes/serve (reads.go, fresh.go),      *)
+(* nodes/group/leadership (leadership.go), nodes/group/replica.            *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

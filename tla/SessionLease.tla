@@ -31,8 +31,9 @@
 (* there is one committed log, as Raft guarantees, and its relevant        *)
 (* content is `session'.                                                   *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/group/leadership, nodes/group/lease, nodes/group/quorum,               *)
-(* client/validity, and of the engine: leadership.go, open.go.             *)
+(* STANDS FOR.  nodes/group/leadership, nodes/group/lease,                 *)
+(* nodes/group/quorum, client/validity, and of the engine: leadership.go,  *)
+(* open.go.                                                                *)
 (***************************************************************************)
 EXTENDS Naturals, Sequences, FiniteSets
 

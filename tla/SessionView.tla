@@ -21,8 +21,8 @@
 (* a leader that never records silence makes no wrong step (the oracle     *)
 (* TIME detects it).                                                       *)
 (*                                                                         *)
-(* STANDS FOR.  engine: leadership.go, open.go, state.go; nodes/group/lease,     *)
-(* nodes/group/leadership; client/validity.                                      *)
+(* STANDS FOR.  engine: leadership.go, open.go, state.go;                  *)
+(* nodes/group/lease, nodes/group/leadership; client/validity.             *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
 

@@ -88,7 +88,7 @@ func TestOpeningPagesNameFilesThatExist(t *testing.T) {
 		_, page, found := strings.Cut(text, "STANDS FOR.")
 		require.True(t, found, module)
 		page, _, _ = strings.Cut(page, "(****")
-		folders := regexp.MustCompile(`\b(engine|client|nodes)(/\w+)?`).FindAllString(page, -1)
+		folders := regexp.MustCompile(`\b(engine|client|nodes)(/\w+)*`).FindAllString(page, -1)
 		require.NotEmpty(t, folders, module)
 		for _, folder := range folders {
 			assert.DirExists(t, filepath.Join("..", folder), module)
