@@ -253,7 +253,7 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 	j := &job{app: a, flags: f, client: c, session: session, revoked: make(chan struct{}), over: make(chan struct{})}
 	defer j.settle(ctx)
 	if err := j.take(ctx, locks); err != nil {
-		return err
+		return a.conflicted(err, f)
 	}
 	return j.run(ctx, holding.Command{Path: executable, Args: command}, asked, borrowed)
 }

@@ -39,11 +39,11 @@ type job struct {
 	failed, delays bool
 }
 
-// take acquires the locks, and the numbers of their permits.
+// take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
 func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
 	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
 	if j.all, j.refused = j.acquire(ctx, j.client, j.session, locks, j.flags, yield); j.refused != nil {
-		return j.conflicted(j.refused, j.flags)
+		return j.refused
 	}
 	for _, l := range locks {
 		j.held = append(j.held, j.all.At(l.Path))
