@@ -134,7 +134,8 @@ race: ## the unit tests under the race detector
 	@$(GO_TEST) -short -race -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) $(UNIT_PACKAGES) | $(REPORT)
 
 # The last released version. Each release moves this to its own commit, as its last step: the next
-# version is then tested with an upgrade from there.
+# version is then tested with an upgrade from there. This one speaks version 1 of the protocol, so the upgrade
+# from it stops all nodes (e2e/upgrade_protocol_test.go).
 PREVIOUS := 5d0352784372042f8ea7e64b44e87c4f71a16084
 PREVIOUS_BIN := $(BIN)/previous/$(PREVIOUS)
 # A shallow clone has no history, and fetches this commit alone.

@@ -198,8 +198,7 @@ func (a *Admin) SetACL(ctx context.Context, list ACL, version uint64, sure bool)
 		msg.Revoked = append(msg.Revoked, revoked)
 	}
 	w.frame.Body = &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: &w.header, Acl: msg, Version: version, Sure: sure}}
-	_, err = w.do(ctx)
-	return err
+	return w.run(ctx)
 }
 
 // forbidden returns the error of a request that was waiting when its principal lost the right.

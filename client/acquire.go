@@ -1,46 +1,26 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client/validity"
 	"lockstep/internal/probe"
 )
 
-// acquire is one pending Acquire call, for one lock or several. It lives until the locks are
-// granted or it is certain that none is. The case of a single lock needs only one allocation.
+// acquire is one pending Acquire call, for one lock or several. The case of a single lock needs only one allocation.
 type acquire struct {
 	request
 	body lockstepv1.ClientFrame_Acquire
 	msg  lockstepv1.Acquire
-	s    *Session
-	// path is the name of the locks in errors.
-	path string
-	// ready is closed when the call has finished, with err or with all grants.
-	ready chan struct{}
 
-	// Guarded by Session.mu until ready is closed.
+	// Guarded by Session.mu until run has returned nil.
 
-	// parts is ordered by path. The service grants all of them at once or none, with consecutive
-	// tokens, and reports them together: in an answer, in events or in the state.
+	// parts is ordered by path. The service grants all of them at once or none, with consecutive tokens.
 	parts []part
 	sole  [1]part
-	// unheard is the number of parts whose grants this client has not received yet.
-	unheard int
-	// heardAt is when the client had received all grants, if they were not valid then.
-	heardAt time.Time
-	err     error
-	done    bool
-	// queued is set when the request waits in the queue, queuedAt the position where it was queued.
-	// A queued request has no deadline any more.
-	queued   bool
-	queuedAt Position
-	// abandoned is set when the caller no longer waits. Whatever is granted is released.
-	abandoned bool
 	// refusals counts the refusals caused by grants that this process has given up.
 	refusals int
 	// disposing is the number of unwanted grants that are being released. After that the caller
@@ -52,19 +32,17 @@ type acquire struct {
 // part is one of the locks that an acquire asks for.
 type part struct {
 	lock *Lock
-	// held is the grant. The caller gets the handle grant once all parts are valid.
-	held  *held
+	// grant is nil until the lock is granted. The caller gets it once all parts are valid.
 	grant *Grant
-	// disposed is set when the unwanted grant is being released, or has been.
-	disposed bool
 }
 
 // newAcquire returns an acquire of owner for l and the locks in and, with the options o except for
 // the modes and permits of and.
 func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
-	a := &acquire{s: l.session, path: l.path, unheard: 1 + len(and), ready: make(chan struct{})}
+	a := new(acquire)
+	a.init(l.session, "acquire", l.path, a)
 	a.sole[0].lock, a.parts = l, a.sole[:]
-	a.asker = a
+	a.withdraws = true
 	a.timed = o.hold > 0
 	a.msg.Header = &a.header
 	a.msg.Owner = uint64(owner)
@@ -87,379 +65,171 @@ func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
 	return a
 }
 
-// owner returns the owner that acquires the locks.
-func (a *acquire) owner() OwnerID { return OwnerID(a.msg.GetOwner()) }
-
-// at returns the part for a path.
-func (a *acquire) at(path string) *part {
-	for i := range a.parts {
-		if a.parts[i].lock.path == path {
-			return &a.parts[i]
-		}
-	}
-	return &a.parts[0] // the service reports no other path
-}
-
-// await sends the acquire and waits until it has finished or ctx ends.
-func (a *acquire) await(ctx context.Context) error {
-	if err := a.s.begin(a); err != nil {
+// run sends the acquire, and returns nil once all of its locks are granted and valid. Otherwise it holds none of them, or
+// releases them in the background.
+func (a *acquire) run(ctx context.Context) error {
+	if err := a.do(ctx); err != nil {
 		return err
 	}
-	select {
-	case <-a.ready:
-	case <-ctx.Done():
-		a.withdraw(ctx)
-	}
-	return a.err
-}
-
-// begin sends the acquire.
-func (s *Session) begin(a *acquire) error {
+	s := a.session
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if over := s.closedLocked("acquire", a.path); over != nil {
-		return over
-	}
-	s.issueLocked(&a.request)
-	return nil
-}
-
-// finishLocked returns err, or the grants if err is nil, to the caller.
-func (a *acquire) finishLocked(err error) {
-	if a.done {
-		return
-	}
-	a.done = true
-	if !a.abandoned {
-		delete(a.s.acquires, a.sequence)
-	} // otherwise keep it until the cancellation is answered: a grant may still be reported
-	a.err = err
-	if err != nil {
-		for i := range a.parts {
-			a.parts[i].detachLocked()
-		}
-	}
-	close(a.ready)
-}
-
-// detachLocked removes the handle from the part's grant.
-func (p *part) detachLocked() {
-	if p.grant != nil {
-		p.grant.detachLocked()
-		p.grant = nil
-	}
-}
-
-// answered implements asker.
-func (a *acquire) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
-	if over := a.decide(f, err); over != nil {
-		a.s.over(over)
-	}
-}
-
-func (a *acquire) decide(f *lockstepv1.NodeFrame, err error) (over *Error) {
-	s, path := a.s, a.path
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	defer s.doneLocked(a.sequence)
-	if err != nil {
-		a.finishLocked(failure("acquire", path, s, err))
+	if a.awaitValidityLocked(ctx) {
+		s.mu.Unlock()
 		return nil
 	}
-	switch body := f.GetBody().(type) {
-	case *lockstepv1.NodeFrame_Granted:
-		g := body.Granted
-		// The remaining time is measured at the grant, which came after the first sending.
-		at, remaining := position(g.GetPosition()), time.Duration(g.GetHoldRemainingNs())
-		s.grantedLocked(a, g.GetGrant(), at, a.first, remaining)
-		for _, other := range g.GetAnd() {
-			s.grantedLocked(a, other, at, a.first, remaining)
-		}
-		s.toldLocked(g.GetPosition())
-	case *lockstepv1.NodeFrame_Queued:
-		a.queued, a.queuedAt = true, position(body.Queued.GetPosition())
-		s.toldLocked(body.Queued.GetPosition())
-	case *lockstepv1.NodeFrame_Refusal:
-		r := body.Refusal
-		refusal := refused("acquire", path, r)
-		s.toldLocked(r.GetPosition())
-		s.gaveWayLocked(a.owner(), r.GetAge())
-		if a.letGoneLocked(refusal) {
-			a.laterLocked()
-			return nil
-		}
-		a.finishLocked(refusal)
-		if sessionOver(r) {
-			return refusal
-		}
-	default:
-		a.finishLocked(unexpected("acquire", path, f))
+	a.ready, a.told = make(chan struct{}), false
+	a.giveBackLocked()
+	s.mu.Unlock()
+	err := a.await(ctx)
+	if ctx.Err() != nil {
+		return because(cause(ctx), err)
 	}
-	return nil
+	return err
 }
 
-// overdue implements asker: the caller gets an error, and the request is withdrawn.
-func (a *acquire) overdue(*call) bool {
-	s := a.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if a.done || a.queued || a.unheard == 0 {
-		return false
+// decidedLocked implements decider.
+func (a *acquire) decidedLocked(d decision) {
+	s := a.session
+	switch {
+	case a.letGoneLocked(d.err):
+		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
+		a.anewLocked(s.client.pauseFor(a.refusals))
+		a.refusals++
+		return
+	case d.err != nil:
+		a.tellLocked(d.err)
+		return
+	case a.told && !a.abandoned: // the session is being ended, or left to another process
+		return
 	}
-	uncertain, problem := a.abandonLocked()
-	a.finishLocked(undecided("acquire", a.path, uncertain, problem, nil))
-	return false // abandonLocked has dropped the call if possible
+	for i := range a.parts {
+		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.answer.GetGranted().GetHoldRemainingNs()))
+	}
+	if a.failure == nil && a.msg.Age != 0 {
+		s.ages.forget(a.owner())
+	}
+	if a.abandoned {
+		probe.Reached(probe.ClientCancelledTooLate)
+		if a.told {
+			probe.Reached(probe.ClientGrantBehindATimeout)
+		}
+	}
+	if a.abandoned || a.failure != nil {
+		a.giveBackLocked()
+		return
+	}
+	a.tellLocked(nil)
 }
 
-// failure returns the error of a request that ended without a decision by the service.
-func failure(op, path string, s *Session, err error) error {
-	if s.cause != nil {
-		return ofSession(op, path, s.cause)
-	}
-	var e *Error
-	if asError(err, &e) && errors.Is(e.Err, ErrSessionExpired) {
-		return ofSession(op, path, e)
-	}
-	return ofOperation(op, path, err)
-}
-
-// grantedLocked handles a grant for a that was reported at position at. The grant's hold lasts for
-// remaining, counted from the reading from.
-func (s *Session) grantedLocked(a *acquire, g *lockstepv1.Grant, at Position, from validity.Reading, remaining time.Duration) {
-	token := Token(g.GetToken())
-	h := s.grants.byToken[token]
-	if former := s.grants.former(grantInfo(g)); h == nil && former != nil {
-		// The owner acquired the lock again after a conversion that this client has not received
-		// yet.
-		s.convertedLocked(former, grantInfo(g))
-		h = former
-	}
+// attachLocked creates the handle for a part that was granted with a token. remaining is the rest of its hold if the lock was
+// granted at once, and otherwise 0.
+func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
+	h := a.session.grants.find(a.owner(), p.lock.path, token)
 	if h == nil {
-		_, ended := s.grants.endedEarly[token]
-		if ended || at.Compare(s.order.stateAt) <= 0 {
-			// The end of the grant was reported before the grant itself.
-			probe.Reached(probe.ClientHeardOfTheEndFirst)
-			a.missedLocked(g.GetPath())
-			return
-		}
-		h = newHeld(grantInfo(g))
-		s.grants.add(h)
-	}
-	if !h.capped {
-		h.holdKnown = true
-	} else if remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
-		// If the lock was granted at once, the hold counts from the first sending, even if the
-		// state reported the grant before the answer to a retry did.
-		h.hold, h.holdKnown = validity.Since(from, validity.HoldLength(remaining)), true
-	}
-	a.deliverLocked(h)
-}
-
-// deliverLocked records one grant. The caller gets the grants once all of them have arrived and are
-// valid.
-func (a *acquire) deliverLocked(h *held) {
-	p := a.at(h.path)
-	if a.unheard == 0 || p.disposed || p.grant != nil || a.done && !a.abandoned {
+		probe.Reached(probe.ClientHeardOfTheEndFirst)
+		a.failure = cmp.Or(a.failure, missed(p.lock.path))
 		return
 	}
 	if errors.Is(h.lowered, ReasonReleased) {
 		// This process has released the grant, but this acquire had re-entered it before. One
 		// acquisition remains, and a new validity begins. The old contexts stay cancelled.
 		probe.Reached(probe.ClientReenteredWhatItReleases)
-		before := h
-		h = newHeld(before.info)
-		h.capped, h.holdKnown, h.hold, h.revocation = before.capped, before.holdKnown, before.hold, before.revocation
-		a.s.grants.add(h)
+		h.lowered = nil
 	}
-	if a.abandoned {
-		a.disposeLocked(p, h)
-		return
+	if h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
+		// The remaining time is measured at the grant, which came after the first sending. The hold counts from that
+		// sending, even if the state has reported the grant, too.
+		h.setHold(a.first, remaining)
 	}
-	p.held = h
-	p.grant = &Grant{session: a.s, lock: p.lock, held: h}
+	p.grant = &Grant{session: a.session, lock: p.lock, held: h}
 	h.handles = append(h.handles, p.grant)
-	if !h.holdKnown {
-		probe.Reached(probe.ClientAskedWhatRemains)
-		a.s.fetchLocked()
-	}
-	a.heardLocked()
 }
 
-// missedLocked handles a grant that has already ended. An abandoned acquire must remember it, too: the service
-// forgets what the client has seen, so the answer to the cancellation may not mention the grant.
-func (a *acquire) missedLocked(path string) {
-	if a.unheard == 0 || a.at(path).disposed {
-		return
-	}
-	if a.failure == nil {
-		a.failure = a.missed(path)
-	}
-	if !a.abandoned {
-		a.heardLocked()
-	}
-}
-
-// heardLocked is called for each part that was granted. After the last one it returns the grants to
-// the caller, or releases the remaining ones if any has ended.
-func (a *acquire) heardLocked() {
-	s := a.s
-	a.unheard--
-	if a.unheard > 0 {
-		return
-	}
-	if a.failure == nil && a.msg.Age != 0 {
-		s.hadItsTurnLocked(a.owner())
-	}
+// awaitValidityLocked reports whether all grants have become valid. Otherwise it sets failure, unless ctx has ended.
+func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
+	s := a.session
 	now := s.client.now()
-	for i := range a.parts {
-		if h := a.parts[i].held; a.failure == nil && h.lowered != nil {
-			a.failure = h.lowered
+	for granted := now.Mono; ; now = s.client.now() {
+		valid := true
+		a.failure = s.closedLocked(a.op, a.path)
+		for i := range a.parts {
+			h := a.parts[i].grant.held
+			valid, a.failure = valid && h.leftLocked(now) > 0, cmp.Or(a.failure, h.lowered)
 		}
-	}
-	switch {
-	case a.failure != nil:
-		a.giveBackLocked(a.failure)
-	case a.leftLocked(now) > 0:
-		a.finishLocked(nil)
-	default:
+		if valid || a.failure != nil {
+			return valid
+		}
+		if s.lease.tooSlowAt.Sub(granted) >= s.lease.ttl {
+			// Such grants never become valid, and only keep the locks from everybody else.
+			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "it was granted, but the service is too far away " +
+				"for the TTL: heartbeats take longer than they keep the session valid; ask for a longer TTL"}
+			return false
+		}
 		probe.Reached(probe.ClientGrantWaitedForValidity)
-		a.heardAt = now.Mono
-		s.invalidated = append(s.invalidated, a)
-	}
-}
-
-// leftLocked returns how much longer all of the grants are valid.
-func (a *acquire) leftLocked(now validity.Reading) time.Duration {
-	left := a.s.leftLocked(a.parts[0].held, now)
-	for i := range a.parts[1:] {
-		left = min(left, a.s.leftLocked(a.parts[i+1].held, now))
-	}
-	return left
-}
-
-// holds reports whether h is one of the acquire's grants.
-func (a *acquire) holds(h *held) bool {
-	return slices.ContainsFunc(a.parts, func(p part) bool { return p.held == h })
-}
-
-// giveBackLocked releases the remaining grants because one of them has ended, and then returns why
-// to the caller.
-func (a *acquire) giveBackLocked(why error) {
-	a.failure = why
-	for i := range a.parts {
-		if p := &a.parts[i]; p.held != nil && p.held.lowered == nil {
-			probe.Reached(probe.ClientGaveBackTheOthers)
-			a.disposeLocked(p, p.held)
+		if !s.waitLocked(ctx) {
+			return false
 		}
 	}
-	if a.disposing == 0 {
-		a.finishLocked(why)
-	}
 }
 
-// withdrawn returns the error of an acquire that certainly holds nothing.
-func (a *acquire) withdrawn() *Error {
-	return &Error{Op: "acquire", Path: a.path, Err: ErrTimeout, Detail: "the request was withdrawn"}
+// giveBackLocked releases the grants, because the caller has given up or cannot have all of them. The caller is told that
+// nothing is held once the service has confirmed it.
+func (a *acquire) giveBackLocked() {
+	// What a session holds when it is ended or left goes with it.
+	keeps := a.session.resigned && !a.abandoned
+	a.abandoned, a.disposing = true, 1
+	for i := range a.parts {
+		switch g := a.parts[i].grant; {
+		case g == nil:
+		case keeps || g.held.lowered != nil:
+			a.failure = cmp.Or(a.failure, g.held.lowered, a.session.closedLocked(a.op, a.path))
+			g.detachLocked()
+		default:
+			if a.failure != nil {
+				probe.Reached(probe.ClientGaveBackTheOthers)
+			}
+			a.disposing++
+			g.releaseLocked(a)
+		}
+	}
+	a.disposedLocked(nil)
+}
+
+// disposedLocked handles the outcome of one such release.
+func (a *acquire) disposedLocked(err error) {
+	switch {
+	case errors.Is(err, ReasonNotHeld):
+		a.failure = cmp.Or(a.failure, missed(a.path))
+	case err != nil:
+		a.failure = err
+	}
+	if a.disposing--; a.disposing == 0 {
+		a.tellLocked(cmp.Or[error](a.failure, a.withdrawn()))
+	}
 }
 
 // missed returns the error of an acquire whose grant of a lock has ended already.
-func (a *acquire) missed(path string) *Error {
+func missed(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "it was granted, and ended before the caller had it"}
 }
 
-// withdraw withdraws the acquire because ctx has ended. It returns when the outcome is known, or
-// after cancelPatience.
-func (a *acquire) withdraw(ctx context.Context) {
-	s := a.s
-	s.mu.Lock()
-	if a.done {
-		s.mu.Unlock()
-		return
+// letGoneLocked reports whether an acquire that was refused because of its owner's grant will
+// succeed later. It will if this process has given up that grant, by a revocation or a release, and
+// only the service has yet to learn of it. Otherwise the process still holds the lock.
+func (a *acquire) letGoneLocked(err error) bool {
+	several := len(a.parts) > 1 && errors.Is(err, ReasonConversion)
+	if !several && !errors.Is(err, ReasonRevoked) || a.abandoned {
+		return false
 	}
-	why := cause(ctx)
-	uncertain, problem := a.abandonLocked()
-	if !uncertain {
-		a.finishLocked(undecided("acquire", a.path, false, problem, why))
-		s.mu.Unlock()
-		return
-	}
-	s.mu.Unlock()
-	if !s.certain(a.ready) {
-		s.mu.Lock()
-		if a.queued {
-			a.finishLocked(&Error{Op: "acquire", Path: a.path, Err: ErrOutcomeUnknown, Detail: "the client withdraws the request in the background", Cause: why})
-		} else {
-			a.finishLocked(undecided("acquire", a.path, true, problem, why))
-		}
-		s.mu.Unlock()
-		return
-	}
-	a.err = because(why, a.err)
-}
-
-// abandonLocked cancels the request, and releases whatever was granted. It returns whether the
-// request may have taken effect, and why it was not answered.
-func (a *acquire) abandonLocked() (uncertain bool, problem error) {
-	s := a.s
-	if a.abandoned {
-		return true, nil
-	}
-	a.abandoned = a.unheard > 0
-	if a.unheard == 0 {
-		// The locks are already granted, and the acquire waits for them to become valid.
-		s.invalidated = slices.DeleteFunc(s.invalidated, func(d *acquire) bool { return d == a })
-		for i := range a.parts {
-			if p := &a.parts[i]; p.held != nil {
-				a.disposeLocked(p, p.held)
-			}
-		}
-		return true, nil
-	}
-	return s.withdrawLocked(&a.request, a, true /* its cancellation says all */)
-}
-
-// cancelledLocked implements cancellable.
-func (a *acquire) cancelledLocked(answer *lockstepv1.Cancelled, err error) {
-	s := a.s
-	if err != nil {
-		a.finishLocked(failure("acquire", a.path, s, err))
-		return
-	}
-	delete(s.acquires, a.sequence)
-	granted := answer.GetOutcome() == lockstepv1.Cancelled_OUTCOME_GRANTED
-	if granted {
-		a.tooLateLocked(answer.GetGrant())
-		for _, g := range answer.GetAnd() {
-			a.tooLateLocked(g)
+	lowered := 0
+	for i := range a.parts {
+		switch h := a.session.grants.at(a.owner(), a.parts[i].lock.path); {
+		case h == nil:
+		case h.lowered == nil:
+			return false
+		default:
+			lowered++
 		}
 	}
-	if granted || answer.GetOutcome() == lockstepv1.Cancelled_OUTCOME_LOST {
-		for i := range a.parts {
-			if p := &a.parts[i]; a.failure == nil && !p.disposed {
-				a.failure = a.missed(p.lock.path)
-			}
-		}
-	}
-	switch {
-	case a.disposing > 0: // the last answer to its releases finishes it
-	case a.failure != nil:
-		a.finishLocked(a.failure)
-	default:
-		a.finishLocked(a.withdrawn())
-	}
-}
-
-// tooLateLocked releases a grant that was made before the cancellation arrived.
-func (a *acquire) tooLateLocked(g *lockstepv1.Grant) {
-	s, p := a.s, a.at(g.GetPath())
-	if p.disposed {
-		return
-	}
-	probe.Reached(probe.ClientCancelledTooLate)
-	h := s.grants.byToken[Token(g.GetToken())]
-	if h == nil {
-		h = newHeld(grantInfo(g))
-		s.grants.add(h)
-	}
-	a.disposeLocked(p, h)
+	return !several || lowered > 0
 }

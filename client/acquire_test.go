@@ -130,9 +130,10 @@ func TestWaiterIsGrantedByAskingWhenThePushIsLost(t *testing.T) {
 func TestWaiterIsGrantedAcrossReconnect(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
-		holder, waiter := s.connect(t, "c1"), s.connect(t, "c2")
+		holder, waiter := s.connect(t, "holder"), s.connect(t, "c2") // names of one length would draw the same secret
 		g := acquired(t, holder.session(t).Lock("/a"))
 		waiting := inBackground(t.Context(), waiter.session(t).Lock("/a"))
+		require.Equal(t, 1, s.waiters("/a"))
 		s.net.Partition("c2", "n1")
 		require.NoError(t, g.Release(t.Context()))
 		pass(time.Second)
@@ -220,7 +221,7 @@ func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
 		s.with(func() {
 			s.mute = true
 			s.swallow = func(f *lockstepv1.NodeFrame) bool { return f.GetQueued() != nil }
-			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil }
+			s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil || f.GetGetSession() != nil }
 		})
 		ctx, giveUp := context.WithCancel(t.Context())
 		done := inBackground(ctx, session.Lock("/a", WithHold(100*time.Millisecond)))
@@ -228,6 +229,7 @@ func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
 		pass(time.Second)
 		giveUp()
 		synctest.Wait()
+		s.with(func() { s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil } })
 		s.net.CutConnections("c", "n1") // the client fetches the state
 		pass(cancelPatience / 3)
 		acquired(t, session.Lock("/b")) // and says that it has seen it
@@ -381,10 +383,10 @@ func TestAcquireOvertakesTheReleaseBeforeIt(t *testing.T) {
 		g := acquired(t, lock)
 		// This release has ended the validity, but its request is overtaken.
 		session.mu.Lock()
-		late := newRelease(session, g.held)
-		g.release, late.handle = late, g
+		late := newRelease(g.held, nil)
+		g.release = late
 		g.detachLocked()
-		session.lowerLocked(g.held, errReleased)
+		g.held.lowerLocked(errReleased)
 		session.mu.Unlock()
 		require.False(t, g.Held())
 		again := acquired(t, lock)
@@ -393,7 +395,7 @@ func TestAcquireOvertakesTheReleaseBeforeIt(t *testing.T) {
 		assert.NoError(t, again.Context().Err())
 		assert.False(t, g.Held(), "what was given up does not come back")
 		session.mu.Lock()
-		session.issueLocked(&late.request)
+		late.issueLocked()
 		session.mu.Unlock()
 		require.NoError(t, g.Release(t.Context()), "waits for the late one")
 		assert.True(t, again.Held())

@@ -47,6 +47,5 @@ func (a *Admin) SetRules(ctx context.Context, path string, rules ...Rule) error 
 		return &Error{Op: "set rules", Path: path, Err: ErrInvalid, Detail: o.wrong}
 	}
 	w.frame.Body = &lockstepv1.ClientFrame_SetRules{SetRules: msg}
-	_, err = w.do(ctx)
-	return err
+	return w.run(ctx)
 }

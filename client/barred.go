@@ -2,8 +2,6 @@ package client
 
 import (
 	"errors"
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -75,22 +73,6 @@ func (h *watchHub) barLocked(why error) {
 		if !w.stopped {
 			w.putLocked(watchItem{err: ofOperation("watch", w.prefix, why), last: true})
 			w.stopped = true
-		}
-	}
-}
-
-// barLocked ends the requests that wait for locks. The service will not tell this client of a grant.
-func (s *Session) barLocked() {
-	for _, sequence := range slices.Sorted(maps.Keys(s.acquires)) {
-		if a := s.acquires[sequence]; !a.done && a.queued {
-			uncertain, problem := a.abandonLocked()
-			a.finishLocked(undecided("acquire", a.path, uncertain, problem, nil))
-		}
-	}
-	for _, sequence := range slices.Sorted(maps.Keys(s.conversions)) {
-		if c := s.conversions[sequence]; !c.told && c.queued {
-			uncertain, problem := c.abandonLocked()
-			c.tellLocked(undecided("convert", c.held.path, uncertain, problem, nil))
 		}
 	}
 }

@@ -31,19 +31,15 @@ func (l *link) bindLocked(s *Session) {
 	}
 }
 
-// rebind binds the session to n again after the node has forgotten it.
+// rebind binds the session to n again after the node has forgotten it, or has interrupted its events.
 func (l *link) rebind(s *Session, n *conn) {
 	l.mu.Lock()
-	again := s.bound == n
-	if again {
+	defer l.mu.Unlock()
+	if s.bound == n {
+		probe.Reached(probe.ClientBoundAnew)
 		s.bound = nil
 	}
 	l.bindLocked(s)
-	l.mu.Unlock()
-	if again {
-		probe.Reached(probe.ClientBoundAnew)
-		s.disconnected()
-	}
 }
 
 func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
@@ -63,9 +59,7 @@ func (b *binding) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 	}
 	switch {
 	case bound != nil:
-		// boundAt must come before the flush: it fetches the state, and events are held back only
-		// while a fetch is under way.
-		s.boundAt(position(bound.GetPosition()))
+		s.feed.begin(position(bound.GetPosition()))
 		l.mu.Lock()
 		l.flushLocked(l.client.mono().Now())
 		s.nextBeat = time.Time{}

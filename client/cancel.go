@@ -1,96 +1,111 @@
 package client
 
 import (
+	"errors"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
 )
 
-// cancellable is a request that can be withdrawn, whether or not it has reached the service.
-type cancellable interface {
-	// cancelledLocked delivers the answer to the cancellation, or why there is no answer.
-	// Session.mu is held.
-	cancelledLocked(answer *lockstepv1.Cancelled, err error)
-}
-
-// cancel withdraws a request.
-type cancel struct {
-	request
-	body   lockstepv1.ClientFrame_Cancel
-	msg    lockstepv1.Cancel
-	s      *Session
-	of     cancellable
-	target uint64
-}
-
-func newCancel(s *Session, of cancellable, target uint64) *cancel {
-	c := &cancel{s: s, of: of, target: target}
-	c.asker = c
-	c.msg.Header, c.msg.Target = &c.header, target
-	c.body.Cancel = &c.msg
-	c.frame.Body = &c.body
-	return c
-}
-
-// answered implements asker.
-func (c *cancel) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
-	s := c.s
+// withdraw withdraws the request because its caller's context has ended for the reason why. It returns the outcome as soon as
+// that is known, or an error after cancelPatience.
+func (r *request) withdraw(why error) error {
+	s := r.session
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	defer s.doneLocked(c.sequence)
-	answer := f.GetCancelled()
-	if err != nil || answer == nil {
-		if err == nil {
-			err = refused("", "", f.GetRefusal())
-		}
-		c.of.cancelledLocked(nil, err)
-		return
+	if r.told {
+		s.mu.Unlock()
+		return r.err
 	}
-	s.doneLocked(c.target)
-	s.toldLocked(answer.GetPosition())
-	c.of.cancelledLocked(answer, nil)
-}
-
-// overdue implements asker: a cancellation continues as long as the session lives.
-func (c *cancel) overdue(*call) bool { return false }
-
-// withdrawLocked cancels a request unless it is too late for that. It returns whether the request
-// may have taken effect, and why it was not answered. With saysAll, the answer to the cancellation
-// contains the whole outcome, so the request itself is not sent again.
-func (s *Session) withdrawLocked(r *request, of cancellable, saysAll bool) (uncertain bool, problem error) {
-	r.dropped = true
-	_, problem = r.outcome()
-	if r.sequence == 0 {
-		s.window.drop(r)
-		return false, problem
+	problem := r.withdrawLocked(why)
+	unknown := undecided(r.op, r.path, true /* uncertain */, problem, why)
+	if r.queued {
+		unknown.Err, unknown.Cause = ErrOutcomeUnknown, why
 	}
-	// If the window is full, only the request's own answer can make room for the cancellation.
-	if s.link.giveUp(&r.call, saysAll && s.window.room()) {
-		// No node has received the sequence, so another request can use it.
-		probe.Reached(probe.ClientTookBackWhatNobodyHeard)
-		delete(s.acquires, r.sequence)
-		delete(s.conversions, r.sequence)
-		sequence := r.sequence
-		r.sequence = 0
-		s.spareLocked(sequence)
-		return false, problem
-	}
-	if s.cause == nil {
-		s.issueLocked(&newCancel(s, of, r.sequence).request)
-	}
-	return true, problem
-}
-
-// certain waits until the outcome of a withdrawn request is known. It returns false after
-// cancelPatience.
-func (s *Session) certain(known <-chan struct{}) bool {
+	s.mu.Unlock()
 	timer := s.client.mono().NewTimer(cancelPatience)
 	defer timer.Stop()
 	select {
-	case <-known:
-		return true
+	case <-r.ready:
 	case <-timer.Chan():
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.tellLocked(unknown)
+	}
+	return because(why, r.err)
+}
+
+// giveUpLocked withdraws a request for which no node answers, and does not let its caller wait for the outcome.
+func (r *request) giveUpLocked() {
+	problem := r.withdrawLocked(nil)
+	r.tellLocked(undecided(r.op, r.path, true /* uncertain */, problem, nil))
+}
+
+// withdrawLocked cancels the request, and returns why it was not answered. why is the caller's reason, and may be nil.
+//
+// The request stays open. If the service has executed it, its answer and the end of its wait come before the answer to the
+// cancellation, and decide it as usual.
+func (r *request) withdrawLocked(why error) (problem error) {
+	s := r.session
+	_, problem = r.outcome()
+	if r.abandoned {
+		return problem
+	}
+	r.abandoned = true
+	if r.takeBackLocked() {
+		r.decideLocked(decision{err: undecided(r.op, r.path, false /* uncertain */, problem, why)})
+		return problem
+	}
+	if s.window.room() { // otherwise only the request's own answer can make room for the cancellation
+		s.link.discard(&r.call)
+	}
+	s.newCancel(r.op, r.path, r.sequence, r.cancelledLocked).issueLocked()
+	return problem
+}
+
+// takeBackLocked makes sure that the request is never sent, if no node can have executed it. It reports whether that is so.
+func (r *request) takeBackLocked() bool {
+	s, sequence := r.session, r.sequence
+	if sequence == 0 {
+		s.window.drop(r)
+		return true
+	}
+	if !s.link.giveUp(&r.call) {
 		return false
 	}
+	probe.Reached(probe.ClientTookBackWhatNobodyHeard)
+	r.sequence = 0
+	s.window.reuse(sequence)
+	return true
+}
+
+// newCancel returns a request that cancels the one with the sequence target.
+func (s *Session) newCancel(op, path string, target uint64, decided deciderFunc) *request {
+	c := s.newRequest(op, path, decided)
+	c.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &c.header, Target: target}}
+	return c
+}
+
+// cancelledLocked handles the decision on the request's cancellation. One that came too late says nothing new.
+func (r *request) cancelledLocked(d decision) {
+	switch outcome := d.answer.GetCancelled().GetOutcome(); {
+	case r.decided:
+	case d.err != nil:
+		r.tellLocked(d.err)
+	case outcome == lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED, outcome == lockstepv1.Cancelled_OUTCOME_WITHDRAWN:
+		r.session.link.discard(&r.call)
+		r.decideLocked(decision{err: r.withdrawn()})
+	}
+}
+
+// errWithdrawn is the cause if a write was withdrawn in time.
+var errWithdrawn = errors.New("the write was withdrawn")
+
+// withdrawn returns the error of a request that has certainly changed nothing.
+func (r *request) withdrawn() *Error {
+	if !r.asksForLock() {
+		return undecided(r.op, r.path, false /* uncertain */, errWithdrawn, nil)
+	}
+	return &Error{Op: r.op, Path: r.path, Err: ErrTimeout, Detail: "the request was withdrawn"}
 }
 
 // undecided returns the error of a request that was given up before it was answered. why is the

@@ -45,6 +45,8 @@ type conn struct {
 	ping   ping
 	// kick wakes the heartbeat loop early.
 	kick chan struct{}
+	// read is closed when readOps has returned.
+	read chan struct{}
 
 	closeOnce sync.Once
 }
@@ -200,7 +202,8 @@ func (c *conn) close(why error) {
 
 // readOps delivers answers to their askers and events to their sessions.
 func (c *conn) readOps() {
-	for {
+	defer close(c.read)
+	for c.ctx.Err() == nil {
 		payload, err := c.ops.frames.Read()
 		if err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
@@ -211,8 +214,7 @@ func (c *conn) readOps() {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}
-		if f.GetId() == 0 {
-			c.link.pushed(c, f)
+		if c.link.feed(c, f) {
 			continue
 		}
 		// An unknown ID belongs to a request that was dropped.

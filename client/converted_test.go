@@ -9,7 +9,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// The service converts a grant whose hold then ends, and the client receives the end first.
+// The service converts a grant whose hold then ends, and the client learns of both from the state.
 func TestConversionOfAGrantThatHasEndedSince(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
@@ -20,17 +20,23 @@ func TestConversionOfAGrantThatHasEndedSince(t *testing.T) {
 					return false
 				}
 				before := s.find("/a", f.GetConvert().GetToken())
-				on := s.sessions[before.GetSession()].on
+				x := s.sessions[before.GetSession()]
 				converted := &lockstepv1.Grant{
 					Path: "/a", Session: before.GetSession(), Owner: before.GetOwner(), Mode: lockstepv1.Mode_MODE_SHARED,
 					Token: before.GetToken() + 1, Floor: before.GetToken(), First: before.GetToken(), Count: 1,
 				}
+				x.answers[f.GetConvert().GetHeader().GetSequence()] = &lockstepv1.NodeFrame{
+					Sequence: f.GetConvert().GetHeader().GetSequence(),
+					Body:     &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Grant: converted, Position: s.at()}},
+				}
+				s.mute = true
 				s.endGrant(before, lockstepv1.EndReason_END_REASON_HOLD_ENDED)
-				on.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Grant: converted, Position: s.at()}}})
 				return true
 			}
 		})
-		require.ErrorIs(t, g.Downgrade(t.Context()), ErrLost)
+		err := g.Downgrade(t.Context())
+		require.ErrorIs(t, err, ErrLost)
+		require.ErrorContains(t, err, "has ended since")
 		assert.False(t, g.Held())
 	})
 }

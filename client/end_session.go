@@ -3,12 +3,9 @@ package client
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/internal/probe"
 )
 
 // errEnded is the cause if the application ended the session itself.
@@ -24,11 +21,13 @@ func (s *Session) overLocked() *Error {
 
 // farewell is the end of a session by its client. It either releases everything, or leaves
 // everything to a process that takes the session over.
-type farewell struct {
-	request
-	s    *Session
-	op   string
-	done chan error
+type farewell struct{ request }
+
+func (s *Session) newFarewell(op string) *farewell {
+	f := new(farewell)
+	f.init(s, op, "", f)
+	f.ready = make(chan struct{})
+	return f
 }
 
 // End ends the session and releases everything that it holds, so that waiting requests are granted
@@ -37,7 +36,7 @@ type farewell struct {
 // request continues in the background. The session sends no more heartbeats and ends after its TTL
 // at the latest.
 func (s *Session) End(ctx context.Context) error {
-	f := &farewell{s: s, op: "end session", done: make(chan error, 1)}
+	f := s.newFarewell("end session")
 	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
 	return f.say(ctx)
 }
@@ -46,14 +45,13 @@ func (s *Session) End(ctx context.Context) error {
 // its TTL ends. All grants become invalid here before the request is sent, so the other process
 // need not wait for that.
 func (s *Session) Leave(ctx context.Context) error {
-	f := &farewell{s: s, op: "leave session", done: make(chan error, 1)}
+	f := s.newFarewell("leave session")
 	f.frame.Body = &lockstepv1.ClientFrame_LeaveSession{LeaveSession: &lockstepv1.LeaveSession{Header: &f.header}}
 	return f.say(ctx)
 }
 
 func (f *farewell) say(ctx context.Context) error {
-	f.asker = f
-	s := f.s
+	s := f.session
 	s.mu.Lock()
 	if s.cause != nil {
 		defer s.mu.Unlock()
@@ -62,59 +60,33 @@ func (f *farewell) say(ctx context.Context) error {
 	s.resigned = true
 	now := s.client.now()
 	for h := range s.grants.watched {
-		s.invalidateLocked(h, &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "the session is being ended", Reason: ReasonReleased})
+		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "the session is being ended", Reason: ReasonReleased})
 	}
 	s.lookLocked(now)
-	s.dropAcquiresLocked()
-	s.issueLocked(&f.request)
+	f.dropAcquiresLocked()
+	f.issueLocked()
 	s.mu.Unlock()
 	s.link.mu.Lock()
 	s.quiet = true
 	s.link.mu.Unlock()
-	select {
-	case err := <-f.done:
-		return err
-	case <-ctx.Done():
-		return &Error{Op: f.op, Err: ErrOutcomeUnknown, Detail: "it goes on in the background", Cause: cause(ctx)}
-	}
+	return f.await(ctx)
 }
 
 // dropAcquiresLocked ends all acquires and conversions with the session. Those that no node has
 // received are never sent: in a session that is left, they could acquire a lock that nobody knows
 // of.
-func (s *Session) dropAcquiresLocked() {
-	drop := func(a *acquire) {
-		a.finishLocked(&Error{Op: "acquire", Path: a.path, Err: ErrSessionExpired, Detail: "the session is being ended"})
-	}
-	s.window.backlog = slices.DeleteFunc(s.window.backlog, func(r *request) bool {
-		switch asker := r.asker.(type) {
-		case *acquire:
-			drop(asker)
-		case *conversion:
-			asker.dropLocked()
+func (f *farewell) dropAcquiresLocked() {
+	s := f.session
+	requests := s.window.all()
+	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*request).asksForLock)
+	for _, r := range requests {
+		switch ended := s.closedLocked(r.op, r.path); {
+		case !r.asksForLock():
+		case !r.abandoned && r.takeBackLocked():
+			r.decideLocked(decision{err: ended})
 		default:
-			return false
+			r.tellLocked(ended)
 		}
-		return true
-	})
-	for _, sequence := range slices.Sorted(maps.Keys(s.acquires)) {
-		a := s.acquires[sequence]
-		if !a.abandoned && !a.queued && a.unheard > 0 && s.link.giveUp(&a.call, false) {
-			probe.Reached(probe.ClientTookBackWhatNobodyHeard)
-			delete(s.acquires, sequence)
-			s.spareLocked(sequence)
-		}
-		drop(a)
-	}
-	for _, sequence := range slices.Sorted(maps.Keys(s.conversions)) {
-		c := s.conversions[sequence]
-		if !c.abandoned && !c.queued && s.link.giveUp(&c.call, false) {
-			probe.Reached(probe.ClientTookBackWhatNobodyHeard)
-			c.dropLocked()
-			s.spareLocked(sequence)
-			continue
-		}
-		c.tellLocked(c.ended())
 	}
 }
 
@@ -126,46 +98,15 @@ func (f *farewell) tolerate(why error) error {
 	return ofSession(f.op, "", why)
 }
 
-func (f *farewell) tell(err error) {
-	select {
-	case f.done <- err:
-	default:
-	}
-}
-
-// answered implements asker.
-func (f *farewell) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
-	s := f.s
-	s.mu.Lock()
-	s.doneLocked(f.sequence)
-	s.mu.Unlock()
-	r := answer.GetRefusal()
+// decidedLocked implements decider.
+func (f *farewell) decidedLocked(d decision) {
 	switch {
-	case err != nil:
-		f.tell(f.tolerate(err))
-	case answer.GetDone() != nil:
-		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed, Cause: errEnded})
-		f.tell(nil)
-	case r.GetReason() == lockstepv1.Reason_REASON_TAKEOVER_WAIT:
-		s.mu.Lock()
-		s.anewLocked(&f.request, time.Duration(r.GetRetryAfterNs()))
-		s.mu.Unlock()
-	case r != nil:
-		refusal := refused("session", "", r)
-		f.tell(f.tolerate(refusal))
-		if sessionOver(r) {
-			s.over(refusal)
-		}
+	case d.err != nil:
+		f.tellLocked(f.tolerate(d.err))
+	case d.answer.GetDone() == nil:
+		f.tellLocked(unexpected(f.op, "", d.answer))
 	default:
-		f.tell(unexpected(f.op, "", answer))
+		f.session.endLocked(f.session.overLocked())
+		f.tellLocked(nil)
 	}
-}
-
-// overdue implements asker.
-func (f *farewell) overdue(*call) bool {
-	_, why := f.outcome()
-	e := unavailable(why)
-	e.Op, e.Detail, e.Cause = f.op, "it goes on in the background", joined(ErrOutcomeUnknown, e.Cause)
-	f.tell(e)
-	return false
 }

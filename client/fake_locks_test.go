@@ -117,7 +117,10 @@ func (s *service) endGrant(g *lockstepv1.Grant, reason lockstepv1.EndReason) {
 	if x := s.sessions[g.GetSession()]; x != nil {
 		x.grantsAt = at
 		if reason != lockstepv1.EndReason_END_REASON_RELEASED {
-			s.push(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_GRANT_ENDED, Position: at, Path: g.GetPath(), Token: g.GetToken(), Reason: reason})
+			s.push(x, &lockstepv1.Event{
+				Kind: lockstepv1.EventKind_EVENT_KIND_GRANT_ENDED, Position: at, Path: g.GetPath(), Owner: g.GetOwner(),
+				Token: g.GetToken(), Reason: reason,
+			})
 		}
 	}
 	s.wake(l)

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 	"time"
 
@@ -52,7 +53,7 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		case x.info.GetIncarnation() != b.BindSession.GetIncarnation():
 			return refusal(lockstepv1.Reason_REASON_SESSION_SUPERSEDED)
 		}
-		x.on, o.bound[x.info.GetSession()] = o, true
+		o.bind(x)
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
 			TtlNs: x.info.GetTtlNs(), GraceNs: x.info.GetGraceNs(), Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
 		}}}
@@ -67,7 +68,7 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		x.info.Incarnation++
 		at := s.at()
 		s.push(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER, Position: at, Incarnation: x.info.GetIncarnation()})
-		x.on, o.bound[x.info.GetSession()] = o, true
+		o.bind(x)
 		x.takeoverWait = mono.Now().Add(s.takeoverWait)
 		last := uint64(0)
 		for seq := range x.answers {
@@ -86,8 +87,11 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: s.state(x)}}
 	case *lockstepv1.ClientFrame_Validate:
 		v := b.Validate
-		held := s.find(v.GetPath(), v.GetToken()) != nil
-		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: &lockstepv1.Validated{Held: held}}}
+		answer := &lockstepv1.Validated{Held: s.find(v.GetPath(), v.GetToken()) != nil}
+		if end, ok := s.lock(v.GetPath()).ends[v.GetToken()]; ok {
+			answer.HoldRemainingNs = int64(mono.Until(end))
+		}
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: answer}}
 	case *lockstepv1.ClientFrame_ListLocks:
 		return s.listLocks(b.ListLocks)
 	case *lockstepv1.ClientFrame_Acquire:
@@ -117,6 +121,22 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_INVALID, Detail: "not served here"}}}
 }
 
+// bind moves the events of a session to this stream.
+func (o *fakeStream) bind(x *fakeSession) {
+	if x.on != o {
+		x.interrupt()
+	}
+	x.on, o.bound[x.info.GetSession()] = o, true
+}
+
+func (x *fakeSession) interrupt() {
+	if x.on != nil {
+		events := &lockstepv1.SessionEvents{Session: x.info.GetSession(), Interrupted: true}
+		x.on.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
+		x.on = nil
+	}
+}
+
 func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 	s := o.s
 	var x *fakeSession
@@ -139,7 +159,7 @@ func (o *fakeStream) open(m *lockstepv1.OpenSession) *lockstepv1.NodeFrame {
 			s.expire(x, lockstepv1.EndReason_END_REASON_SESSION_EXPIRED)
 		})
 	}
-	x.on, o.bound[x.info.GetSession()] = o, true
+	o.bind(x)
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
 		Session: x.info.GetSession(), Incarnation: 1, TtlNs: m.GetTtlNs(), GraceNs: m.GetGraceNs(),
 		Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)},
@@ -178,16 +198,23 @@ func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession
 	}
 	s.executed[[2]uint64{h.GetSession(), h.GetSequence()}]++
 	a := do(x)
+	a.Session, a.Sequence = h.GetSession(), h.GetSequence()
 	x.answers[h.GetSequence()] = a
+	if x.on != o && x.on != nil {
+		x.on.send(clone(a))
+	}
 	return clone(a)
 }
 
 func clone(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame {
-	return &lockstepv1.NodeFrame{Body: f.GetBody()}
+	return &lockstepv1.NodeFrame{Session: f.GetSession(), Sequence: f.GetSequence(), Body: f.GetBody()}
 }
 
 func (s *service) state(x *fakeSession) *lockstepv1.SessionState {
 	st := &lockstepv1.SessionState{Session: x.info, Ended: x.ended, Position: &lockstepv1.Position{Index: s.index, N: ^uint32(0)}}
+	for _, sequence := range slices.Sorted(maps.Keys(x.answers)) {
+		st.Answers = append(st.Answers, x.answers[sequence])
+	}
 	for _, l := range s.locks {
 		for _, h := range l.holders {
 			if h.GetSession() == x.info.GetSession() {
@@ -241,11 +268,14 @@ func (s *service) expire(x *fakeSession, reason lockstepv1.EndReason) {
 }
 
 func (s *service) push(x *fakeSession, e *lockstepv1.Event) {
-	if s.mute || x.on == nil {
+	if s.mute {
+		x.interrupt()
+	}
+	if x.on == nil {
 		return
 	}
 	e.Session = x.info.GetSession()
-	_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{
+	x.on.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{
 		Session: e.GetSession(), Events: []*lockstepv1.Event{e}, Through: e.GetPosition(),
 	}}})
 }

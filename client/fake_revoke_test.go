@@ -17,22 +17,11 @@ func (s *service) revocation(path string, token Token) uint64 {
 		x := s.sessions[g.GetSession()]
 		x.grantsAt = s.at()
 		s.push(x, &lockstepv1.Event{
-			Kind: lockstepv1.EventKind_EVENT_KIND_REVOKING, Position: x.grantsAt, Path: path, Token: g.GetToken(), Revocation: g.GetRevocation(),
+			Kind: lockstepv1.EventKind_EVENT_KIND_REVOKING, Position: x.grantsAt, Path: path, Owner: g.GetOwner(),
+			Token: g.GetToken(), Revocation: g.GetRevocation(),
 		})
 	}
 	return g.GetRevocation()
-}
-
-// revoking returns the pending revocations of a session's grants.
-func (s *service) revoking(x *fakeSession) (revocations []*lockstepv1.Revocation) {
-	for _, l := range s.locks {
-		for _, g := range l.holders {
-			if g.GetSession() == x.info.GetSession() && g.GetRevocation() != 0 {
-				revocations = append(revocations, &lockstepv1.Revocation{Number: g.GetRevocation(), Token: g.GetToken()})
-			}
-		}
-	}
-	return revocations
 }
 
 func (s *service) revoked(m *lockstepv1.Revoke) *lockstepv1.NodeFrame {

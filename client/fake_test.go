@@ -53,7 +53,7 @@ type service struct {
 	refuse func(transport.Purpose) *lockstepv1.Problem
 	// problem, if set, is the answer to every request.
 	problem *lockstepv1.Problem
-	// mute disables events.
+	// mute interrupts the events of a session instead of sending the next one.
 	mute bool
 	// onWatch, if set, answers each watch that is started.
 	onWatch func(*fakeStream, *lockstepv1.StartWatch)
@@ -194,7 +194,9 @@ func (o *fakeStream) welcome(node string, hello *lockstepv1.Hello, purpose trans
 	o.s.mu.Lock()
 	defer o.s.mu.Unlock()
 	o.s.hello = hello
-	w := &lockstepv1.Welcome{Version: 1, Cluster: "test", ClusterId: o.s.clusterID, Epoch: o.s.epoch, Node: node, Members: o.s.nodes}
+	w := &lockstepv1.Welcome{
+		Version: ProtocolVersion, Cluster: "test", ClusterId: o.s.clusterID, Epoch: o.s.epoch, Node: node, Members: o.s.nodes,
+	}
 	for _, m := range o.s.nodes {
 		if m.GetNode() == o.s.leader && node != o.s.removed {
 			w.Leader = m
@@ -243,7 +245,7 @@ func (o *fakeStream) heartbeats(node string, r *lockstepv1.HeartbeatRequest) {
 			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
 		default:
 			result.TtlNs, result.GraceNs, result.GrantsPosition = x.info.GetTtlNs(), x.info.GetGraceNs(), x.grantsAt
-			result.Revocations, result.TtlVersion = s.revoking(x), x.ttlVersion
+			result.TtlVersion = x.ttlVersion
 			result.OfferedTtlNs, result.OfferedGraceNs = int64(x.offered), int64(x.offered*2/5)
 			if s.problem == nil {
 				x.expiry.Reset(time.Duration(x.info.GetTtlNs()))

@@ -3,75 +3,70 @@ package client
 import (
 	"cmp"
 	"slices"
-
-	"lockstep/internal/probe"
 )
 
-// grantSet holds the grants of a session that this client knows of. Guarded by Session.mu.
+// grantSet holds the grants that a session has at the position up to which it has seen its events. Guarded by Session.mu.
 type grantSet struct {
-	byToken map[Token]*held
+	byLock map[ownedLock]*held
 	// watched holds the grants whose context is yet to be cancelled.
 	watched map[*held]struct{}
-	// endedEarly holds the tokens of grants whose end was reported before the grant itself.
-	endedEarly map[Token]struct{}
+}
+
+// ownedLock identifies a grant at one position: an owner never has two grants on a lock.
+type ownedLock struct {
+	owner OwnerID
+	path  string
 }
 
 func newGrantSet() grantSet {
-	return grantSet{byToken: make(map[Token]*held), watched: make(map[*held]struct{})}
+	return grantSet{byLock: make(map[ownedLock]*held), watched: make(map[*held]struct{})}
 }
 
-func (g *grantSet) add(h *held) { g.byToken[h.info.Token] = h }
+// at returns an owner's grant on a lock, or nil.
+func (g *grantSet) at(owner OwnerID, path string) *held { return g.byLock[ownedLock{owner, path}] }
+
+// find returns the grant that has or had a token, or nil if it has ended.
+func (g *grantSet) find(owner OwnerID, path string, token Token) *held {
+	if h := g.at(owner, path); h != nil && h.info.holding() <= token && token <= h.info.Token {
+		return h
+	}
+	return nil
+}
 
 // has reports whether h has not been removed. Another grant may have taken its place.
-func (g *grantSet) has(h *held) bool { return g.byToken[h.info.Token] == h }
+func (g *grantSet) has(h *held) bool { return g.at(h.owner, h.path) == h }
 
 func (g *grantSet) remove(h *held) {
 	if g.has(h) {
-		delete(g.byToken, h.info.Token)
+		delete(g.byLock, ownedLock{h.owner, h.path})
 	}
 }
 
-// convert gives a grant its new mode and token.
-func (g *grantSet) convert(h *held, info GrantInfo) {
-	if h.info.Token != info.Token {
-		delete(g.byToken, h.info.Token)
-		g.byToken[info.Token] = h
-	}
-	h.info = info
-}
-
-// former finds the grant whose conversion resulted in info.
-func (g *grantSet) former(info GrantInfo) *held {
-	if info.First == 0 {
-		return nil
-	}
-	for _, h := range g.byToken {
-		if h.info.Token < info.Token && h.info.holding() == info.First {
-			probe.Reached(probe.ClientFollowedAConversion)
-			return h
+// adopt records that the session has a grant. The grant may be new, known, or converted from a known one.
+func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
+	h := g.at(info.Owner, info.Path)
+	if h != nil && h.info.holding() == info.holding() {
+		if info.Token > h.info.Token { // otherwise a conversion that is under way may have reduced the mode
+			h.info = info
 		}
+		return h
 	}
-	return nil
+	if h != nil {
+		h.loseLocked(h.unknown())
+	}
+	h = &held{session: s, path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0, holdKnown: info.Until == 0}
+	g.byLock[ownedLock{h.owner, h.path}] = h
+	return h
 }
 
 // acquisitions returns the unreleased acquisitions of valid and recoverable grants, ordered by token.
 func (g *grantSet) acquisitions() []*Grant {
 	var all []*Grant
-	for _, h := range g.byToken {
+	for _, h := range g.byLock {
 		if h.lowered == nil {
 			all = append(all, h.handles...)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *Grant) int { return cmp.Compare(a.held.info.Token, b.held.info.Token) })
 	return all
-}
-
-// ended remembers that a grant has ended, because the answer to an unfinished acquire may still
-// report it as granted. It returns false if that is too much to remember.
-func (g *grantSet) ended(token Token) bool {
-	if g.endedEarly == nil {
-		g.endedEarly = make(map[Token]struct{})
-	}
-	g.endedEarly[token] = struct{}{}
-	return len(g.endedEarly) != maxEndedEarly
 }

@@ -235,7 +235,7 @@ func (c *conn) judged(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
 		s.over(why)
 	case lockstepv1.HeartbeatResult_STATE_SUPERSEDED:
 		probe.Reached(probe.ClientWasTakenOver)
-		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver})
+		s.over(errTakenOver())
 	case lockstepv1.HeartbeatResult_STATE_NOT_BOUND:
 		l.rebind(s, c)
 		l.beatAgain(c, nil, s)

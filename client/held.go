@@ -1,18 +1,22 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"slices"
+	"time"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
+	"lockstep/internal/probe"
 )
 
 // held is a grant of the session. All acquisitions of its owner share it. Guarded by Session.mu.
 type held struct {
-	// path and owner never change and can be read without Session.mu. A conversion replaces info.
-	path  string
-	owner OwnerID
-	info  GrantInfo
+	// session, path and owner never change and can be read without Session.mu. A conversion replaces info.
+	session *Session
+	path    string
+	owner   OwnerID
+	info    GrantInfo
 	// handles are this process's unreleased acquisitions.
 	handles []*Grant
 	// capped is set if the grant has a limited hold, whose validity is hold. holdKnown is false
@@ -25,39 +29,95 @@ type held struct {
 	revocation uint64
 	// revoker is the operator who revoked the grant, nil if unknown.
 	revoker *Revoker
-	// converting is the unsettled conversion, if any.
-	converting *conversion
+	// converting is set while a conversion is undecided.
+	converting bool
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 }
 
-func newHeld(info GrantInfo) *held {
-	return &held{path: info.Path, owner: info.Owner, info: info, capped: info.Until != 0}
+// leftLocked returns how much longer the grant is valid.
+func (h *held) leftLocked(now validity.Reading) time.Duration {
+	s := h.session
+	if s.cause != nil || s.resigned || h.lowered != nil || !h.holdKnown {
+		return 0
+	}
+	left := s.lease.grantSpan.Remaining(now)
+	if !h.capped {
+		return left
+	}
+	return min(left, h.hold.Remaining(now))
 }
+
+// ranOutLocked returns why the validity of the grant has ended.
+func (h *held) ranOutLocked(now validity.Reading) *Error {
+	e := h.lost("no heartbeat was acknowledged in time")
+	e.Cause = h.session.cause
+	if h.capped && h.hold.Remaining(now) <= 0 {
+		probe.Reached(probe.ClientHoldRanOut)
+		e.Detail = "the hold has ended"
+	} else if e.Cause == nil {
+		e.Cause = h.session.Refusal()
+	}
+	return e
+}
+
+// setHold records what remained of the hold at some moment after the reading from.
+func (h *held) setHold(from validity.Reading, remaining time.Duration) {
+	h.hold, h.holdKnown = validity.Since(from, validity.HoldLength(remaining)), true
+}
+
+// holdQuery asks what remains of a hold that was granted after a wait. The client cannot know how long the event took.
+type holdQuery struct {
+	call
+	held *held
+}
+
+func (h *held) askForHoldLocked() {
+	probe.Reached(probe.ClientAskedWhatRemains)
+	s, q := h.session, &holdQuery{held: h}
+	q.asker, q.session, q.timed = q, s, true
+	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
+		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHold: true,
+	}}
+	s.link.submit(&q.call)
+}
+
+// answered implements asker. If the grant has ended, an event says so.
+func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
+	s, h := q.session, q.held
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := f.GetValidated(); v.GetHeld() && !h.holdKnown {
+		h.setHold(q.first, time.Duration(v.GetHoldRemainingNs()))
+		s.wakeLocked()
+	}
+}
+
+// overdue implements asker: the grant is not valid without the answer.
+func (q *holdQuery) overdue(*call) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
-func (s *Session) contextLocked(h *held, now validity.Reading) context.Context {
-	valid := s.leftLocked(h, now) > 0
+func (h *held) contextLocked(now validity.Reading) context.Context {
+	valid := h.leftLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
-		s.grants.watched[h] = struct{}{}
+		h.session.grants.watched[h] = struct{}{}
 	}
-	if !valid {
-		why := h.lowered
-		if why == nil {
-			why = s.ranOutLocked(h, now)
-		}
-		s.invalidateLocked(h, why)
-	} else {
-		s.armLocked(now)
+	switch {
+	case valid:
+		h.session.armLocked(now)
+	case h.lowered != nil:
+		h.invalidateLocked(h.lowered)
+	default:
+		h.invalidateLocked(h.ranOutLocked(now))
 	}
 	return h.ctx
 }
 
 // invalidateLocked cancels the grant's context.
-func (s *Session) invalidateLocked(h *held, why error) {
-	delete(s.grants.watched, h)
+func (h *held) invalidateLocked(why error) {
+	delete(h.session.grants.watched, h)
 	if h.cancel != nil {
 		h.cancel(why)
 	}
@@ -65,29 +125,32 @@ func (s *Session) invalidateLocked(h *held, why error) {
 
 // lowerLocked ends the grant's validity for good. Acquires that still wait for the grant to become
 // valid fail with why.
-func (s *Session) lowerLocked(h *held, why error) {
-	if h.lowered == nil {
-		h.lowered = why
-	}
-	s.invalidateLocked(h, why)
-	var failed []*acquire
-	s.invalidated = slices.DeleteFunc(s.invalidated, func(a *acquire) bool {
-		if a.holds(h) {
-			failed = append(failed, a)
-			return true
-		}
-		return false
-	})
-	for _, a := range failed {
-		a.giveBackLocked(why) // this also ends the validity of its other grants
+func (h *held) lowerLocked(why error) {
+	h.lowered = cmp.Or(h.lowered, why)
+	h.invalidateLocked(why)
+	if len(h.handles) > 0 {
+		h.session.wakeLocked()
 	}
 }
 
-// loseLocked handles a grant that has ended without a release by this process.
-func (s *Session) loseLocked(h *held, why error) {
-	s.grants.remove(h)
-	s.lowerLocked(h, why)
+// loseLocked handles a grant that has ended.
+func (h *held) loseLocked(why error) {
+	h.session.grants.remove(h)
+	h.lowerLocked(why)
 }
+
+// endedLocked handles the event that the grant has ended. by is nil unless an operator ended it at once.
+func (h *held) endedLocked(reason EndReason, by *Revoker) {
+	h.revoker = cmp.Or(by, h.revoker)
+	why := h.lost(reason.String() + h.by())
+	if reason == EndRevoked || reason == EndBroken || reason == EndWounded {
+		why.Reason = ReasonRevoked
+	}
+	h.loseLocked(why)
+}
+
+// unknown returns the error of a grant whose end the client has missed.
+func (h *held) unknown() *Error { return h.lost("the service does not know the grant any more") }
 
 // by returns the end of a sentence about the grant's revocation.
 func (h *held) by() string {

@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// ProtocolVersion is the version of the protocol that this client speaks.
-	ProtocolVersion = 1
+	ProtocolVersion = 2
 	// MaxOutstanding is how many changing requests of one session may be unanswered. Further
 	// requests wait in the client. The service keeps as many answers.
 	MaxOutstanding = 64
@@ -21,9 +21,6 @@ const (
 	// MaxBundlesInFlight is how many unanswered heartbeat frames a connection remembers. With more,
 	// it treats the oldest one as lost.
 	MaxBundlesInFlight = 32
-	// MaxHeldBackPushes limits the events that are held back while a session's state is fetched.
-	// With more, the client drops them and fetches the state again.
-	MaxHeldBackPushes = 1024
 	// MaxWatchBuffer is how many events are buffered for a slow consumer of one watch. When the
 	// buffer is full, the client stops the watch on the wire, and resumes it once the consumer has
 	// caught up. A slow consumer therefore does not delay others.
@@ -50,9 +47,6 @@ const (
 	// busySweepInterval is how often it does so while the node owes an answer.
 	sweepInterval     = 250 * time.Millisecond
 	busySweepInterval = 100 * time.Millisecond
-	// eventsWait is how long events may arrive later than a heartbeat's reply that announces them.
-	// After that, the session fetches its state.
-	eventsWait = 250 * time.Millisecond
 	// leaderCheckInterval is how often a connection asks its node who the leader is.
 	leaderCheckInterval = 10 * time.Second
 	// hedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
@@ -62,9 +56,6 @@ const (
 	cancelPatience = time.Second
 	// maxAgent is the maximum length of Config.Agent: the service's limit for the labels of sessions.
 	maxAgent = 256
-	// maxEndedEarly is how many ended grants a session remembers for acquires that are not answered
-	// yet. With more, it fetches the state instead.
-	maxEndedEarly = 1024
 	// maxAges is how many owners a session remembers that had to give way and have not tried again.
 	// With more, it forgets the oldest entry.
 	maxAges = 256

@@ -125,7 +125,7 @@ func (l *link) adopt(c *conn) {
 	l.conn, l.why, c.heard = c, nil, now
 	l.noteRoundLocked(nil)
 	l.checkAt = now.Add(leaderCheckInterval)
-	c.beats = newBeats()
+	c.beats, c.read = newBeats(), make(chan struct{})
 	if !l.readied {
 		l.readied = true
 		close(l.ready)
@@ -147,6 +147,7 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 		why = fmt.Errorf("connection to %s given up for a better one: %w", c.address, transport.ErrClosed)
 	}
 	c.close(why)
+	<-c.read // frames of two connections must not mix
 	l.watches.detach(c)
 	l.mu.Lock()
 	calls := slices.SortedFunc(maps.Values(c.pending), func(a, b *call) int { return cmp.Compare(a.wireID(), b.wireID()) })
@@ -168,16 +169,12 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 	if l.conn == c {
 		l.conn, l.why = nil, why
 	}
-	sessions := slices.Collect(maps.Values(l.sessions))
-	for _, s := range sessions {
+	for _, s := range l.sessions {
 		s.bound, s.binding = nil, nil
 	}
 	closed := l.closed
 	useful = c.useful
 	l.mu.Unlock()
-	for _, s := range sessions {
-		s.disconnected()
-	}
 	if !closed {
 		l.client.log.Info("disconnected", "node", c.node(), "address", c.address, "link", l.index, "why", why)
 	}
@@ -189,7 +186,9 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 func (l *link) submit(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.link = l
+	if c.link == nil { // a request has it from the start, and others may read it
+		c.link = l
+	}
 	if patience := l.client.cfg.RequestTimeout; patience > 0 && !c.oneConn {
 		c.deadline = l.client.mono().Now().Add(patience)
 	}

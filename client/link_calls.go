@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -23,8 +25,16 @@ func (l *link) take(n *conn, id uint64) *call {
 	return c
 }
 
+// errBeforeTheState is why a request is undecided although its answer has arrived.
+var errBeforeTheState = errors.New("the node has answered, but has not sent the state of the session yet")
+
 // dispatch delivers an answer to its asker, or sends the call again.
 func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
+	if placeOf(f) != nil {
+		// The session waits for its state, which will have this answer.
+		l.again(c, nil, errBeforeTheState, true /* uncertain */)
+		return
+	}
 	l.observeAnswer(c, n, f)
 	p := f.GetProblem()
 	if p == nil {
@@ -94,13 +104,12 @@ func (l *link) settle(c *call) bool {
 	return true
 }
 
-// giveUp drops the call if it can have had no effect, and reports whether that is so. With anyway
-// it drops the call in any case.
-func (l *link) giveUp(c *call, anyway bool) (harmless bool) {
+// giveUp drops the call if it can have had no effect, and reports whether that is so.
+func (l *link) giveUp(c *call) (harmless bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	harmless = !c.settled && !c.uncertain && c.conn == nil && !c.heard
-	if harmless || anyway {
+	if harmless {
 		l.discardLocked(c)
 	}
 	return harmless
@@ -118,23 +127,26 @@ func (l *link) discardLocked(c *call) {
 	if c.conn != nil {
 		delete(c.conn.pending, c.wireID())
 		c.conn = nil
+		return
 	}
 	l.waiting = slices.DeleteFunc(l.waiting, func(w *call) bool { return w == c })
 }
 
-// pushed delivers events to their session.
-func (l *link) pushed(n *conn, f *lockstepv1.NodeFrame) {
+// feed passes a frame on if it is one of the events of a session that is bound to n. It reports whether the session has
+// applied it.
+func (l *link) feed(n *conn, f *lockstepv1.NodeFrame) (applied bool) {
+	id := SessionID(cmp.Or(f.GetSession(), f.GetSessionEvents().GetSession()))
+	if id == 0 || f.GetProblem() != nil {
+		return false
+	}
 	l.mu.Lock()
 	n.hearLocked()
-	var s *Session
-	if events := f.GetSessionEvents(); events != nil {
-		s = l.sessions[SessionID(events.GetSession())]
-		if s != nil && s.bound != n {
-			s = nil // it fetches the state once it is bound
-		}
-	}
+	s := l.sessions[id]
+	bound := s != nil && s.bound == n
 	l.mu.Unlock()
-	if s != nil {
-		s.pushed(f.GetSessionEvents())
+	if bound && f.GetSessionEvents().GetInterrupted() {
+		l.rebind(s, n)
+		return true
 	}
+	return bound && s.feed.receive(f, n)
 }

@@ -54,11 +54,11 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 	}
 	owner := l.loan.take(l.session)
 	a := newAcquire(&options, owner, l)
-	err := a.await(ctx)
-	l.loan.settle(owner, a.parts[0].grant, err)
-	if err != nil {
+	if err := a.run(ctx); err != nil {
+		l.loan.settle(owner, nil, err)
 		return nil, err
 	}
+	l.loan.settle(owner, a.parts[0].grant, nil)
 	return a.parts[0].grant, nil
 }
 
@@ -136,7 +136,7 @@ func (g *Grant) State() GrantState {
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
 	if g.release == nil {
 		now := s.client.now()
-		st.HeldUntil = until(now, s.leftLocked(g.held, now))
+		st.HeldUntil = until(now, g.held.leftLocked(now))
 	}
 	return st
 }
@@ -171,7 +171,7 @@ func (g *Grant) Context() context.Context {
 		cancel(errReleased)
 		return ctx
 	}
-	return s.contextLocked(g.held, s.client.now())
+	return g.held.contextLocked(s.client.now())
 }
 
 // String describes the grant for logs.

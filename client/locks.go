@@ -114,15 +114,15 @@ func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error
 	}
 	owner := first.loan.take(l.session)
 	a := newAcquire(&options, owner, first, l.locks[1:]...)
-	err := a.await(ctx)
+	if err := a.run(ctx); err != nil {
+		first.loan.settle(owner, nil, err)
+		return nil, err
+	}
 	g := &Grants{session: l.session, grants: make([]*Grant, len(a.parts))}
 	for i := range a.parts {
 		g.grants[i] = a.parts[i].grant
 	}
-	first.loan.settle(owner, g, err)
-	if err != nil {
-		return nil, err
-	}
+	first.loan.settle(owner, g, nil)
 	return g, nil
 }
 

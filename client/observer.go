@@ -38,7 +38,8 @@ func (l *link) observeAnswer(c *call, n *conn, f *lockstepv1.NodeFrame) {
 func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Duration, behind bool) {
 	if o := s.client.deps.Observer; o != nil {
 		o.Acknowledged(traffic.Acknowledgement{
-			Session: uint64(s.id), Incarnation: s.incarnation, What: what, Sent: sent, TTL: s.ttl, Grace: s.grace, Behind: behind,
+			Session: uint64(s.id), Incarnation: s.incarnation, What: what, Sent: sent,
+			TTL: s.lease.ttl, Grace: s.lease.grace, Behind: behind,
 		})
 	}
 }
@@ -47,7 +48,7 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 func (s *Session) observeChangeLocked() {
 	if o := s.client.deps.Observer; o != nil {
 		o.SessionChanged(traffic.SessionChange{
-			Session: uint64(s.id), Incarnation: s.incarnation, State: uint8(s.state), TTL: s.ttl, Grace: s.grace, Cause: s.cause,
+			Session: uint64(s.id), Incarnation: s.incarnation, State: uint8(s.state), TTL: s.lease.ttl, Grace: s.lease.grace, Cause: s.cause,
 		})
 	}
 }

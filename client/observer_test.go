@@ -185,7 +185,7 @@ func TestObserverIsToldOfSessionStates(t *testing.T) {
 	})
 }
 
-// interrupter ends a context while an answer with a grant is between the network and its asker, and
+// interrupter ends a context while the answer that an outcome is unknown is between the network and its asker, and
 // delays the answer.
 type interrupter struct {
 	*notebook
@@ -194,7 +194,7 @@ type interrupter struct {
 
 func (i *interrupter) Answer(s traffic.Sending, f *lockstepv1.NodeFrame) {
 	i.notebook.Answer(s, f)
-	if f.GetGranted() != nil && i.end != nil {
+	if f.GetProblem() != nil && i.end != nil {
 		i.end()
 		i.end = nil
 		time.Sleep(10 * time.Millisecond) //nolint:forbidigo // virtual time
@@ -220,6 +220,14 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 		require.NoError(t, err)
 		ctx, end := context.WithCancel(t.Context())
 		i.end = end
+		s.with(func() {
+			s.swallow = func(f *lockstepv1.NodeFrame) bool { // the lock is granted
+				s.swallow = nil
+				unknown := &lockstepv1.Problem{Code: lockstepv1.Code_CODE_UNKNOWN_OUTCOME}
+				f.Body = &lockstepv1.NodeFrame_Problem{Problem: unknown}
+				return false
+			}
+		})
 		_, err = session.Lock("/a").Acquire(ctx)
 		require.ErrorIs(t, err, context.Canceled)
 		if errors.Is(err, ErrUnavailable) {
@@ -227,6 +235,7 @@ func TestAnswerThatArrivesWhileItIsGivenUp(t *testing.T) {
 		}
 		g := acquired(t, session.Lock("/b"))
 		assert.Equal(t, "/b", g.Path())
+		s.net.CutConnections("c", "n1") // the state has the answer
 		pass(5 * time.Second)
 		assert.Zero(t, s.holders("/a"), "what was given up is given back")
 		assert.Equal(t, 1, s.holders("/b"))

@@ -66,16 +66,15 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 		}
 		s := o.session
 		s.id, s.incarnation = SessionID(opened.GetSession()), opened.GetIncarnation()
-		s.ttlVersion = opened.GetTtlVersion()
+		s.lease.ttlVersion = opened.GetTtlVersion()
 		s.begins(time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs()), position(opened.GetPosition()))
 		s.observeAcknowledged(traffic.AcknowledgedOpening, o.stamp, false /* behind */)
 		// The service's deadline counts from the commit, which came after the first sending. The
 		// answer is therefore as good as an acknowledged heartbeat.
-		s.span = validity.Since(o.first, validity.SessionLength(s.ttl, s.grace))
-		s.grantSpan = s.span
+		s.lease.span = validity.Since(o.first, validity.SessionLength(s.lease.ttl, s.lease.grace))
+		s.lease.grantSpan = s.lease.span
 		s.nextBeat = o.first.Mono.Add(s.interval)
 		s.window = newWindow(0)
-		s.order.synced = true
 		return nil
 	}
 	return o.await(ctx, "open session")
@@ -131,7 +130,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 		}
 		s := o.session
 		s.id, s.incarnation = credential.Session, taken.GetIncarnation()
-		s.ttlVersion = taken.GetTtlVersion()
+		s.lease.ttlVersion = taken.GetTtlVersion()
 		s.begins(time.Duration(taken.GetTtlNs()), time.Duration(taken.GetGraceNs()), position(taken.GetPosition()))
 		s.observeAcknowledged(traffic.AcknowledgedTakeOver, o.stamp, true /* behind */)
 		s.window = newWindow(taken.GetLastSequence())
@@ -165,11 +164,8 @@ func taken(err error) error {
 }
 
 func (c *Client) newOpening(secret []byte) *opening {
-	s := &Session{
-		client: c, link: c.quietest(), secret: secret, state: StateJeopardy,
-		grants:   newGrantSet(),
-		acquires: make(map[uint64]*acquire), conversions: make(map[uint64]*conversion),
-	}
+	s := &Session{client: c, link: c.quietest(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{client: c, session: s, done: make(chan error, 1)}
 	o.asker, o.timed = o, true
@@ -179,10 +175,9 @@ func (c *Client) newOpening(secret []byte) *opening {
 // begins stores what the service has decided about the session.
 func (s *Session) begins(ttl, grace time.Duration, at Position) {
 	s.epoch = s.client.servingEpoch()
-	s.ttl, s.grace = ttl, grace
+	s.lease.ttl, s.lease.grace = ttl, grace
 	s.interval = heartbeatInterval(ttl, grace)
-	s.order.seen = at
-	s.order.fetchedAt = s.client.mono().Now()
+	s.feed.seen = at
 }
 
 func (o *opening) await(ctx context.Context, op string) (*Session, error) {
@@ -219,7 +214,7 @@ func (o *opening) await(ctx context.Context, op string) (*Session, error) {
 // its TTL. A request that can have had no effect is forgotten.
 func (o *opening) abandon() {
 	l := o.session.link
-	if l.giveUp(&o.call, false /* anyway */) {
+	if l.giveUp(&o.call) {
 		return
 	}
 	select {
@@ -262,7 +257,7 @@ func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 	case o.forsaken.Load():
 		o.session.abandon() // before it sends a heartbeat
 	default:
-		o.session.link.register(o.session, c.via)
+		o.session.link.register(o.session, c.via, o.taking)
 	}
 	select {
 	case o.done <- err:
@@ -273,19 +268,13 @@ func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 // register adds a session that is already bound to the connection via. If this process itself had
 // the session before the take-over, it ends the old Session, because the service only answers the
 // later incarnation.
-func (l *link) register(s *Session, via *conn) {
+func (l *link) register(s *Session, via *conn, taken bool) {
 	l.mu.Lock()
 	closed, before := l.closed, l.sessions[s.id]
 	late := before != nil && before.incarnation > s.incarnation
 	if !closed && !late {
-		l.sessions[s.id] = s
-		if l.conn == via {
-			s.bound = via
-			via.kickLocked()
-		} else {
-			s.order.synced = false
-			l.bindLocked(s)
-		}
+		l.sessions[s.id], s.bound = s, via
+		via.kickLocked()
 	}
 	l.mu.Unlock()
 	if closed {
@@ -293,128 +282,61 @@ func (l *link) register(s *Session, via *conn) {
 		return
 	}
 	if late {
-		s.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver})
+		s.over(errTakenOver())
 		return
 	}
 	if before != nil {
-		before.over(&Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver})
+		before.over(errTakenOver())
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.validLocked(s.client.now())
+	if taken {
+		s.feed.fetchLocked()
+	}
+	s.lookLocked(s.client.now())
 }
 
-// inherit fetches what a taken-over session holds and withdraws its waiting requests. It returns
-// when that is done and the session is valid. Requests that were granted before they could be
-// withdrawn count as held, because nobody would look for them later.
+// inherit waits until a session that was taken over has its state, has withdrawn its waiting requests, and is valid. Then it
+// creates a handle for each acquisition. Requests that were granted before they could be withdrawn count as held, because
+// nobody would look for them later.
 func (s *Session) inherit(ctx context.Context) error {
-	waiters, err := s.learn(ctx)
-	if err != nil {
-		return err
-	}
-	if len(waiters) > 0 {
-		if err := s.withdrawAll(ctx, waiters); err != nil {
-			return err
-		}
-		if _, err := s.learn(ctx); err != nil {
-			return err
-		}
-	}
-	return s.awaitValidity(ctx)
-}
-
-// learn fetches what the session holds and waits for, and creates a handle for each acquisition
-// without one.
-func (s *Session) learn(ctx context.Context) ([]*lockstepv1.Waiter, error) {
-	q := newQuery("take over", "")
-	q.session, q.timed = s, true
-	q.frame.Body = &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: uint64(s.id)}}
-	answer, err := s.link.ask(ctx, q)
-	if err != nil {
-		return nil, err
-	}
-	state := answer.GetSessionState()
-	if state == nil {
-		return nil, unexpected("take over", "", answer)
-	}
-	if over := s.applyState(state, q.firstSending()); over != nil {
-		s.over(over)
-		return nil, ofSession("take over", "", over)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, hg := range state.GetGrants() {
-		h := s.grants.byToken[Token(hg.GetGrant().GetToken())]
-		if h == nil {
-			continue
+	for s.cause == nil {
+		if q := s.feed.fetch; q != nil && q.stuck != nil {
+			return ofOperation("take over", "", q.stuck)
 		}
-		for uint32(len(h.handles)) < hg.GetGrant().GetCount() {
+		missing := s.missingLocked()
+		if missing == "" {
+			break
+		}
+		if !s.waitLocked(ctx) {
+			return &Error{Op: "take over", Err: ErrUnavailable, Detail: missing, Cause: cause(ctx)}
+		}
+	}
+	for _, h := range s.grants.byLock {
+		for range h.info.Count {
 			h.handles = append(h.handles, &Grant{session: s, held: h})
 		}
 		s.client.reserveOwner(h.owner)
 	}
-	return state.GetWaiters(), nil
+	return s.closedLocked("take over", "")
 }
 
-// withdrawAll cancels the waiting requests of earlier incarnations.
-func (s *Session) withdrawAll(ctx context.Context, waiters []*lockstepv1.Waiter) error {
-	all := make([]*withdrawal, 0, len(waiters))
-	s.mu.Lock()
-	for _, waiter := range waiters {
-		s.client.reserveOwner(OwnerID(waiter.GetOwner()))
-		w := newWithdrawal(s, waiter.GetSequence())
-		all = append(all, w)
-		s.issueLocked(&w.request)
+// missingLocked says what inherit still waits for, or returns "".
+func (s *Session) missingLocked() string {
+	switch {
+	case s.feed.fetch != nil:
+		return "the state of the session has not arrived yet"
+	case s.feed.withdrawing > 0:
+		return "what the session waited for is not withdrawn yet"
+	case s.state != StateAlive:
+		return "no heartbeat was acknowledged yet"
 	}
-	s.mu.Unlock()
-	for _, w := range all {
-		select {
-		case <-w.done:
-		case <-ctx.Done():
-			return &Error{Op: "take over", Err: ErrUnavailable, Detail: "what the session waited for is not withdrawn yet", Cause: cause(ctx)}
+	for _, h := range s.grants.byLock {
+		if !h.holdKnown {
+			return "the rest of a hold is not known yet"
 		}
 	}
-	return nil
+	return ""
 }
-
-// awaitValidity returns when the session is ALIVE.
-func (s *Session) awaitValidity(ctx context.Context) error {
-	events := s.Events()
-	for {
-		select {
-		case e, open := <-events:
-			switch {
-			case !open || e.State == StateExpired:
-				return ofSession("take over", "", s.cause)
-			case e.State == StateAlive:
-				return nil
-			}
-		case <-ctx.Done():
-			return &Error{Op: "take over", Err: ErrUnavailable, Detail: "no heartbeat was acknowledged yet", Cause: cause(ctx)}
-		}
-	}
-}
-
-// withdrawal cancels a request of an earlier incarnation.
-type withdrawal struct {
-	request
-	s *Session
-	// done is closed with the answer, or when the session ends.
-	done chan struct{}
-}
-
-func newWithdrawal(s *Session, target uint64) *withdrawal {
-	w := &withdrawal{s: s, done: make(chan struct{})}
-	w.asker = w
-	w.frame.Body = &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: &w.header, Target: target}}
-	return w
-}
-
-func (w *withdrawal) answered(*call, *lockstepv1.NodeFrame, error) {
-	w.s.mu.Lock()
-	w.s.doneLocked(w.sequence)
-	w.s.mu.Unlock()
-	close(w.done)
-}
-
-func (w *withdrawal) overdue(*call) bool { return false }

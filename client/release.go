@@ -15,19 +15,15 @@ type release struct {
 	request
 	body lockstepv1.ClientFrame_Release
 	msg  lockstepv1.Release
-	s    *Session
 	held *held
-	// handle is the acquisition's handle, or nil if it never had one.
-	handle *Grant
 	// disposes is the abandoned acquire that was granted the lock nevertheless, if any.
 	disposes *acquire
 
 	// Guarded by Session.mu.
 
 	waiters []chan error
-	// done is set when the release is decided with err, told when a caller has received err.
-	done, told bool
-	err        error
+	// reported is set when a caller has received the outcome, which is err once the release is decided.
+	reported bool
 }
 
 // Release releases the acquisition. The grant becomes invalid before the request is sent.
@@ -54,13 +50,13 @@ func (g *Grant) beginRelease() chan error {
 		told <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: g.held.lowered}
 		return told
 	case r == nil:
-		r = s.releaseLocked(g.held, g)
-	case r.done && r.told:
+		r = g.releaseLocked(nil)
+	case r.reported:
 		told <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
 		return told
 	}
-	if r.done {
-		r.told = true
+	if r.decided {
+		r.reported = true
 		told <- r.err
 		return told
 	}
@@ -99,64 +95,22 @@ func (g *Grant) detachLocked() {
 	h.handles = slices.DeleteFunc(h.handles, func(other *Grant) bool { return other == g })
 }
 
-// releaseLocked releases one acquisition of h: that of the handle g, if g is not nil. If it is the
-// last one, the grant becomes invalid before the request is sent.
-func (s *Session) releaseLocked(h *held, g *Grant) *release {
-	r := newRelease(s, h)
-	s.beginReleaseLocked(r, g)
-	return r
-}
-
-// disposeLocked releases a grant that the acquire received after it was given up. The caller is
-// told that nothing is held once the service has confirmed it.
-func (a *acquire) disposeLocked(p *part, h *held) {
-	if p.disposed {
-		return
-	}
-	p.disposed = true
-	a.disposing++
-	p.detachLocked()
-	r := newRelease(a.s, h)
-	r.disposes = a
-	a.s.beginReleaseLocked(r, nil)
-}
-
-// disposedLocked handles the outcome of one such release.
-func (a *acquire) disposedLocked(err error) {
-	switch {
-	case err == nil:
-	case !errors.Is(err, ReasonNotHeld):
-		a.failure = err
-	case a.failure == nil:
-		a.failure = a.missed(a.path)
-	}
-	if a.disposing--; a.disposing > 0 {
-		return
-	}
-	if a.failure == nil {
-		a.failure = a.withdrawn()
-	}
-	a.finishLocked(a.failure)
-}
-
-func (s *Session) beginReleaseLocked(r *release, g *Grant) {
-	h := r.held
-	if g != nil {
-		g.release, r.handle = r, g
-		g.detachLocked()
-	}
+// releaseLocked releases the acquisition. If it is the last one, the grant becomes invalid before the request is sent.
+// disposes is the acquire that gives it back, or nil.
+func (g *Grant) releaseLocked(disposes *acquire) *release {
+	h := g.held
+	g.release = newRelease(h, disposes)
+	g.detachLocked()
 	if len(h.handles) == 0 {
-		s.lowerLocked(h, errReleased)
+		h.lowerLocked(errReleased)
 	}
-	if s.cause != nil {
-		r.finishLocked(ofSession("release", h.path, s.cause))
-		return
-	}
-	s.issueLocked(&r.request)
+	g.release.issueLocked()
+	return g.release
 }
 
-func newRelease(s *Session, h *held) *release {
-	r := &release{s: s, held: h}
+func newRelease(h *held, disposes *acquire) *release {
+	r := &release{held: h, disposes: disposes}
+	r.init(h.session, "release", h.path, r)
 	r.asker = r
 	r.msg.Header = &r.header
 	r.msg.Owner, r.msg.Path, r.msg.Token = uint64(h.owner), h.path, uint64(h.info.Token)
@@ -165,68 +119,23 @@ func newRelease(s *Session, h *held) *release {
 	return r
 }
 
-// answered implements asker.
-func (r *release) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
-	if over := r.decide(f, err); over != nil {
-		r.s.over(over)
+// decidedLocked implements decider.
+func (r *release) decidedLocked(d decision) {
+	released := d.answer.GetReleased()
+	if released != nil && released.GetRemaining() == 0 || errors.Is(d.err, ReasonNotHeld) {
+		r.held.loseLocked(errReleased)
 	}
-}
-
-func (r *release) decide(f *lockstepv1.NodeFrame, err error) (over *Error) {
-	s, path := r.s, r.held.path
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	defer s.doneLocked(r.sequence)
-	if err != nil {
-		r.finishLocked(failure("release", path, s, err))
-		return nil
+	if d.err == nil && released == nil {
+		d.err = unexpected(r.op, r.path, d.answer)
 	}
-	switch body := f.GetBody().(type) {
-	case *lockstepv1.NodeFrame_Released:
-		s.toldLocked(body.Released.GetPosition())
-		if body.Released.GetRemaining() == 0 {
-			s.goneLocked(r.held)
-		}
-		r.finishLocked(nil)
-	case *lockstepv1.NodeFrame_Refusal:
-		refusal := refused("release", path, body.Refusal)
-		s.toldLocked(body.Refusal.GetPosition())
-		switch {
-		case body.Refusal.GetReason() == lockstepv1.Reason_REASON_TAKEOVER_WAIT:
-			probe.Reached(probe.ClientReleaseUnderTakeoverWait)
-			s.anewLocked(&r.request, refusal.RetryAfter)
-			return nil
-		case refusal.Reason == ReasonNotHeld:
-			s.goneLocked(r.held)
-		}
-		r.finishLocked(refusal)
-		if sessionOver(body.Refusal) {
-			return refusal
-		}
-	default:
-		r.finishLocked(unexpected("release", path, f))
-	}
-	return nil
-}
-
-// goneLocked handles the service's answer that the grant has ended.
-func (s *Session) goneLocked(h *held) {
-	s.grants.remove(h)
-	s.lowerLocked(h, errReleased)
-}
-
-func (r *release) finishLocked(err error) {
-	if r.done {
-		return
-	}
-	r.done, r.err, r.told = true, err, len(r.waiters) > 0
-	r.tellLocked(err)
+	r.err, r.reported = d.err, len(r.waiters) > 0
+	r.reportLocked(d.err)
 	if r.disposes != nil {
-		r.disposes.disposedLocked(err)
+		r.disposes.disposedLocked(d.err)
 	}
 }
 
-func (r *release) tellLocked(err error) {
+func (r *release) reportLocked(err error) {
 	for _, w := range r.waiters {
 		w <- err
 	}
@@ -236,8 +145,8 @@ func (r *release) tellLocked(err error) {
 // overdue implements asker: the callers get an error, and the release continues.
 func (r *release) overdue(*call) bool {
 	probe.Reached(probe.ClientReleaseGoesOn)
-	r.s.mu.Lock()
-	defer r.s.mu.Unlock()
-	r.tellLocked(r.goesOn("release", r.held.path))
+	r.session.mu.Lock()
+	defer r.session.mu.Unlock()
+	r.reportLocked(r.goesOn())
 	return false
 }

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"time"
 
@@ -9,117 +11,290 @@ import (
 	"lockstep/internal/probe"
 )
 
-// request is a call that changes something. Its sequence ensures that it takes effect once, however
-// often it is sent.
+// request is a call that changes something. Its sequence ensures that it takes effect once, however often it is sent. It lives
+// until it is decided or its session is over, whether or not a caller still waits for it.
 type request struct {
 	call
-	header   lockstepv1.RequestHeader
-	seen     lockstepv1.Position
+	header lockstepv1.RequestHeader
+	seen   lockstepv1.Position
+	// op and path are for errors.
+	op, path string
+	decider  decider
+	// withdraws is set if the request is withdrawn when its caller stops waiting. Other requests go on.
+	withdraws bool
+	// ready is closed when the caller can return err. It is nil if there is no caller.
+	ready chan struct{}
+
+	// Guarded by Session.mu.
+
+	// sequence is 0 while the request has none.
 	sequence uint64
-	// dropped is set if the request must not be sent any more. Guarded by Session.mu.
-	dropped bool
+	// queued is set when the request waits in a lock's queue. It has no deadline any more then.
+	queued bool
+	// abandoned is set when the caller no longer wants what it asked for.
+	abandoned bool
+	// decided is set when the decider has the decision, told when ready is closed.
+	decided, told bool
+	err           error
 }
+
+// decision is the outcome of a request, whether an answer, an event or the state has reported it.
+type decision struct {
+	// answer is nil after a wait, and with err.
+	answer *lockstepv1.NodeFrame
+	// token is the first token of what was granted or converted, or 0.
+	token Token
+	err   error
+}
+
+// decider is what one kind of request does with its decision.
+type decider interface {
+	// decidedLocked is called once for each time that the request was issued.
+	decidedLocked(d decision)
+}
+
+type deciderFunc func(d decision)
+
+func (f deciderFunc) decidedLocked(d decision) { f(d) }
+
+func (r *request) init(s *Session, op, path string, d decider) {
+	r.session, r.link, r.asker = s, s.link, r
+	r.op, r.path, r.decider = op, path, d
+}
+
+// newRequest returns a request without a body. Session.mu is held when decided is called.
+func (s *Session) newRequest(op, path string, decided deciderFunc) *request {
+	r := new(request)
+	r.init(s, op, path, decided)
+	return r
+}
+
+// owner returns the owner of an acquire or a conversion, and 0 for other requests.
+func (r *request) owner() OwnerID {
+	return OwnerID(cmp.Or(r.frame.GetAcquire().GetOwner(), r.frame.GetConvert().GetOwner()))
+}
+
+// asksForLock reports whether the request is an acquire or a conversion.
+func (r *request) asksForLock() bool { return r.owner() != 0 }
 
 func asError(err error, target **Error) bool { return errors.As(err, target) }
 
-// closedLocked returns an error if the session accepts no more requests.
-func (s *Session) closedLocked(op, path string) error {
-	if s.cause != nil {
-		return ofSession(op, path, s.cause)
+// do issues the request, unless the session accepts no more requests, and waits for its outcome.
+func (r *request) do(ctx context.Context) error {
+	s := r.session
+	r.ready = make(chan struct{})
+	s.mu.Lock()
+	over := s.closedLocked(r.op, r.path)
+	if over == nil {
+		r.issueLocked()
 	}
-	if s.resigned {
-		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Detail: "the session is being ended"}
+	s.mu.Unlock()
+	if over != nil {
+		return over
 	}
-	return nil
+	return r.await(ctx)
 }
 
-// issueLocked assigns a sequence to the request and submits it. While the window is full, the
-// request waits in the backlog.
-func (s *Session) issueLocked(r *request) {
-	r.session = s
+// await waits until the caller is told the outcome, or until ctx ends.
+func (r *request) await(ctx context.Context) error {
+	select {
+	case <-r.ready:
+		return r.err
+	case <-ctx.Done():
+	}
+	if r.withdraws {
+		return r.withdraw(cause(ctx))
+	}
+	return &Error{Op: r.op, Path: r.path, Err: ErrOutcomeUnknown, Detail: "it goes on in the background", Cause: cause(ctx)}
+}
+
+// tellLocked returns err to the caller, if one still waits.
+func (r *request) tellLocked(err error) {
+	if r.ready != nil && !r.told {
+		r.told, r.err = true, err
+		close(r.ready)
+	}
+}
+
+// issueLocked assigns a sequence to the request and submits it. While the window is full, the request waits in the backlog.
+func (r *request) issueLocked() {
+	s := r.session
+	if s.cause != nil {
+		r.failLocked(s.cause)
+		return
+	}
 	sequence, ok := s.window.take()
 	if !ok {
 		if patience := s.client.cfg.RequestTimeout; patience > 0 {
 			r.deadline = s.client.mono().Now().Add(patience)
 		}
 		probe.Reached(probe.ClientWindowFull)
-		r.link = s.link
 		s.window.backlog = append(s.window.backlog, r)
 		return
 	}
-	r.sequence = sequence
-	seen := point.Point(s.order.seen)
+	r.sequence, s.window.open[sequence] = sequence, r
+	seen := point.Point(s.feed.seen)
 	r.seen.Index, r.seen.N = seen.Index(), seen.N()
 	r.header.Session, r.header.Incarnation = uint64(s.id), s.incarnation
 	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
 	r.header.SeenThrough = &r.seen
-	switch asker := r.asker.(type) {
-	case *acquire:
-		asker.msg.Age = s.ageLocked(asker.owner())
-		s.acquires[sequence] = asker
-	case *conversion:
-		s.conversions[sequence] = asker
+	if m := r.frame.GetAcquire(); m != nil {
+		m.Age = s.ages.of(r.owner())
 	}
 	s.link.submit(&r.call)
 }
 
-// anewLocked issues a request again after a pause. It gets a new sequence, because the service has
-// decided the old one.
-func (s *Session) anewLocked(r *request, after time.Duration) {
-	r.sequence = 0
+// anewLocked issues a request again after a pause. It gets a new sequence, because the service has decided the old one.
+func (r *request) anewLocked(after time.Duration) {
+	s := r.session
+	s.window.finish(r.sequence)
+	r.sequence, r.decided = 0, false
 	s.link.renew(&r.call)
 	s.client.mono().AfterFunc(max(after, s.client.cfg.BackoffMin), func() {
 		s.mu.Lock()
-		why := s.cause
-		if why == nil && !r.dropped {
-			s.issueLocked(r)
-		}
-		s.mu.Unlock()
-		if why != nil {
-			r.asker.answered(&r.call, nil, why)
+		defer s.mu.Unlock()
+		switch over := s.closedLocked(r.op, r.path); {
+		case r.decided:
+		case over != nil && r.asksForLock():
+			r.decideLocked(decision{err: over})
+		default:
+			r.issueLocked()
 		}
 	})
 }
 
-// goesOn returns the error for a caller that stops waiting after the RequestTimeout while the
-// request continues.
-func (r *request) goesOn(op, path string) *Error {
-	_, problem := r.outcome()
-	e := unavailable(problem)
-	e.Op, e.Path, e.Detail = op, path, "it goes on in the background"
-	e.Cause = joined(ErrOutcomeUnknown, e.Cause)
-	return e
+// answered implements asker. It gets failures, and those answers that need no place among the session's events.
+func (r *request) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
+	s := r.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case r.decided:
+	case err != nil:
+		r.failLocked(err)
+	default:
+		r.answerLocked(f)
+	}
 }
 
-// spareLocked returns a sequence that no node has ever executed.
-func (s *Session) spareLocked(sequence uint64) {
-	s.window.giveBack(sequence)
-	s.moveUpLocked()
+// answerLocked handles the service's answer.
+func (r *request) answerLocked(f *lockstepv1.NodeFrame) {
+	if r.abandoned {
+		probe.Reached(probe.ClientAnswerBehindACancellation)
+	}
+	switch {
+	case f.GetQueued() != nil && r.asksForLock():
+		r.queued = true
+		r.session.window.acknowledge(r.sequence)
+	case f.GetRefusal() != nil:
+		r.refusedLocked(f.GetRefusal())
+	default:
+		r.decideLocked(decision{answer: f, token: Token(f.GetGranted().GetGrant().GetToken())})
+	}
 }
 
-// doneLocked records that the answer to a sequence, or to its cancellation, has arrived. Requests
-// from the backlog may then be sent.
-func (s *Session) doneLocked(sequence uint64) {
-	if sequence == 0 {
+func (r *request) refusedLocked(m *lockstepv1.Refusal) {
+	s, refusal := r.session, refused(r.op, r.path, m)
+	s.ages.remember(r.owner(), m.GetAge())
+	switch {
+	case sessionOver(m):
+		r.decideLocked(decision{err: refusal})
+		s.endLocked(refusal)
+	case r.abandoned && r.asksForLock() && refusal.Reason != ReasonNotHeld:
+		r.decideLocked(decision{err: r.withdrawn()})
+	case m.GetReason() == lockstepv1.Reason_REASON_TAKEOVER_WAIT && !r.abandoned:
+		if r.frame.GetConvert() != nil {
+			probe.Reached(probe.ClientConvertUnderTakeoverWait)
+		} else if r.frame.GetRelease() != nil {
+			probe.Reached(probe.ClientReleaseUnderTakeoverWait)
+		}
+		r.anewLocked(refusal.RetryAfter)
+	default:
+		r.decideLocked(decision{err: refusal})
+	}
+}
+
+// grantEventLocked handles a grant or a conversion after a wait. The locks of one request are granted in the order of their
+// paths, with consecutive tokens. r is nil if an earlier process made the request.
+func (r *request) grantEventLocked(e *lockstepv1.Event) {
+	if r == nil {
 		return
 	}
-	s.window.answer(sequence)
-	s.moveUpLocked()
-}
-
-func (s *Session) moveUpLocked() {
-	for next := s.window.next(); next != nil; next = s.window.next() {
-		s.issueLocked(next)
+	if others := r.frame.GetAcquire().GetAnd(); len(others) == 0 || others[len(others)-1].GetPath() == e.GetPath() {
+		r.decideLocked(decision{token: Token(e.GetToken()) - Token(len(others))})
 	}
 }
 
-// toldLocked records the position of an answer. If the stream lost nothing, all events before that
-// position have arrived.
-func (s *Session) toldLocked(p *lockstepv1.Position) {
-	if s.order.synced {
-		s.order.told = later(s.order.told, position(p))
-		if s.claim != nil {
-			s.validLocked(s.client.now())
-		}
+// lostItsPlace explains the error of a wait that was wounded.
+const lostItsPlace = "an older owner came behind it, and the rules of its namespace let nobody wait for a younger one: try again"
+
+// waitEndedLocked handles a wait that ended without a grant. r is nil if an earlier process made the request.
+func (r *request) waitEndedLocked(reason EndReason, age uint64) {
+	if r == nil {
+		return
 	}
+	r.session.ages.remember(r.owner(), age)
+	e := &Error{Op: r.op, Path: r.path}
+	switch lockstepv1.EndReason(reason) { //nolint:exhaustive // the others end no wait, or end it with the grant
+	case lockstepv1.EndReason_END_REASON_WAIT_TIMED_OUT:
+		e.Err = ErrTimeout
+	case lockstepv1.EndReason_END_REASON_CANCELLED:
+		e = r.withdrawn()
+	case lockstepv1.EndReason_END_REASON_SESSION_EXPIRED, lockstepv1.EndReason_END_REASON_SESSION_ENDED:
+		e.Err = ErrSessionExpired
+	case lockstepv1.EndReason_END_REASON_DEADLOCK:
+		e.Err, e.Reason = ErrHeld, ReasonDeadlock
+	case lockstepv1.EndReason_END_REASON_WOUNDED:
+		e.Err, e.Reason, e.Detail = ErrHeld, ReasonDeadlock, lostItsPlace
+	case lockstepv1.EndReason_END_REASON_FORBIDDEN:
+		e = forbidden(r.op, r.path)
+	default:
+		e.Err, e.Detail = ErrLost, "the wait ended: "+reason.String()
+	}
+	r.decideLocked(decision{err: e})
+}
+
+// failLocked ends a request without a decision by the service.
+func (r *request) failLocked(err error) {
+	if err = cmp.Or(r.session.cause, err); r.session.cause != nil || errors.Is(err, ErrSessionExpired) {
+		r.decideLocked(decision{err: ofSession(r.op, r.path, err)})
+		return
+	}
+	r.decideLocked(decision{err: ofOperation(r.op, r.path, err)})
+}
+
+// decideLocked ends the request. Only its first decision counts.
+func (r *request) decideLocked(d decision) {
+	if r.decided {
+		return
+	}
+	r.decided = true
+	r.session.window.finish(r.sequence)
+	if d.err == nil && d.token == 0 && r.asksForLock() {
+		d.err = unexpected(r.op, r.path, d.answer)
+	}
+	r.decider.decidedLocked(d)
+}
+
+// overdue implements asker: the caller gets an error, and the request is withdrawn or goes on.
+func (r *request) overdue(*call) bool {
+	r.session.mu.Lock()
+	defer r.session.mu.Unlock()
+	switch {
+	case r.decided || r.queued || r.ready == nil:
+	case r.withdraws:
+		r.giveUpLocked()
+	default:
+		r.tellLocked(r.goesOn())
+	}
+	return false // withdrawLocked has dropped the call if possible
+}
+
+// goesOn returns the error for a caller that stops waiting after the RequestTimeout while the request continues.
+func (r *request) goesOn() *Error {
+	_, problem := r.outcome()
+	e := unavailable(problem)
+	e.Op, e.Path, e.Detail = r.op, r.path, "it goes on in the background"
+	e.Cause = joined(ErrOutcomeUnknown, e.Cause)
+	return e
 }

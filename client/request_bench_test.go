@@ -103,7 +103,7 @@ func (s *echoStream) Write(p []byte) (int, error) {
 		rest = rest[4+n:]
 		if !s.greeted {
 			s.greeted = true
-			_ = s.out.TryEnqueueMessage(&lockstepv1.Welcome{Version: 1, Cluster: "bench", Epoch: 1, Node: "n1"})
+			_ = s.out.TryEnqueueMessage(&lockstepv1.Welcome{Version: ProtocolVersion, Cluster: "bench", Epoch: 1, Node: "n1"})
 			continue
 		}
 		if s.purpose == transport.PurposeOps {
@@ -124,11 +124,13 @@ func (s *echoStream) answer() *lockstepv1.NodeFrame {
 			Session: s.index, Incarnation: 1, TtlNs: r.OpenSession.GetTtlNs(), GraceNs: r.OpenSession.GetGraceNs(), Position: at,
 		}}
 	case *lockstepv1.ClientFrame_Acquire:
+		f.Session, f.Sequence = r.Acquire.GetHeader().GetSession(), r.Acquire.GetHeader().GetSequence()
 		f.Body = &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{Position: at, Grant: &lockstepv1.Grant{
 			Path: r.Acquire.GetPath(), Session: r.Acquire.GetHeader().GetSession(), Owner: r.Acquire.GetOwner(),
 			Mode: r.Acquire.GetMode(), Token: s.index, Floor: s.index - 1, Count: 1, Since: at,
 		}}}
 	case *lockstepv1.ClientFrame_Release:
+		f.Session, f.Sequence = r.Release.GetHeader().GetSession(), r.Release.GetHeader().GetSequence()
 		f.Body = &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{Position: at}}
 	}
 	return f

@@ -89,10 +89,6 @@ func (a *Admin) Break(ctx context.Context, path string, token Token, opts ...Rev
 }
 
 func (s *Session) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, opts []RevokeOption) (Revocation, error) {
-	type outcome struct {
-		Revocation
-		err error
-	}
 	for _, set := range opts {
 		set(m)
 	}
@@ -102,30 +98,18 @@ func (s *Session) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, o
 	if ctx.Err() != nil {
 		return Revocation{}, &Error{Op: op, Path: m.GetPath(), Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
 	}
-	done := make(chan outcome, 2) // one from late, one from settledLocked
-	e := s.newBackground(op, m.GetPath(), func(f *lockstepv1.NodeFrame, err error) {
-		r := f.GetRevoked()
-		if err == nil && r == nil {
-			err = unexpected(op, m.GetPath(), f)
+	var answer *lockstepv1.Revoked
+	var r *request
+	r = s.newRequest(op, m.GetPath(), func(d decision) {
+		if answer = d.answer.GetRevoked(); d.err == nil && answer == nil {
+			d.err = unexpected(op, m.GetPath(), d.answer)
 		}
-		done <- outcome{Revocation{Ended: err == nil && r.GetNumber() == 0, Number: r.GetNumber()}, err}
+		r.tellLocked(d.err)
 	})
-	e.late = func(err *Error) { done <- outcome{err: err} }
-	m.Header = &e.header
-	e.frame.Body = &lockstepv1.ClientFrame_Revoke{Revoke: m}
-	s.mu.Lock()
-	if over := s.closedLocked(op, m.GetPath()); over != nil {
-		s.mu.Unlock()
-		return Revocation{}, over
+	m.Header = &r.header
+	r.frame.Body = &lockstepv1.ClientFrame_Revoke{Revoke: m}
+	if err := r.do(ctx); err != nil {
+		return Revocation{}, err
 	}
-	s.issueLocked(&e.request)
-	s.mu.Unlock()
-	select {
-	case o := <-done:
-		return o.Revocation, o.err
-	case <-ctx.Done():
-		return Revocation{}, &Error{
-			Op: op, Path: m.GetPath(), Err: ErrOutcomeUnknown, Detail: "it goes on in the background", Cause: cause(ctx),
-		}
-	}
+	return Revocation{Ended: answer.GetNumber() == 0, Number: answer.GetNumber()}, nil
 }

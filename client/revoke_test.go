@@ -49,7 +49,7 @@ func TestRevokedGrantIsValidInUntilItIsLetGoOf(t *testing.T) {
 	})
 }
 
-func TestRevocationIsHeardOfWithTheNextHeartbeat(t *testing.T) {
+func TestRevocationIsFoundInTheState(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		g := acquired(t, s.connect(t, "a").session(t).Lock("/a"))

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -8,10 +9,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/client/validity"
-	"lockstep/internal/probe"
-	"lockstep/internal/traffic"
 )
 
 // Session is a client's lease on the service: the locks acquired through it are held while it
@@ -40,45 +38,24 @@ type Session struct {
 	// quiet is set when no more heartbeats are sent.
 	quiet bool
 
-	mu sync.Mutex
-	// ttl and grace are the values that this client uses, as of ttlVersion. The service has either
-	// set them, or offered them (shortening): then it has yet to learn that the client accepted.
-	ttl, grace time.Duration
-	ttlVersion uint64
-	shortening bool
-	state      State
+	mu    sync.Mutex
+	state State
 	// cause is why the session is over, nil while it is not.
 	cause error
 	// resigned is set by End and Leave. Nothing is valid from then on.
 	resigned bool
-	// span is the validity of the session, grantSpan that of its grants. grantSpan is not extended
-	// while the client knows of a change to its grants that it has not received.
-	span, grantSpan validity.Span
-	claim           *claim
 
+	lease  lease
+	feed   feed
 	window window
-	order  eventOrder
 	grants grantSet
-	// ages holds the ages of owners that had to give way, the latest last; see age.
-	ages []age
-	// acquires holds the unfinished acquires by sequence.
-	acquires map[uint64]*acquire
-	// conversions holds the unsettled conversions by sequence.
-	conversions map[uint64]*conversion
-	// invalidated holds the acquires that are granted but wait to become valid.
-	invalidated []*acquire
+	ages   ages
 
 	alarm     clockwork.Timer
 	alarmAt   time.Time
-	listeners []chan SessionEvent
-}
-
-// claim is an acknowledged heartbeat whose grants position is ahead of the events that this client
-// has processed.
-type claim struct {
-	span  validity.Span
-	upTo  Position
-	since time.Time
+	listeners listeners
+	// changed is closed by wakeLocked. It is nil while nobody waits.
+	changed chan struct{}
 }
 
 // Credential lets another process take a session over. Anybody who has it and a certificate of the
@@ -106,7 +83,7 @@ func (s *Session) ID() SessionID { return s.id }
 func (s *Session) TTL() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ttl
+	return s.lease.ttl
 }
 
 // Grace returns the grace period: the last part of the TTL, in which the session is no longer valid
@@ -114,7 +91,7 @@ func (s *Session) TTL() time.Duration {
 func (s *Session) Grace() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.grace
+	return s.lease.grace
 }
 
 // State returns StateAlive while the session is valid, StateJeopardy while it is not valid but may
@@ -136,7 +113,7 @@ func (s *Session) ValidUntil() time.Time {
 	if s.cause != nil || s.resigned {
 		return time.Time{}
 	}
-	return until(now, s.span.Remaining(now))
+	return until(now, s.lease.span.Remaining(now))
 }
 
 func until(now validity.Reading, left time.Duration) time.Time {
@@ -187,59 +164,71 @@ func (s *Session) enterLocked(state State, at time.Time) {
 	}
 	s.state = state
 	s.observeChangeLocked()
-	e := SessionEvent{State: state, At: at, Cause: s.cause}
-	for _, l := range s.listeners {
-		select {
-		case l <- e:
-			continue
-		default:
+	s.listeners.tell(SessionEvent{State: state, At: at, Cause: s.cause})
+}
+
+// listeners holds the channels that Session.Events has returned.
+type listeners []chan SessionEvent
+
+func (all *listeners) tell(e SessionEvent) {
+	for _, l := range *all {
+		if len(l) == cap(l) {
+			select {
+			case <-l: // drop the oldest event
+			default:
+			}
 		}
-		select {
-		case <-l: // drop the oldest event
-		default:
-		}
-		select {
-		case l <- e:
-		default:
-		}
-	}
-	if state == StateExpired {
-		for _, l := range s.listeners {
+		l <- e // nobody else sends, so there is room
+		if e.State == StateExpired {
 			close(l)
 		}
-		s.listeners = nil
+	}
+	if e.State == StateExpired {
+		*all = nil
 	}
 }
 
-// lookLocked checks which validities have ended by now, and cancels their contexts.
+// lookLocked checks which validities have ended by now, and cancels their contexts. It wakes those who wait for one to begin.
 func (s *Session) lookLocked(now validity.Reading) {
 	if s.cause != nil {
 		return
 	}
-	if s.span.Remaining(now) > 0 && !s.resigned {
+	if s.lease.span.Remaining(now) > 0 && !s.resigned {
 		s.enterLocked(StateAlive, now.Mono)
 	} else {
 		s.enterLocked(StateJeopardy, now.Mono)
 	}
 	for h := range s.grants.watched {
-		if s.leftLocked(h, now) <= 0 {
-			s.invalidateLocked(h, s.ranOutLocked(h, now))
+		if h.leftLocked(now) <= 0 {
+			h.invalidateLocked(h.ranOutLocked(now))
 		}
 	}
 	s.armLocked(now)
+	s.wakeLocked()
 }
 
-// ranOutLocked returns why the validity of a grant has ended.
-func (s *Session) ranOutLocked(h *held, now validity.Reading) *Error {
-	e := h.lost("no heartbeat was acknowledged in time")
-	e.Cause = s.cause
-	if h.capped && h.hold.Remaining(now) <= 0 {
-		probe.Reached(probe.ClientHoldRanOut)
-		e.Detail = "the hold has ended"
-	} else if s.cause == nil {
-		e.Cause = s.Refusal()
+// waitLocked releases mu until wakeLocked is called. It returns false if ctx ends before.
+func (s *Session) waitLocked(ctx context.Context) bool {
+	if s.changed == nil {
+		s.changed = make(chan struct{})
 	}
-	return e
+	changed := s.changed
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	select {
+	case <-changed:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// wakeLocked is called after a change that somebody may wait for: something has become valid, or never will.
+func (s *Session) wakeLocked() {
+	if s.changed != nil {
+		close(s.changed)
+		s.changed = nil
+	}
 }
 
 // Refusal returns why the nodes do not accept this client any more, for example because its certificate is revoked. It
@@ -248,15 +237,15 @@ func (s *Session) Refusal() error { return s.link.refusal() }
 
 // armLocked sets the alarm to the next end of a validity.
 func (s *Session) armLocked(now validity.Reading) {
-	next := s.span.Remaining(now)
+	next := s.lease.span.Remaining(now)
 	consider := func(left time.Duration) {
 		if left > 0 && (next <= 0 || left < next) {
 			next = left
 		}
 	}
-	consider(s.grantSpan.Remaining(now))
+	consider(s.lease.grantSpan.Remaining(now))
 	for h := range s.grants.watched {
-		consider(s.leftLocked(h, now))
+		consider(h.leftLocked(now))
 	}
 	if next <= 0 {
 		return
@@ -276,90 +265,6 @@ func (s *Session) armLocked(now validity.Reading) {
 	})
 }
 
-// leftLocked returns how much longer the grant is valid.
-func (s *Session) leftLocked(h *held, now validity.Reading) time.Duration {
-	if s.cause != nil || s.resigned || h.lowered != nil || !h.holdKnown {
-		return 0
-	}
-	left := s.grantSpan.Remaining(now)
-	if !h.capped {
-		return left
-	}
-	return min(left, h.hold.Remaining(now))
-}
-
-// acknowledged extends validity by a heartbeat that the service has acknowledged.
-func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lockstepv1.HeartbeatResult) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.cause != nil || s.resigned {
-		return
-	}
-	s.retimeLocked(r)
-	upTo := position(r.GetGrantsPosition())
-	heard := s.order.heard(upTo)
-	s.observeAcknowledged(traffic.AcknowledgedHeartbeat, stamp, !heard)
-	now := s.client.now()
-	if s.state == StateJeopardy && s.span != (validity.Span{}) {
-		probe.Reached(probe.ClientHeardWhileInJeopardy)
-	}
-	span := validity.Since(from, validity.SessionLength(s.ttl, s.grace))
-	s.span = validity.Later(s.span, span, now)
-	if heard {
-		s.grantSpan = validity.Later(s.grantSpan, span, now)
-		s.claim = nil
-	} else {
-		// The missing events are usually on their way on the other stream. If not, the sweep
-		// fetches the state.
-		probe.Reached(probe.ClientBeatOvertookEvents)
-		s.claim = &claim{span: span, upTo: upTo, since: now.Mono}
-	}
-	for _, m := range r.GetRevocations() {
-		s.revokingLocked(m.GetNumber(), Token(m.GetToken()), m.GetAge())
-	}
-	s.validLocked(now)
-	if span.Remaining(now) <= 0 {
-		s.tooSlowLocked(now)
-	}
-}
-
-// tooSlowLocked releases the grants of acquires that have waited for validity for a whole TTL. If
-// heartbeats take longer than the validity that they renew, such grants never become valid, and
-// only keep the locks from everybody else.
-func (s *Session) tooSlowLocked(now validity.Reading) {
-	var useless []*acquire
-	s.invalidated = slices.DeleteFunc(s.invalidated, func(a *acquire) bool {
-		if now.Mono.Sub(a.heardAt) < s.ttl {
-			return false
-		}
-		useless = append(useless, a)
-		return true
-	})
-	for _, a := range useless {
-		a.giveBackLocked(&Error{Op: "acquire", Path: a.path, Err: ErrLost, Detail: "it was granted, but the service is too far away " +
-			"for the TTL: heartbeats take longer than they keep the session valid; ask for a longer TTL"})
-	}
-}
-
-// validLocked is called after a change that may have extended a validity.
-func (s *Session) validLocked(now validity.Reading) {
-	if s.claim != nil && s.order.heard(s.claim.upTo) {
-		s.grantSpan = validity.Later(s.grantSpan, s.claim.span, now)
-		s.claim = nil
-	}
-	s.lookLocked(now)
-	waiting := s.invalidated[:0]
-	for _, a := range s.invalidated {
-		if a.leftLocked(now) > 0 {
-			a.finishLocked(nil)
-		} else {
-			waiting = append(waiting, a)
-		}
-	}
-	clear(s.invalidated[len(waiting):])
-	s.invalidated = waiting
-}
-
 // sweep does the session's periodic work. It returns how long the node may be silent before this client must ask
 // whether the node still runs, or 0 if that does not matter. barred is why no node accepts this client, or nil.
 func (s *Session) sweep(now time.Time, barred error) (quiet time.Duration) {
@@ -369,72 +274,75 @@ func (s *Session) sweep(now time.Time, barred error) (quiet time.Duration) {
 		return 0
 	}
 	s.lookLocked(s.client.now())
-	unheard := s.claim != nil && now.Sub(s.claim.since) >= eventsWait
-	// A lost notice of a grant is made up for by fetching the state.
-	waits := len(s.acquires)+len(s.conversions) > 0
 	switch {
-	case waits:
+	case s.window.asksForLock():
 		quiet = waitingPingAfter
-	case len(s.grants.byToken) > 0:
+	case len(s.grants.byLock) > 0:
 		quiet = holdingPingAfter
 	}
-	asleep := waits && now.Sub(s.order.fetchedAt) >= s.ttl
-	if unheard || asleep {
-		s.fetchLocked()
-	}
 	if barred != nil {
-		s.barLocked()
+		// The service will not tell this client of a grant.
+		for _, r := range s.window.all() {
+			if r.queued && !r.told {
+				r.giveUpLocked()
+			}
+		}
 	}
 	late := s.window.overdue(now, barred)
 	s.mu.Unlock()
 	for _, r := range late {
-		if r.asker.overdue(&r.call) {
-			s.mu.Lock()
-			s.window.drop(r)
-			s.mu.Unlock()
-		}
+		r.asker.overdue(&r.call)
 	}
 	return quiet
+}
+
+// closedLocked returns an error if the session accepts no more requests.
+func (s *Session) closedLocked(op, path string) error {
+	if s.cause != nil {
+		return ofSession(op, path, s.cause)
+	}
+	if s.resigned {
+		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Detail: "the session is being ended"}
+	}
+	return nil
 }
 
 // over ends the session for this client, for good.
 func (s *Session) over(why *Error) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endLocked(why)
+}
+
+func (s *Session) endLocked(why *Error) {
 	if s.cause != nil {
-		s.mu.Unlock()
 		return
 	}
 	s.cause = why
-	for _, h := range s.grants.byToken {
-		s.invalidateLocked(h, &Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
-		if h.lowered == nil {
-			h.lowered = why
-		}
+	for _, h := range s.grants.byLock {
+		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
+		h.lowered = cmp.Or(h.lowered, s.cause)
 	}
-	backlog := s.window.backlog
-	s.window.backlog, s.order.heldBack, s.claim = nil, nil, nil
 	if s.alarm != nil {
 		s.alarm.Stop()
 	}
 	s.enterLocked(StateExpired, s.client.mono().Now())
-	s.mu.Unlock()
-
 	s.cancel(why)
+	s.wakeLocked()
 	for _, c := range s.link.forget(s) {
-		c.asker.answered(c, nil, why)
+		if q, waits := c.asker.(*query); waits {
+			q.answered(c, nil, why)
+		}
 	}
-	for _, r := range backlog {
-		r.asker.answered(&r.call, nil, why)
+	requests := s.window.all()
+	s.window.backlog = nil
+	for _, r := range requests {
+		r.failLocked(why)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, a := range s.acquires {
-		a.finishLocked(ofSession("acquire", a.path, why))
-	}
-	for _, c := range s.conversions {
-		c.settleLocked(ofSession("convert", c.held.path, why))
-	}
-	s.invalidated = nil
+}
+
+func errTakenOver() *Error {
+	return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver}
 }
 
 // ofSession returns the error of an operation whose session is over.

@@ -215,12 +215,12 @@ func TestHoldAfterAWaitIsAskedFor(t *testing.T) {
 		c := s.connect(t, "c")
 		g := acquired(t, c.session(t).Lock("/a"))
 		waiting := inBackground(t.Context(), c.session(t).Lock("/a", WithHold(5*time.Second)))
-		pass(8 * time.Second) // less than a TTL, after which the state would be fetched anyway
+		pass(8 * time.Second)
 		s.net.SetLatency("n1", "c", 300*time.Millisecond)
 		require.NoError(t, g.Release(t.Context()))
 		got := <-waiting
 		require.NoError(t, got.err)
-		// The lock was granted at 8 s. The event arrived and the state was requested at 8.3 s,
+		// The lock was granted at 8 s. The event arrived and the client asked at 8.3 s,
 		// when 4.7 s remained.
 		asked := mono.Now().Add(-300 * time.Millisecond)
 		assert.Equal(t, asked.Add(4700*time.Millisecond*98/100), got.grant.HeldUntil())

@@ -63,9 +63,10 @@ func TestTakeOverHasWhatIsGrantedMeanwhile(t *testing.T) {
 			s.swallow = func(f *lockstepv1.NodeFrame) bool {
 				if f.GetSessionState() != nil {
 					s.swallow = nil
+					s.sessions[uint64(old.ID())].on.send(f) // the grant comes after the state
 					s.expire(s.sessions[uint64(other.ID())], lockstepv1.EndReason_END_REASON_SESSION_EXPIRED)
 				}
-				return false
+				return s.swallow == nil
 			}
 		})
 		heir, err := s.connect(t, "c2").TakeOver(t.Context(), old.Credential())

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"maps"
 	"math/bits"
 	"slices"
 	"time"
@@ -17,10 +18,14 @@ type window struct {
 	// spare lists sequences up to last that no node has executed.
 	spare   []uint64
 	backlog []*request
+	// open holds the undecided requests by sequence. A queued request stays here after its answer.
+	open map[uint64]*request
 }
 
 // newWindow returns a window that continues after the sequences of earlier incarnations.
-func newWindow(used uint64) window { return window{acked: used, last: used} }
+func newWindow(used uint64) window {
+	return window{acked: used, last: used, open: make(map[uint64]*request)}
+}
 
 // take returns a sequence for a request. It returns false if that would be MaxOutstanding or more
 // after the oldest unanswered one.
@@ -54,14 +59,50 @@ func (w *window) answer(sequence uint64) {
 	w.answered >>= n
 }
 
-// next removes the first request from the backlog, if there is room for it.
-func (w *window) next() *request {
-	if len(w.backlog) == 0 || !w.room() {
-		return nil
+// acknowledge records that the answer to a sequence has arrived, and issues the requests for which that makes room.
+func (w *window) acknowledge(sequence uint64) {
+	w.answer(sequence)
+	w.moveUp()
+}
+
+// finish is acknowledge for a request that needs nothing more.
+func (w *window) finish(sequence uint64) {
+	delete(w.open, sequence)
+	w.acknowledge(sequence)
+}
+
+// reuse lets another request have a sequence that no node has ever executed.
+func (w *window) reuse(sequence uint64) {
+	delete(w.open, sequence)
+	w.giveBack(sequence)
+	w.moveUp()
+}
+
+func (w *window) moveUp() {
+	for len(w.backlog) > 0 && w.room() {
+		first := w.backlog[0]
+		w.backlog = w.backlog[1:]
+		first.issueLocked()
 	}
-	first := w.backlog[0]
-	w.backlog = w.backlog[1:]
-	return first
+}
+
+// all returns the requests in the backlog, and then the open ones by sequence.
+func (w *window) all() []*request {
+	all := slices.Clone(w.backlog)
+	for _, sequence := range slices.Sorted(maps.Keys(w.open)) {
+		all = append(all, w.open[sequence])
+	}
+	return all
+}
+
+// asksForLock reports whether an acquire or a conversion is open.
+func (w *window) asksForLock() bool {
+	for _, r := range w.open {
+		if r.asksForLock() {
+			return true
+		}
+	}
+	return false
 }
 
 // drop removes a request from the backlog.

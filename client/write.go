@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -83,136 +82,46 @@ func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts .
 	w := newWrite(s, opWrite, path)
 	msg.Header = &w.header
 	w.frame.Body = &lockstepv1.ClientFrame_SetValue{SetValue: msg}
-	f, err := w.do(ctx)
-	return Version(f.GetValueSet().GetVersion()), err
-}
-
-// do sends the write and waits for its outcome.
-func (w *write) do(ctx context.Context) (*lockstepv1.NodeFrame, error) {
-	if err := w.begin(ctx); err != nil {
-		return nil, err
+	if err := w.run(ctx); err != nil {
+		return 0, err
 	}
-	select {
-	case <-w.ready:
-	case <-ctx.Done():
-		w.withdraw(ctx)
-	}
-	return w.answer, w.err
+	return Version(w.answer.GetValueSet().GetVersion()), nil
 }
 
 const opWrite = "write value"
 
-// write is a request that writes a value or rules. It is withdrawn when its caller stops waiting.
+// write is a request that writes a value, rules or rights. It is withdrawn when its caller stops waiting.
 // Otherwise it might take effect after the caller has written something else.
 type write struct {
-	background
-	// ready is closed when answer and err are set.
-	ready chan struct{}
-
-	// Guarded by Session.mu.
-
+	request
+	// answer is set when run has returned nil.
 	answer *lockstepv1.NodeFrame
-	err    error
-	told   bool
-	// abandoned is set when the caller no longer waits and the request is being withdrawn.
-	abandoned bool
 }
 
 func newWrite(s *Session, op, path string) *write {
-	w := &write{background: background{s: s, op: op, path: path}, ready: make(chan struct{})}
-	w.asker, w.settledLocked = w, w.decidedLocked
+	w := new(write)
+	w.init(s, op, path, w)
+	w.withdraws = true
 	return w
 }
 
-func (w *write) begin(ctx context.Context) error {
-	s := w.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	refuse := func(err error, detail string, cause error) error {
-		return &Error{Op: w.op, Path: w.path, Err: err, Detail: detail, Cause: cause}
-	}
-	over := s.closedLocked(w.op, w.path)
-	switch {
-	case over != nil:
-		return over
-	case ctx.Err() != nil:
-		return refuse(ErrUnavailable, "the context had ended before anything was asked", context.Cause(ctx))
-	case wrongText("the path", w.path) != "":
-		return refuse(ErrInvalid, wrongText("the path", w.path), nil)
-	}
-	s.issueLocked(&w.request)
-	return nil
-}
-
-// tellLocked returns the outcome to the caller.
-func (w *write) tellLocked(answer *lockstepv1.NodeFrame, err error) {
-	if w.told {
-		return
-	}
-	w.told, w.answer, w.err = true, answer, err
-	close(w.ready)
-}
-
-// decidedLocked handles the answer, a refusal or a failure.
-func (w *write) decidedLocked(f *lockstepv1.NodeFrame, err error) {
-	switch body := f.GetBody().(type) {
-	case *lockstepv1.NodeFrame_ValueSet:
-		w.s.toldLocked(body.ValueSet.GetPosition())
-	case *lockstepv1.NodeFrame_Done:
-		w.s.toldLocked(body.Done.GetPosition())
-	default:
-		if err == nil {
-			f, err = nil, unexpected(w.op, w.path, f)
+// run sends the write and waits for its outcome.
+func (w *write) run(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return &Error{
+			Op: w.op, Path: w.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx),
 		}
 	}
-	w.tellLocked(f, err)
-}
-
-// overdue implements asker: the caller gets an error, and the write is withdrawn.
-func (w *write) overdue(*call) bool {
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	uncertain, problem := w.abandonLocked()
-	w.tellLocked(nil, undecided(w.op, w.path, uncertain, problem, nil))
-	return false // abandonLocked has dropped the call if possible
-}
-
-// withdraw withdraws the write because ctx has ended. It returns when the outcome is known, or
-// after cancelPatience.
-func (w *write) withdraw(ctx context.Context) {
-	s := w.s
-	s.mu.Lock()
-	uncertain, problem := w.abandonLocked()
-	late := undecided(w.op, w.path, uncertain, joined(cause(ctx), problem), nil)
-	if !uncertain {
-		w.tellLocked(nil, late)
+	if wrong := wrongText("the path", w.path); wrong != "" {
+		return &Error{Op: w.op, Path: w.path, Err: ErrInvalid, Detail: wrong}
 	}
-	s.mu.Unlock()
-	if !s.certain(w.ready) {
-		s.mu.Lock()
-		w.tellLocked(nil, late)
-		s.mu.Unlock()
-	}
+	return w.do(ctx)
 }
 
-// abandonLocked withdraws the write. Its results are those of withdrawLocked.
-func (w *write) abandonLocked() (uncertain bool, problem error) {
-	if w.abandoned || w.told {
-		_, problem = w.outcome()
-		return true, problem
+// decidedLocked implements decider.
+func (w *write) decidedLocked(d decision) {
+	if w.answer = d.answer; d.err == nil && d.answer.GetValueSet() == nil && d.answer.GetDone() == nil {
+		d.err = unexpected(w.op, w.path, d.answer)
 	}
-	w.abandoned = true
-	return w.s.withdrawLocked(&w.request, w, false /* its own answer tells how it was decided */)
+	w.tellLocked(d.err)
 }
-
-// cancelledLocked implements cancellable. If the write had already been decided, its own answer has
-// the outcome, and the client keeps asking for that.
-func (w *write) cancelledLocked(answer *lockstepv1.Cancelled, err error) {
-	if err == nil && answer.GetOutcome() == lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED {
-		w.s.link.discard(&w.call)
-		w.tellLocked(nil, undecided(w.op, w.path, false, errWithdrawn, nil))
-	}
-}
-
-// errWithdrawn is the cause if a write was withdrawn in time.
-var errWithdrawn = errors.New("the write was withdrawn")

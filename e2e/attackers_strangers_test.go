@@ -12,6 +12,7 @@ import (
 	"os"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 	"lockstep/internal/pki"
 	"lockstep/transport"
 )
@@ -33,7 +34,8 @@ func (h *hostile) oldNode() error {
 		if err != nil {
 			return err
 		}
-		node, err := greet(asClient, transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: 1})
+		first := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion}
+		node, err := greet(asClient, transport.PurposeOps, first)
 		if err != nil {
 			return err
 		}

@@ -232,7 +232,8 @@ func (h *hostile) open(conn transport.Conn, purpose transport.Purpose) (transpor
 	if err != nil {
 		return nil, err
 	}
-	hello, _ := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: 1}) // it is valid
+	valid := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: client.ProtocolVersion}
+	hello, _ := transport.AppendMessage(nil, valid)
 	_, err = stream.Write(hello)
 	return stream, err
 }

@@ -99,6 +99,21 @@ func (st *state) SessionEnded(id SessionID) []WaitOutcome {
 	return append([]WaitOutcome(nil), s.endedWaits...)
 }
 
+// SessionAnswers yields, by sequence, the answers to a session's executed requests that its client has not acknowledged.
+func (st *state) SessionAnswers(id SessionID) iter.Seq2[uint64, Result] {
+	return func(yield func(uint64, Result) bool) {
+		s, found := st.sessions.Get(id)
+		if !found {
+			return
+		}
+		for _, r := range s.replies {
+			if r.fingerprint != anyRequest && !yield(r.sequence, r.result) {
+				return
+			}
+		}
+	}
+}
+
 // FindGrant returns an owner's grant on a lock.
 func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant, bool) {
 	l, found := st.locks.Get(path)

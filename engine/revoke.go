@@ -7,14 +7,6 @@ import "lockstep/internal/probe"
 // confirms, or when the session ends, because then the client considers nothing valid any more.
 // Until then the grant exists unchanged, but it can be neither re-entered nor converted.
 
-// Revocation is a pending revocation, as the holder's client is told of it.
-type Revocation struct {
-	Number uint64
-	Token  Token
-	// Age has the meaning described at EventRevoking.
-	Age uint64
-}
-
 // revoke takes a grant from its holder. The request names the grant's token, so that a late retry
 // never affects a newer grant.
 func (e *Engine) revoke(s *session, c *Revoke) Result {
@@ -90,23 +82,4 @@ func (e *Engine) revocationSeen(s *session, c *RevocationSeen) Result {
 	}
 	e.endGrant(path, token, g.revocationReason)
 	return &Done{Position: e.position()}
-}
-
-// SessionRevocations returns the first revocations that a session's client has to confirm, by
-// number, and at most most of them.
-func (st *state) SessionRevocations(id SessionID, most int) (revocations []Revocation) {
-	s, found := st.sessions.Get(id)
-	if !found {
-		return nil
-	}
-	for number, token := range s.own.revocations.All() {
-		if len(revocations) == most {
-			break
-		}
-		path, _ := s.own.grants.Get(token)
-		l, _ := st.locks.Get(path)
-		g, _ := l.holders.get(token)
-		revocations = append(revocations, Revocation{number, token, g.revocationReason.ageAfter(g.age)})
-	}
-	return revocations
 }

@@ -274,9 +274,8 @@ var worstReads = map[string]func(c *loaded){
 		c.e.SessionWaiters(worstMany + 1)
 		c.e.SessionEnded(worstMany + 1)
 	},
-	"session's revocations": func(c *loaded) { c.e.SessionRevocations(worstMany+1, 100) },
-	"old's grants":          func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
-	"digest":                func(c *loaded) { c.e.Digest() },
+	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
+	"digest":       func(c *loaded) { c.e.Digest() },
 }
 
 // enter applies an entry with one command, which may be refused.

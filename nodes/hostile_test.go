@@ -93,10 +93,10 @@ var greeds = map[string]greed{
 			return g.refusal(g.c.Followers()[0], listLocks(nil, "/", "", 0))
 		},
 	},
-	"sessions bound on streams": {
+	"sessions bound on connections": {
 		func(cfg *nodes.Config) { cfg.Shares[share.Bindings] = 20 }, 20, "as many sessions bound on connections as you may",
 		func(g *guest, _ int) *lockstepv1.Problem {
-			return nodestest.NewCaller(g.t, g.conn).Must(g.binding()).GetProblem()
+			return nodestest.NewCaller(g.t, g.c.Connect(g.network, g.c.Leader())).Must(g.binding()).GetProblem()
 		},
 	},
 	"requests that never end": {

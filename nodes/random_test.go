@@ -16,6 +16,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/nodestest"
+	"lockstep/nodes/peers"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
@@ -179,7 +180,7 @@ func (s *storm) other() {
 	if err != nil {
 		return
 	}
-	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: 1, Cluster: nodestest.Name}
+	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version, Cluster: nodestest.Name}
 	if s.IntN(4) == 0 {
 		s.Fill(hello)
 	}

@@ -14,6 +14,7 @@ import (
 	"lockstep/engine/rights"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
+	"lockstep/nodes/peers"
 	"lockstep/transport"
 )
 
@@ -284,7 +285,7 @@ func TestOnlyNodesSpeakForOthers(t *testing.T) {
 		stream, err := conn.OpenStream(t.Context(), transport.PurposeOps)
 		require.NoError(t, err)
 		frame, err := transport.AppendMessage(nil, &lockstepv1.Hello{
-			Kind: lockstepv1.Hello_KIND_RELAY, Version: 1, Cluster: nodestest.Name, Epoch: nodestest.Epoch,
+			Kind: lockstepv1.Hello_KIND_RELAY, Version: peers.Version, Cluster: nodestest.Name, Epoch: nodestest.Epoch,
 			FromNode: c.Followers()[0], ToNode: c.Leader(), RelayedPrincipal: "ops",
 		})
 		require.NoError(t, err)

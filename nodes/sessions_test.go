@@ -132,8 +132,8 @@ func TestSilentSessionIsInJeopardyAndRecovers(t *testing.T) {
 }
 
 // Before a client reached the leader, it may have tried to bind its session through another node.
-// That request can arrive last.
-func TestSessionHearsOfEventsWhereItIsStillBound(t *testing.T) {
+// That request can arrive last. The client is told so, and binds the session again.
+func TestSessionIsToldOfALateBinding(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		holder, g := newGuest(t, c, "holder", c.Leader()), newGuest(t, c, "g", c.Leader())
 		grant := holder.acquire("/a")
@@ -143,6 +143,10 @@ func TestSessionHearsOfEventsWhereItIsStillBound(t *testing.T) {
 		stray.conn.Close("it is elsewhere")
 		<-stray.ops.Done()
 		sleep(c, time.Second)
+		pushed := g.ops.Pushed()
+		require.Len(t, pushed, 1)
+		assert.True(t, pushed[0].GetInterrupted())
+		require.NotNil(t, g.ops.Must(g.binding()).GetSessionBound())
 		holder.release(grant)
 		g.granted("/a")
 	})

@@ -44,7 +44,7 @@ func (k *key) says(conn transport.Conn, to string, purpose transport.Purpose, he
 	k.t.Helper()
 	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
 	defer cancel()
-	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = 1, nodestest.Name, 1, k.node, to
+	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, nodestest.Name, 1, k.node, to
 	welcome, err := peers.Say(ctx, conn, purpose, hello)
 	if err != nil {
 		return nil

@@ -5,7 +5,7 @@
 (*                                                                         *)
 (* WHAT IT MODELS.  One lock and one client that may be granted it again   *)
 (* and again.  The log begins a revocation of the grant, with a number, and *)
-(* each answer to a heartbeat lists current revocations. The client ends    *)
+(* an event or the state tells the client of it.  The client ends          *)
 (* the validity of its grant, then reports that it has seen it, and       *)
 (* only this report frees the grant.  The end of the session frees it,     *)
 (* too, but never comes while the client considers its session valid       *)
@@ -14,15 +14,16 @@
 (* client that reconnects asks for the state of its session, and that      *)
 (* answer may also be late.  Each change to the session's grants has a     *)
 (* position in the log.  The client remembers the latest position that it  *)
-(* has heard of, and ignores earlier ones.                                 *)
+(* has heard of, and ignores earlier ones.  So revocations are safe even   *)
+(* without the order that SessionEvents specifies.                         *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Time: SessionLease shows that validity in a        *)
 (* session ends before the service ends the session.  The client that      *)
 (* revokes, and its reasons.  The time that a client may take before it    *)
 (* ends the validity of its grant.                                         *)
 (*                                                                         *)
-(* STANDS FOR.  client: held.go, sweep.go, bind.go; engine: grant.go,      *)
-(* release.go; nodes/serve: heartbeats.go, reads.go.                       *)
+(* STANDS FOR.  client: held.go, yield.go, state.go; engine: grant.go,     *)
+(* release.go; nodes/serve: push.go, reads.go.                             *)
 (***************************************************************************)
 EXTENDS Naturals, FiniteSets
 
@@ -111,7 +112,7 @@ Expire ==
     /\ revocations' = {}
     /\ UNCHANGED << position, token, count, events, requests, valid, heard, seen, trusts >>
 
-\* The answer to a heartbeat, or to a client that has reconnected. It contains the
+\* The event of a revocation, or the answer to a client that has reconnected. It contains the
 \* session's grant and revocations as of a position.
 TellState ==
     /\ alive

@@ -193,6 +193,7 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Owner:   b.Validate.GetOwner(),
 			Path:    b.Validate.GetPath(),
 			Token:   b.Validate.GetToken(),
+			ForHold: b.Validate.GetForHold(),
 		}
 	case *lockstepv1.ClientFrame_ListLocks:
 		return history.Command{

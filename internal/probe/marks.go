@@ -85,6 +85,8 @@ const (
 	ServeRelayEnded
 	ServeSessionWasGone
 	ServeStreamsOfALeadershipEnded
+	ServeMovedASession
+	ServeAnsweredUnasked
 	WatchResumedInHistory
 	WatchHistoryGone
 	WatchHistoryRestored
@@ -119,7 +121,7 @@ const (
 	ClientGaveBackTheOthers
 	ClientReleaseUnderTakeoverWait
 	ClientReleaseGoesOn
-	ClientHeldEventsBack
+	ClientSkippedToTheState
 	ClientFoundItsGrantByAsking
 	ClientWasTakenOver
 	ClientOutcomeUnknown
@@ -139,8 +141,10 @@ const (
 	ClientYielded
 	ClientYieldedTooSlowly
 	ClientAcquiredWhatItLetsGo
+	ClientAnswerBehindACancellation
+	ClientGrantBehindATimeout
 	ClientHeardOfALongerTTL
-	ClientRevokedBeforeItHeard
+	ClientFoundARevocation
 	ClientRevokedWhileItConverts
 	FenceRefusedThePast
 
@@ -259,6 +263,8 @@ var markNames = [lastMark]string{
 	ServeRelayEnded:                "serve: a relay to the leader ended",
 	ServeSessionWasGone:            "serve: a client was refused when it tried to bind its session",
 	ServeStreamsOfALeadershipEnded: "serve: a node closed the client streams that it had served as leader",
+	ServeMovedASession:             "serve: a session was bound while another stream still had its events",
+	ServeAnsweredUnasked:           "serve: a stream got the answer to a request that it was not waiting for",
 	WatchResumedInHistory:          "watch: a watch began with events from the history",
 	WatchHistoryGone:               "watch: a watch asked for events that the history no longer contains",
 	WatchHistoryRestored:           "watch: a restored snapshot cleared the history",
@@ -285,14 +291,14 @@ var markNames = [lastMark]string{
 	ClientHoldRanOut:                  "client: a grant lost its validity because its hold had ended",
 	ClientGrantWaitedForValidity:      "client: a grant arrived while its session was not valid",
 	ClientReenteredWhatItReleases:     "client: an acquire overtook the release of the same grant",
-	ClientHeardOfTheEndFirst:          "client: the end of a grant was reported before the grant itself",
-	ClientAskedWhatRemains:            "client: a client had to fetch the remaining time of a hold",
+	ClientHeardOfTheEndFirst:          "client: a grant had ended when the client learned of it from the state",
+	ClientAskedWhatRemains:            "client: a client had to ask for the remaining time of a hold",
 	ClientTookBackWhatNobodyHeard:     "client: a request was withdrawn before any node had received it",
 	ClientCancelledTooLate:            "client: an acquire was granted before its cancellation arrived",
 	ClientGaveBackTheOthers:           "client: one grant of a request ended early, and the client released the others",
 	ClientReleaseUnderTakeoverWait:    "client: a take-over wait delayed a release",
 	ClientReleaseGoesOn:               "client: a release continued after its caller had timed out",
-	ClientHeldEventsBack:              "client: events were held back while the client fetched the state of its session",
+	ClientSkippedToTheState:           "client: an event or an answer arrived while the client fetched the state of its session",
 	ClientFoundItsGrantByAsking:       "client: a client found its grant in the fetched state",
 	ClientWasTakenOver:                "client: a process learned that another process had taken over its session",
 	ClientOutcomeUnknown:              "client: a node reported that the outcome of a request is unknown",
@@ -308,11 +314,13 @@ var markNames = [lastMark]string{
 	ClientResumedAWatch:               "client: a watch resumed after a position",
 	ClientHistoryWasGone:              "client: a watch restarted with a listing because the history was gone",
 	ClientConvertUnderTakeoverWait:    "client: a take-over wait delayed a conversion",
-	ClientFollowedAConversion:         "client: a client learned of a conversion from the state or from a later grant",
+	ClientFollowedAConversion:         "client: a client learned of a conversion from the state",
 	ClientYielded:                     "client: an application was given time to release a revoked lock",
 	ClientYieldedTooSlowly:            "client: an application took longer to release a revoked lock than it had asked for",
 	ClientHeardOfALongerTTL:           "client: the service lengthened the TTL of a session",
-	ClientRevokedBeforeItHeard:        "client: a revocation arrived before the grant itself",
+	ClientFoundARevocation:            "client: a client learned of a revocation from the state",
+	ClientAnswerBehindACancellation:   "client: the answer to a request arrived after the client had withdrawn it",
+	ClientGrantBehindATimeout:         "client: a grant arrived after its caller had stopped waiting for the cancellation",
 	ClientRevokedWhileItConverts:      "client: a grant was revoked during its conversion",
 	ClientAcquiredWhatItLetsGo:        "client: an acquire was repeated because an earlier grant of its owner had not ended yet",
 	FenceRefusedThePast:               "client/fence: a guard refused a write with an old token",

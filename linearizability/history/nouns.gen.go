@@ -47,6 +47,7 @@ type Command struct {
 	Number        uint64            `json:"number,omitzero"`
 	ACL           ACL               `json:"acl,omitzero"`
 	Sure          bool              `json:"sure,omitzero"`
+	ForHold       bool              `json:"for_hold,omitzero"`
 	Stale         time.Duration     `json:"stale_ns,omitzero"`
 	Limit         uint32            `json:"limit,omitzero"`
 	AfterPath     string            `json:"after_path,omitzero"`

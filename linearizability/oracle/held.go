@@ -92,7 +92,7 @@ type requestKey struct {
 	call   uint64
 }
 
-// asking is when a request was first sent, and whether it asks for a session's state.
+// asking is when a request was first sent, and whether it asks for a session's state or for the rest of a hold.
 type asking struct {
 	seq   uint64
 	at    time.Duration
@@ -116,7 +116,7 @@ func (k *keeping) line(l history.Line) {
 	case history.Request:
 		q := requestKey{e.Client, e.Call}
 		if _, again := k.asked[q]; !again {
-			k.asked[q] = asking{l.Seq, l.At, e.Command.Kind == history.CommandGetSession}
+			k.asked[q] = asking{l.Seq, l.At, e.Command.Kind == history.CommandGetSession || e.Command.ForHold}
 		}
 		switch e.Command.Kind { //nolint:exhaustive // the other events give nothing up
 		case history.CommandBindSession:

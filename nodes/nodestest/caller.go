@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/peers"
 	"lockstep/transport"
 )
 
@@ -33,7 +34,7 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.Purpose) (
 	tb.Helper()
 	stream, err := conn.OpenStream(context.Background(), purpose)
 	require.NoError(tb, err)
-	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: 1, Cluster: Name}
+	hello := &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: peers.Version, Cluster: Name}
 	frame, err := transport.AppendMessage(nil, hello)
 	require.NoError(tb, err)
 	_, err = stream.Write(frame)

@@ -51,11 +51,23 @@ func (m *Manager) hello(node string, kind lockstepv1.Hello_Kind, hello *lockstep
 	return full
 }
 
+// versionAdvice says what to do about a Hello of another version of the protocol.
+func versionAdvice(hello *lockstepv1.Hello) string {
+	switch {
+	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT && hello.GetVersion() < Version:
+		return "install the new version of lockstep, or build the program with the new client"
+	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT:
+		return "upgrade the nodes, or use a client of their version"
+	default:
+		return "to upgrade, stop all nodes, and start them all with the newer version; their data stays as it is"
+	}
+}
+
 // check returns why a stream cannot be served, or nil.
 func (m *Manager) check(peer transport.Peer, hello *lockstepv1.Hello, purpose transport.Purpose) *lockstepv1.Problem {
 	if hello.GetVersion() != Version {
 		return problem(lockstepv1.Code_CODE_VERSION,
-			"this node speaks version %d of the protocol, not %d: upgrade the older side", Version, hello.GetVersion())
+			"this node speaks version %d of the protocol, not %d: %s", Version, hello.GetVersion(), versionAdvice(hello))
 	}
 	var refused *lockstepv1.Problem
 	switch kind := hello.GetKind(); kind {

@@ -54,7 +54,7 @@ func (m *Manager) exchange(ctx context.Context, conn transport.Conn, node string
 		return nil, fmt.Errorf("peers: %s did not introduce itself: %w", node, err)
 	}
 	if welcome.GetIntroduction() == nil && welcome.GetProblem() == nil {
-		return nil, errors.New("peers: " + node + " did not introduce itself, as earlier versions do not: stop them all to upgrade")
+		return nil, errors.New("peers: " + node + " did not introduce itself")
 	}
 	return welcome, nil
 }

@@ -63,8 +63,8 @@ func TestStreamsThatAreRefused(t *testing.T) {
 			lockstepv1.Code_CODE_VERSION, "upgrade",
 		},
 		"newer version": {
-			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = 2 },
-			lockstepv1.Code_CODE_VERSION, "not 2",
+			user, transport.PurposeOps, client(), func(h *lockstepv1.Hello) { h.Version = Version + 1 },
+			lockstepv1.Code_CODE_VERSION, "not 3",
 		},
 		"node of another cluster": {
 			node, transport.PurposeRaft, good(), func(h *lockstepv1.Hello) { h.Cluster = "c2" },

@@ -146,11 +146,11 @@ func forbid(format string, args ...any) *engine.Refused {
 }
 
 // shown removes from a refusal what the client's principal may not read.
-func (q *request) shown(r *engine.Refused) *engine.Refused {
+func (c *Caller) shown(r *engine.Refused) *engine.Refused {
 	if r.Holder == nil && len(r.Links) == 0 {
 		return r
 	}
-	of := q.conn.rights(q.server)
+	of := c.conn.rights(c.server)
 	if of.May(rights.Read, "/") {
 		return r
 	}

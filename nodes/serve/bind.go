@@ -43,28 +43,19 @@ func bindSession(q *request) {
 	})
 }
 
-// tryBind binds the session and replies, or returns why it cannot. It reads the session's state and
-// starts pushing its events at the same log position.
+// tryBind binds the session and replies, or returns why it cannot.
 func (q *request) tryBind() (refused *engine.Refused) {
 	b := q.frame.GetBindSession()
-	var info engine.SessionInfo
-	var at engine.Position
 	q.server.replica.Locked(func(e *engine.Engine) {
-		at = engine.Position{Index: e.Index(), N: ^uint32(0)}
-		found := false
-		info, found = e.Session(engine.SessionID(b.GetSession()))
+		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !e.HidesSession(info.Principal, q.principal())
-		if refused = q.mayBind(info, found, b); refused == nil {
-			q.bound(e, info.ID, info.Incarnation)
+		if refused = q.mayBind(info, found, b); refused != nil {
+			return
 		}
+		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(after(e.Index()))}
+		q.bind(e, info.ID, info.Incarnation, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}})
 	})
-	if refused != nil {
-		return refused
-	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: &lockstepv1.SessionBound{
-		TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(at),
-	}}})
-	return nil
+	return refused
 }
 
 func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSession) *engine.Refused {
@@ -94,19 +85,25 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 	}
 }
 
-// boundNow binds a session while no entry is being applied, and returns the position after which
-// its events are pushed. That position may be later than the entry that decided the request.
-func (q *request) boundNow(id engine.SessionID, incarnation uint32) (at engine.Position) {
+// bindAndReply binds a session that was opened or taken over, and replies with the result. It sets at, which is the result's
+// position, to where the session's events begin. That may be later than the entry that decided the request.
+func (q *request) bindAndReply(id engine.SessionID, incarnation uint32, result engine.Result, at *engine.Position) {
 	q.server.replica.Locked(func(e *engine.Engine) {
-		at = engine.Position{Index: e.Index(), N: ^uint32(0)}
-		q.bound(e, id, incarnation)
+		*at = after(e.Index())
+		q.bind(e, id, incarnation, wire.Answer(result))
 	})
-	return at
 }
 
-// bound records that the connection may act for a session, and starts pushing the session's events
-// to this caller.
-func (q *request) bound(e *engine.Engine, id engine.SessionID, incarnation uint32) {
+// bind records that the connection may act for a session, and sends the answer, which the session's events then follow. No
+// entry must be applied meanwhile.
+func (q *request) bind(e *engine.Engine, id engine.SessionID, incarnation uint32, answer *lockstepv1.NodeFrame) {
 	q.conn.bind(e, q.leadership, id, incarnation)
-	q.server.pushes.add(id, q.Caller)
+	if info, _ := e.Session(id); info.Incarnation == incarnation { // otherwise it is gone, or was taken over since
+		q.server.pushes.add(id, incarnation, q.Caller)
+	}
+	answer.Id = q.id
+	q.sendInOrder(answer)
 }
+
+// after returns the position after all events of an entry.
+func after(index uint64) engine.Position { return engine.Position{Index: index, N: ^uint32(0)} }

@@ -23,11 +23,12 @@ type Caller struct {
 	inbox *inbox
 	// Only the goroutine in submit touches these. relay leads to the leader, and is nil until needed. pause is how long
 	// submit rests, because the caller has sent more than it may. ignored counts the refusals since the last request
-	// that was not refused for this reason.
-	relay   *relay
-	led     bool
-	pause   time.Duration
-	ignored int
+	// that was not refused for this reason. led is set once this node has served the caller as leader, and dismissed once
+	// it has no longer done so.
+	relay          *relay
+	led, dismissed bool
+	pause          time.Duration
+	ignored        int
 	// reads holds one element for each pending read. answering is held while a large reply is
 	// prepared.
 	reads     chan struct{}
@@ -36,6 +37,7 @@ type Caller struct {
 	// ended. pushes.mu guards both.
 	pushed map[engine.SessionID]struct{}
 	ended  bool
+	order  order
 }
 
 // outlet takes the answers and events of a caller, and keeps their order. No method blocks. All but end are those of
@@ -51,7 +53,10 @@ type outlet interface {
 
 // newCaller returns a caller on a connection that was entered for it. leave must follow.
 func (s *Server) newCaller(c *conn, out outlet) *Caller {
-	return &Caller{server: s, conn: c, out: out, pushed: map[engine.SessionID]struct{}{}, reads: make(chan struct{}, maxReads)}
+	return &Caller{
+		server: s, conn: c, out: out, reads: make(chan struct{}, maxReads),
+		pushed: map[engine.SessionID]struct{}{}, order: order{asked: map[requestKey]*request{}},
+	}
 }
 
 // leave is called after the last submit.

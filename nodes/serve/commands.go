@@ -24,6 +24,7 @@ func byEngine(q *request) {
 // propose submits the command to the leadership. It has reported the error to the caller.
 func (q *request) propose() error {
 	from := propose.Caller{Principal: q.principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
+	q.expect()
 	err := q.leadership.Submit(q.ctx, from, q.command, q)
 	if err != nil {
 		q.Failed(err)
@@ -35,11 +36,13 @@ var _ propose.Completion = (*request)(nil)
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {
+	if !q.owed() {
+		return
+	}
 	switch r := result.(type) {
 	case *engine.Opened:
 		opened := *r
-		opened.Position = q.boundNow(r.Session, r.Incarnation)
-		q.reply(wire.Answer(&opened))
+		q.bindAndReply(r.Session, r.Incarnation, &opened, &opened.Position)
 	case *engine.TakenOver:
 		q.takenOver(r)
 	case *engine.Refused:
@@ -50,7 +53,11 @@ func (q *request) Decided(result engine.Result) {
 }
 
 // Failed implements propose.Completion.
-func (q *request) Failed(err error) { q.fail(q.server.problem(err)) }
+func (q *request) Failed(err error) {
+	if q.owed() {
+		q.fail(q.server.problem(err))
+	}
+}
 
 // takenOver replies to a take-over only after it counts as a heartbeat. The client considers the
 // session valid from the reply on, but an earlier decision to expire the session may follow the
@@ -63,8 +70,7 @@ func (q *request) takenOver(r *engine.TakenOver) {
 			return
 		}
 		taken := *r
-		taken.Position = q.boundNow(id, r.Incarnation)
-		q.reply(wire.Answer(&taken))
+		q.bindAndReply(id, r.Incarnation, &taken, &taken.Position)
 	}
 	q.leadership.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{done})
 }

@@ -1,5 +1,5 @@
 // Package serve handles client requests. It binds sessions to connections, turns requests into
-// commands and reads, relays requests that need the leader, and pushes events to sessions. It never
+// commands and reads, relays requests that need the leader, and sends each session its events. It never
 // decides what the log has to decide.
 //
 // table.go has one row for each request. Streams and Handle pass all requests to Caller.submit, which

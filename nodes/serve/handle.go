@@ -101,7 +101,8 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 
 // Next waits for the next events of a session that the caller has opened, bound or taken over last. They come in the order of the
 // log, and those before an answer's position are there when Handle returns it. One goroutine at a time may call Next. The error
-// is the cause of ctx, or wraps ErrEnded. Events may be lost then: GetSession tells a new Caller the state.
+// is the cause of ctx, or wraps ErrEnded. Events may be lost then: GetSession tells a new Caller the state. The same applies after
+// events that are Interrupted, because another caller has bound their session.
 func (c *Caller) Next(ctx context.Context) (*lockstepv1.SessionEvents, error) {
 	for {
 		if events := c.inbox.take(); events != nil {

@@ -14,9 +14,6 @@ import (
 	"lockstep/transport"
 )
 
-// revocationsPerHeartbeat bounds the revocations in one reply. Later replies list the rest.
-const revocationsPerHeartbeat = 64
-
 // maxHeartbeats bounds the heartbeats in one request, because a reply is much larger than a
 // heartbeat.
 const maxHeartbeats = 1024
@@ -190,21 +187,8 @@ func (r *bundleReply) describe(result *lockstepv1.HeartbeatResult, incarnation u
 			result.OfferedTtlNs, result.OfferedGraceNs = int64(offer.TTL), int64(offer.Grace)
 			result.TtlNs, result.GraceNs = int64(s.TTL), int64(s.Grace)
 			result.GrantsPosition, result.TtlVersion = wire.Position(s.GrantsChanged), s.TTLVersion
-			revocations := e.SessionRevocations(s.ID, 1)
-			if len(revocations) > 0 && r.stream.mayTellMore() {
-				revocations = e.SessionRevocations(s.ID, revocationsPerHeartbeat)
-			}
-			for _, m := range revocations {
-				result.Revocations = append(result.Revocations, &lockstepv1.Revocation{Number: m.Number, Token: uint64(m.Token), Age: m.Age})
-			}
 		}
 	})
-}
-
-// mayTellMore reports whether a reply may list more than one revocation. Others wait while the node looks for them.
-func (b *beatStream) mayTellMore() bool {
-	return b.conn.lookUp(b.server).quota.Requests == 0 ||
-		b.server.meters.take(revocations+b.conn.key.principal, revocationListsPerSecond, 1, 1, b.server.clocks.Mono.Now()) == 0
 }
 
 func (r *bundleReply) settle(err error) {

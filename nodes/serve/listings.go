@@ -32,7 +32,7 @@ type view struct {
 func (q *request) look() *view {
 	sight, clocks := q.server.replica.View().For(q.principal()), q.server.replica.Clocks()
 	v := &view{Sight: sight, now: sight.Time(), info: &lockstepv1.ReadInfo{
-		Node: q.server.id.Node, Position: wire.Position(engine.Position{Index: sight.Index(), N: ^uint32(0)}),
+		Node: q.server.id.Node, Position: wire.Position(after(sight.Index())),
 		Linearizable: q.leadership != nil, AgeNs: int64(q.age),
 	}}
 	if q.leadership != nil {

@@ -35,10 +35,8 @@ const (
 	// heartbeatsPerSecond is the same for heartbeats. Requests for them are small, and each needs a quorum check and a look
 	// at the session. This suffices for 40,000 sessions with the default TTL.
 	heartbeatsPerSecond = 20_000
-	// revocationListsPerSecond is how many replies to a principal's heartbeats list more than one revocation.
-	revocationListsPerSecond = 500
 	// These begin the names of the meters for all this.
-	bindings, heartbeats, revocations = "\x00", "\x01", "\x02"
+	bindings, heartbeats = "\x00", "\x01"
 )
 
 // manyMeters is the number of meters at which those of idle principals are dropped.

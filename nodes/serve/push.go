@@ -1,56 +1,59 @@
 package serve
 
 import (
-	"slices"
 	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/probe"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
 	"lockstep/nodes/wire"
 )
 
-// pushes lists the callers by which each session is bound, in binding order. Events go to the
-// caller that bound it last, because a client rebinds after it reconnects. If that caller ends first, they
-// go to the previous one. This happens when a request on an earlier connection binds the session
-// late.
+// pushes sends each session its events and the answers to its requests, in log order. They go to the caller that bound the
+// session last. docs/protocol.md says what clients conclude from that order.
 type pushes struct {
-	mu      sync.Mutex
-	callers map[engine.SessionID][]*Caller
+	mu        sync.Mutex
+	receivers map[engine.SessionID]*receiver
+	// pending lists the receivers that have had events in the present entry.
+	pending []*receiver
 }
 
-func (p *pushes) add(id engine.SessionID, c *Caller) {
+// receiver is the caller that gets the events of a session.
+type receiver struct {
+	*Caller
+	incarnation uint32
+	// events holds events of the present entry that are not sent yet, or nil.
+	events *lockstepv1.SessionEvents
+}
+
+// add makes c the receiver of a session. No entry must be applied meanwhile.
+func (p *pushes) add(id engine.SessionID, incarnation uint32, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c.ended {
 		return // the caller ended before the session was bound
 	}
-	p.leave(id, c)
-	p.callers[id] = append(p.callers[id], c)
-	if _, already := c.pushed[id]; !already {
-		c.pushed[id] = struct{}{}
-		c.conn.account.Add(share.Bindings, 1)
+	if before := p.receivers[id]; before != nil && before.Caller != c {
+		// Usually its client has left it. But this may also be a late request of an earlier connection.
+		probe.Reached(probe.ServeMovedASession)
+		before.interrupt(id)
 	}
+	p.forget(id)
+	p.receivers[id] = &receiver{Caller: c, incarnation: incarnation}
+	c.pushed[id] = struct{}{}
+	c.conn.account.Add(share.Bindings, 1)
 }
 
 // conn returns the connection that bound a session last, or nil.
 func (p *pushes) conn(id engine.SessionID) *conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if callers := p.callers[id]; len(callers) > 0 {
-		return callers[len(callers)-1].conn
+	if r := p.receivers[id]; r != nil {
+		return r.conn
 	}
 	return nil
-}
-
-func (p *pushes) leave(id engine.SessionID, c *Caller) {
-	others := slices.DeleteFunc(p.callers[id], func(s *Caller) bool { return s == c })
-	if len(others) == 0 {
-		delete(p.callers, id)
-		return
-	}
-	p.callers[id] = others
 }
 
 func (p *pushes) remove(c *Caller) {
@@ -58,65 +61,93 @@ func (p *pushes) remove(c *Caller) {
 	defer p.mu.Unlock()
 	c.ended = true
 	for id := range c.pushed {
-		p.leave(id, c)
+		p.forget(id)
 	}
-	c.conn.account.Add(share.Bindings, -int64(len(c.pushed)))
-	clear(c.pushed)
 }
 
-// applied sends an entry's events to the sessions bound here, in one frame per session. They leave
-// before the replies to the entry's commands.
-func (p *pushes) applied(a *replica.Applied) {
+// interruptAll is called when the node has skipped entries.
+func (p *pushes) interruptAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.callers) == 0 {
-		return
-	}
-	var frames []push
-	events := a.Outcome.Events
-	for i := range events {
-		if !untold(&events[i]) {
-			continue
-		}
-		if bound := p.callers[events[i].Session]; len(bound) > 0 {
-			frames = appendPush(frames, bound[len(bound)-1], &events[i])
-		}
-		if k := events[i].Kind; k == engine.EventSessionGone || k == engine.EventSessionTakenOver {
-			p.forget(events[i].Session)
-		}
-	}
-	for i := range frames {
-		f := &frames[i]
-		f.caller.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: f.events}})
+	for id, r := range p.receivers {
+		r.interrupt(id)
+		p.forget(id)
 	}
 }
 
 func (p *pushes) forget(id engine.SessionID) {
-	for _, c := range p.callers[id] {
-		delete(c.pushed, id)
-		c.conn.account.Add(share.Bindings, -1)
+	if r := p.receivers[id]; r != nil {
+		delete(p.receivers, id)
+		delete(r.pushed, id)
+		r.conn.account.Add(share.Bindings, -1)
 	}
-	delete(p.callers, id)
 }
 
-// push holds the events of one entry for one session.
-type push struct {
-	session engine.SessionID
-	caller  *Caller
-	events  *lockstepv1.SessionEvents
-}
-
-func appendPush(frames []push, c *Caller, ev *engine.Event) []push {
-	for i := range frames {
-		if frames[i].session == ev.Session {
-			frames[i].events.Events = append(frames[i].events.Events, wire.Event(ev))
-			frames[i].events.Through = wire.Position(ev.Position)
-			return frames
+// applied sends the events and answers of an entry to the sessions bound here. An answer follows the events of its own
+// command, and precedes those of the next one.
+func (p *pushes) applied(a *replica.Applied) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.receivers) == 0 {
+		return
+	}
+	events := a.Outcome.Events
+	for i, command := range a.Entry.Commands {
+		header, number := engine.RequestOf(command), uint32(i+1)
+		if header == nil {
+			continue
+		}
+		for ; len(events) > 0 && events[0].Command <= number; events = events[1:] {
+			// If a wait ends in the command that began it, the answer says how.
+			if ev := &events[0]; ev.Command != number || ev.Session != header.Session || ev.Sequence != header.Sequence {
+				p.collect(ev)
+			}
+		}
+		if r := p.receivers[header.Session]; r != nil && r.incarnation == header.Incarnation {
+			r.flush()
+			r.answer(header, a.Outcome.Results[i])
 		}
 	}
-	return append(frames, push{ev.Session, c, &lockstepv1.SessionEvents{
-		Session: uint64(ev.Session), Events: []*lockstepv1.Event{wire.Event(ev)}, Through: wire.Position(ev.Position),
-	}})
+	for i := range events {
+		p.collect(&events[i])
+	}
+	for _, r := range p.pending {
+		r.flush()
+	}
+	clear(p.pending)
+	p.pending = p.pending[:0]
+}
+
+// collect adds an event to the next frame of its session.
+func (p *pushes) collect(ev *engine.Event) {
+	if !untold(ev) {
+		return
+	}
+	r := p.receivers[ev.Session]
+	if r == nil {
+		return
+	}
+	if r.events == nil {
+		r.events = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
+		p.pending = append(p.pending, r)
+	}
+	r.events.Events, r.events.Through = append(r.events.Events, wire.Event(ev)), wire.Position(ev.Position)
+	if ev.Kind == engine.EventSessionGone || ev.Kind == engine.EventSessionTakenOver {
+		p.forget(ev.Session)
+	}
+}
+
+func (r *receiver) flush() {
+	if r.events != nil {
+		r.sendInOrder(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: r.events}})
+		r.events = nil
+	}
+}
+
+// interrupt tells the client that it gets no more events of the session.
+func (r *receiver) interrupt(id engine.SessionID) {
+	r.events = &lockstepv1.SessionEvents{Session: uint64(id), Interrupted: true}
+	r.flush()
 }
 
 // untold reports whether an event tells its session more than the reply to the request that caused

@@ -105,12 +105,25 @@ func (q *request) read() {
 
 // price returns the cost of this read.
 func (q *request) price() cost {
-	if q.row.cost == bySession {
-		if info, _ := q.server.replica.View().Session(q.session); info.Grants+info.Waiters > largeSession {
-			return large
-		}
+	if q.row.cost == bySession && rowsOf(q.server.replica.View(), q.session) > largeSession {
+		return large
 	}
 	return q.row.cost
+}
+
+// rowsOf counts the grants and waiters in the state of a session, and the further grants in its answers.
+func rowsOf(view *engine.View, session engine.SessionID) int {
+	info, _ := view.Session(session)
+	rows := int(info.Grants + info.Waiters)
+	for _, result := range view.SessionAnswers(session) {
+		switch r := result.(type) {
+		case *engine.Granted:
+			rows += len(r.And)
+		case *engine.Cancelled:
+			rows += len(r.And)
+		}
+	}
+	return rows
 }
 
 // awaitFresh returns when this node's state is as fresh as the read needs, or returns why it is not.
@@ -163,19 +176,28 @@ func remaining(until, now engine.LogTime) int64 {
 	return max(int64(until-now), 1)
 }
 
-// sessionState answers from a view, because a session may hold 100,000 locks.
+// sessionState answers from a view, because a session may hold 100,000 locks. The answer takes the place of that view among the
+// session's events.
 func sessionState(q *request) {
-	view, now, session := q.server.replica.View(), q.leadership.Now(), q.session
+	var view *engine.View
+	var reserved *place
+	var answer *lockstepv1.NodeFrame
+	q.server.replica.Locked(func(e *engine.Engine) { view, reserved = e.View(), q.reserve() })
+	defer func() { q.fill(reserved, answer) }()
+	answer = q.stateIn(view)
+	answer.Id = q.id
+}
+
+// stateIn returns the frame with the state of the request's session, or with a refusal.
+func (q *request) stateIn(view *engine.View) *lockstepv1.NodeFrame {
+	now, session := q.leadership.Now(), q.session
 	info, found := view.Session(session)
 	if !found {
-		q.refuse(&engine.Refused{
+		return wire.Answer(&engine.Refused{
 			Reason: engine.ReasonSessionUnknown, Detail: "the session has expired or ended and is gone; open a new one",
 		})
-		return
 	}
-	state := &lockstepv1.SessionState{
-		Session: wire.Session(&info), Position: wire.Position(engine.Position{Index: view.Index(), N: ^uint32(0)}),
-	}
+	state := &lockstepv1.SessionState{Session: wire.Session(&info), Position: wire.Position(after(view.Index()))}
 	for _, g := range view.SessionGrants(session) {
 		state.Grants = append(state.Grants, &lockstepv1.HeldGrant{Grant: wire.Grant(&g), HoldRemainingNs: remaining(g.Until, now)})
 	}
@@ -185,21 +207,24 @@ func sessionState(q *request) {
 	for _, w := range view.SessionEnded(session) {
 		state.Ended = append(state.Ended, wire.WaitOutcome(&w))
 	}
-	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}})
+	for sequence, result := range view.SessionAnswers(session) {
+		state.Answers = append(state.Answers, q.answerFrame(session, sequence, result))
+	}
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: state}}
 }
 
 func validate(q *request) {
 	v, answer := q.frame.GetValidate(), &lockstepv1.Validated{}
 	q.server.replica.Read(func(e *engine.Engine) {
 		now := q.leadership.Now()
-		answer.Position = wire.Position(engine.Position{Index: e.Index(), N: ^uint32(0)})
+		answer.Position = wire.Position(after(e.Index()))
 		g, ok := e.FindGrant(q.path, q.session, engine.OwnerID(v.GetOwner()))
 		if !ok || uint64(g.Token) != v.GetToken() {
 			return
 		}
 		answer.Held, answer.Grant, answer.HoldRemainingNs = true, wire.Grant(&g), remaining(g.Until, now)
 	})
-	if !answer.GetHeld() {
+	if !answer.GetHeld() && !v.GetForHold() {
 		q.server.failedValidations.Add(1)
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Validated{Validated: answer}})

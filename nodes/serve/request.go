@@ -39,6 +39,8 @@ type request struct {
 	leadership *leadership.Leadership
 	// view is set while a request whose row is asRequested is answered.
 	view *view
+	// expected is set if the answer may be sent in the order of the request's session; see expect.
+	expected bool
 }
 
 // submit is the only way in for requests, from streams and from Handle. payload is a ClientFrame, and submit keeps no
@@ -139,6 +141,11 @@ func (q *request) route(payload []byte) (here bool) {
 	}
 	q.leadership = q.server.leading(q.ctx)
 	switch {
+	case q.leadership == nil && q.led:
+		// Its sessions get their events from this node. Those of another leader must not mix with them.
+		q.Failed(leadership.ErrOver)
+		q.dismiss()
+		return false
 	case q.leadership == nil:
 		if p := q.server.forward(q.ctx, q.conn, transport.PurposeOps, &q.relay, payload, q.backward); p != nil {
 			q.fail(p)

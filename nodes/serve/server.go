@@ -168,7 +168,7 @@ func New(deps Deps) *Server {
 		making: share.NewTurns(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
-	s.pushes = pushes{callers: map[engine.SessionID][]*Caller{}}
+	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveOps)
@@ -185,7 +185,7 @@ func (s *Server) Start(raft Raft, cluster Cluster, asker Asker) {
 	s.raft, s.cluster, s.asker = raft, cluster, asker
 }
 
-// Applied implements replica.Sink. It pushes events to the sessions bound here.
+// Applied implements replica.Sink. It sends events and answers to the sessions bound here.
 func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	e.Searched(s.chargeSearch)
 	s.noteACL(e)
@@ -196,6 +196,7 @@ func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 // events.
 func (s *Server) Restored(e *engine.Engine) {
 	s.noteACL(e)
+	s.pushes.interruptAll()
 	go s.dropLed("the node's state was restored from a snapshot")
 }
 
@@ -227,6 +228,14 @@ func (s *Server) dropLed(why string) {
 			c.out.end(errLeadershipOver)
 		}
 	})
+}
+
+// dismiss ends a caller of an earlier leadership, which dropLed may have missed.
+func (c *Caller) dismiss() {
+	if !c.dismissed {
+		c.dismissed = true
+		c.server.clocks.Mono.AfterFunc(farewell, func() { c.out.end(errLeadershipOver) })
+	}
 }
 
 // lead records that this node serves a caller as leader.

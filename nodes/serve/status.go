@@ -68,7 +68,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		st.Sessions, st.Locks, st.Waiters, st.Values = c.Sessions, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())
-		st.Position = wire.Position(engine.Position{Index: e.Index(), N: ^uint32(0)})
+		st.Position = wire.Position(after(e.Index()))
 	})
 	return st
 }

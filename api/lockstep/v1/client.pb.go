@@ -165,8 +165,8 @@ const (
 	// Too late: the request had already ended. Either it was not granted, or the client knows of the grant according to
 	// seen_through and must release it.
 	Cancelled_OUTCOME_ENDED Cancelled_Outcome = 4
-	// Too late: the request was granted, and none of its grants exists any more. Older nodes say OUTCOME_ENDED
-	// instead.
+	// Too late: the request was granted, and none of its grants exists any more. A cluster says OUTCOME_ENDED
+	// instead until all of its members have answered its leader once.
 	Cancelled_OUTCOME_LOST Cancelled_Outcome = 5
 )
 
@@ -214,7 +214,7 @@ func (x Cancelled_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Cancelled_Outcome.Descriptor instead.
 func (Cancelled_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30, 0}
 }
 
 type HeartbeatResult_State int32
@@ -277,7 +277,7 @@ func (x HeartbeatResult_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HeartbeatResult_State.Descriptor instead.
 func (HeartbeatResult_State) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39, 0}
 }
 
 type WatchEnded_Reason int32
@@ -342,7 +342,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46, 0}
 }
 
 type Left_Kind int32
@@ -397,7 +397,7 @@ func (x Left_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Left_Kind.Descriptor instead.
 func (Left_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71, 0}
 }
 
 type ChangeMember_Change int32
@@ -472,7 +472,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -483,7 +483,7 @@ type Hello struct {
 	// With KIND_RELAY and KIND_PEER: the sending node and the intended receiver.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. This is version 1.
+	// The sender's protocol version. This is version 2.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster that the sender wants to reach, or empty for any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -1567,17 +1567,21 @@ func (*ClientFrame_GetAcl) isClientFrame_Body() {}
 
 func (*ClientFrame_ListLeft) isClientFrame_Body() {}
 
-// NodeFrame is the response to the request with the same id. With id 0, it pushes events of a
-// session that is bound on the connection.
+// NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
+// or both.
 //
-// Events are pushed on the ops stream that last opened, bound or took over the session. (Opening
-// and taking over a session also bind it.) They are sent in log order, and the events of an entry
-// are sent before the responses that result from it. When a response with a position arrives, the
-// session's events before that position have therefore arrived. The response to a retried request
-// may have a much earlier position.
+// A session's sequence goes to the ops stream that last opened, bound or took over the session. It
+// begins with the response to that request. It has the response to every request of the session
+// that the log decides from then on, and the session's other events, in log order and without a gap.
+// docs/protocol.md says what a client may conclude from that.
 type NodeFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// 0 in SessionEvents, and in the response to a request that came on another stream.
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Set in the responses that are part of a session's sequence: the session and the sequence number
+	// in the request's header.
+	Session  uint64 `protobuf:"varint,19,opt,name=session,proto3" json:"session,omitempty"`
+	Sequence uint64 `protobuf:"varint,20,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*NodeFrame_Problem
@@ -1644,6 +1648,20 @@ func (*NodeFrame) Descriptor() ([]byte, []int) {
 func (x *NodeFrame) GetId() uint64 {
 	if x != nil {
 		return x.Id
+	}
+	return 0
+}
+
+func (x *NodeFrame) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *NodeFrame) GetSequence() uint64 {
+	if x != nil {
+		return x.Sequence
 	}
 	return 0
 }
@@ -2301,7 +2319,7 @@ func (x *SessionOpened) GetTtlVersion() uint64 {
 }
 
 // BindSession allows the connection to send requests for the session, after a reconnect or on a
-// second connection. It does not change the session.
+// second connection. It moves the session's sequence to this stream, and does not change the session.
 type BindSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -2366,7 +2384,7 @@ type SessionBound struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	TtlNs   int64                  `protobuf:"varint,1,opt,name=ttl_ns,json=ttlNs,proto3" json:"ttl_ns,omitempty"`
 	GraceNs int64                  `protobuf:"varint,2,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
-	// Events of the session after this position are pushed on this stream.
+	// The session's sequence on this stream begins after this position.
 	Position *Position `protobuf:"bytes,3,opt,name=position,proto3" json:"position,omitempty"`
 	// Counts the changes of the TTL. The TTL with the highest version is the latest.
 	TtlVersion    uint64 `protobuf:"varint,40,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
@@ -3547,68 +3565,6 @@ func (x *RevocationSeen) GetNumber() uint64 {
 	return 0
 }
 
-// Revocation asks a session's client to release a grant.
-type Revocation struct {
-	state  protoimpl.MessageState `protogen:"open.v1"`
-	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	Token  uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	// See Event.age.
-	Age           uint64 `protobuf:"varint,3,opt,name=age,proto3" json:"age,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Revocation) Reset() {
-	*x = Revocation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Revocation) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Revocation) ProtoMessage() {}
-
-func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
-func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
-}
-
-func (x *Revocation) GetNumber() uint64 {
-	if x != nil {
-		return x.Number
-	}
-	return 0
-}
-
-func (x *Revocation) GetToken() uint64 {
-	if x != nil {
-		return x.Token
-	}
-	return 0
-}
-
-func (x *Revocation) GetAge() uint64 {
-	if x != nil {
-		return x.Age
-	}
-	return 0
-}
-
 // ShortenTTL says that the client already uses a shorter TTL. The response is Done.
 type ShortenTTL struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -3623,7 +3579,7 @@ type ShortenTTL struct {
 
 func (x *ShortenTTL) Reset() {
 	*x = ShortenTTL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3591,7 @@ func (x *ShortenTTL) String() string {
 func (*ShortenTTL) ProtoMessage() {}
 
 func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3604,7 @@ func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTL.ProtoReflect.Descriptor instead.
 func (*ShortenTTL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ShortenTTL) GetHeader() *RequestHeader {
@@ -3691,7 +3647,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3659,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3672,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Cancel) GetHeader() *RequestHeader {
@@ -3748,7 +3704,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3716,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3729,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Cancelled) GetOutcome() Cancelled_Outcome {
@@ -3811,7 +3767,8 @@ func (x *Cancelled) GetPosition() *Position {
 	return nil
 }
 
-// GetSession returns a session's grants and waits. It is a linearizable read.
+// GetSession returns a session's grants and waits. It is a linearizable read. The response has its place
+// in the session's sequence: it includes all that comes before it, and nothing that comes after it.
 type GetSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -3821,7 +3778,7 @@ type GetSession struct {
 
 func (x *GetSession) Reset() {
 	*x = GetSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3790,7 @@ func (x *GetSession) String() string {
 func (*GetSession) ProtoMessage() {}
 
 func (x *GetSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3803,7 @@ func (x *GetSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSession.ProtoReflect.Descriptor instead.
 func (*GetSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *GetSession) GetSession() uint64 {
@@ -3862,15 +3819,17 @@ type SessionState struct {
 	Grants  []*HeldGrant           `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	Waiters []*Waiter              `protobuf:"bytes,3,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	// Waits that ended after the position that the session acknowledged with seen_through.
-	Ended         []*WaitOutcome `protobuf:"bytes,4,rep,name=ended,proto3" json:"ended,omitempty"`
-	Position      *Position      `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	Ended    []*WaitOutcome `protobuf:"bytes,4,rep,name=ended,proto3" json:"ended,omitempty"`
+	Position *Position      `protobuf:"bytes,5,opt,name=position,proto3" json:"position,omitempty"`
+	// The responses that the session has not acknowledged with acknowledged_through, by sequence number.
+	Answers       []*NodeFrame `protobuf:"bytes,6,rep,name=answers,proto3" json:"answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionState) Reset() {
 	*x = SessionState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3882,7 +3841,7 @@ func (x *SessionState) String() string {
 func (*SessionState) ProtoMessage() {}
 
 func (x *SessionState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3895,7 +3854,7 @@ func (x *SessionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionState.ProtoReflect.Descriptor instead.
 func (*SessionState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SessionState) GetSession() *SessionInfo {
@@ -3933,6 +3892,13 @@ func (x *SessionState) GetPosition() *Position {
 	return nil
 }
 
+func (x *SessionState) GetAnswers() []*NodeFrame {
+	if x != nil {
+		return x.Answers
+	}
+	return nil
+}
+
 type HeldGrant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Grant *Grant                 `protobuf:"bytes,1,opt,name=grant,proto3" json:"grant,omitempty"`
@@ -3945,7 +3911,7 @@ type HeldGrant struct {
 
 func (x *HeldGrant) Reset() {
 	*x = HeldGrant{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3957,7 +3923,7 @@ func (x *HeldGrant) String() string {
 func (*HeldGrant) ProtoMessage() {}
 
 func (x *HeldGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3970,7 +3936,7 @@ func (x *HeldGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldGrant.ProtoReflect.Descriptor instead.
 func (*HeldGrant) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HeldGrant) GetGrant() *Grant {
@@ -3989,18 +3955,21 @@ func (x *HeldGrant) GetHoldRemainingNs() int64 {
 
 // Validate asks whether a grant still exists. It is a linearizable read.
 type Validate struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Owner         uint64                 `protobuf:"varint,2,opt,name=owner,proto3" json:"owner,omitempty"`
-	Path          string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
-	Token         uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Owner   uint64                 `protobuf:"varint,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Path    string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Token   uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// The client only asks for the remaining time of a hold that was granted after a wait. The node
+	// does not count a failed validation then.
+	ForHold       bool `protobuf:"varint,5,opt,name=for_hold,json=forHold,proto3" json:"for_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Validate) Reset() {
 	*x = Validate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +3981,7 @@ func (x *Validate) String() string {
 func (*Validate) ProtoMessage() {}
 
 func (x *Validate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +3994,7 @@ func (x *Validate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validate.ProtoReflect.Descriptor instead.
 func (*Validate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Validate) GetSession() uint64 {
@@ -4056,6 +4025,13 @@ func (x *Validate) GetToken() uint64 {
 	return 0
 }
 
+func (x *Validate) GetForHold() bool {
+	if x != nil {
+		return x.ForHold
+	}
+	return false
+}
+
 type Validated struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Held            bool                   `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
@@ -4068,7 +4044,7 @@ type Validated struct {
 
 func (x *Validated) Reset() {
 	*x = Validated{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4080,7 +4056,7 @@ func (x *Validated) String() string {
 func (*Validated) ProtoMessage() {}
 
 func (x *Validated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4093,7 +4069,7 @@ func (x *Validated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validated.ProtoReflect.Descriptor instead.
 func (*Validated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Validated) GetHeld() bool {
@@ -4136,7 +4112,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4148,7 +4124,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4161,7 +4137,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *HeartbeatRequest) GetId() uint64 {
@@ -4188,7 +4164,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4176,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4189,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Heartbeat) GetSession() uint64 {
@@ -4242,7 +4218,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4254,7 +4230,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4267,7 +4243,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HeartbeatReply) GetId() uint64 {
@@ -4299,10 +4275,7 @@ type HeartbeatResult struct {
 	GraceNs int64                  `protobuf:"varint,4,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	// Log position of the last change to the session's grants.
 	GrantsPosition *Position `protobuf:"bytes,5,opt,name=grants_position,json=grantsPosition,proto3" json:"grants_position,omitempty"`
-	// Grants that are being revoked, by the number of the revocation. The list may be incomplete: the
-	// rest follows when the client has answered these.
-	Revocations []*Revocation `protobuf:"bytes,40,rep,name=revocations,proto3" json:"revocations,omitempty"`
-	TtlVersion  uint64        `protobuf:"varint,41,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
+	TtlVersion     uint64    `protobuf:"varint,41,opt,name=ttl_version,json=ttlVersion,proto3" json:"ttl_version,omitempty"`
 	// The TTL to which the service asks the client to return, or 0 if it does not ask.
 	OfferedTtlNs   int64 `protobuf:"varint,42,opt,name=offered_ttl_ns,json=offeredTtlNs,proto3" json:"offered_ttl_ns,omitempty"`
 	OfferedGraceNs int64 `protobuf:"varint,43,opt,name=offered_grace_ns,json=offeredGraceNs,proto3" json:"offered_grace_ns,omitempty"`
@@ -4312,7 +4285,7 @@ type HeartbeatResult struct {
 
 func (x *HeartbeatResult) Reset() {
 	*x = HeartbeatResult{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4297,7 @@ func (x *HeartbeatResult) String() string {
 func (*HeartbeatResult) ProtoMessage() {}
 
 func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4310,7 @@ func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResult.ProtoReflect.Descriptor instead.
 func (*HeartbeatResult) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HeartbeatResult) GetSession() uint64 {
@@ -4371,13 +4344,6 @@ func (x *HeartbeatResult) GetGraceNs() int64 {
 func (x *HeartbeatResult) GetGrantsPosition() *Position {
 	if x != nil {
 		return x.GrantsPosition
-	}
-	return nil
-}
-
-func (x *HeartbeatResult) GetRevocations() []*Revocation {
-	if x != nil {
-		return x.Revocations
 	}
 	return nil
 }
@@ -4417,7 +4383,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4395,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4408,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchRequest) GetBody() isWatchRequest_Body {
@@ -4504,7 +4470,7 @@ type StartWatch struct {
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4516,7 +4482,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4529,7 +4495,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -4576,7 +4542,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4554,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4567,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -4627,7 +4593,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4605,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4618,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -4746,7 +4712,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4758,7 +4724,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4771,7 +4737,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -4792,7 +4758,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4804,7 +4770,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4817,7 +4783,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -4846,7 +4812,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4858,7 +4824,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4871,7 +4837,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -4900,14 +4866,17 @@ type SessionEvents struct {
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Events  []*Event               `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
 	// The session's events up to this position have been sent.
-	Through       *Position `protobuf:"bytes,3,opt,name=through,proto3" json:"through,omitempty"`
+	Through *Position `protobuf:"bytes,3,opt,name=through,proto3" json:"through,omitempty"`
+	// The session's sequence ends on this stream, for example because another stream has bound the
+	// session. The client must bind it again.
+	Interrupted   bool `protobuf:"varint,4,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +4888,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +4901,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -4956,6 +4925,13 @@ func (x *SessionEvents) GetThrough() *Position {
 	return nil
 }
 
+func (x *SessionEvents) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
+	}
+	return false
+}
+
 // Consistency of a read. If unset, the read is linearizable.
 type Consistency struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4968,7 +4944,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +4956,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +4969,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -5019,7 +4995,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5007,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5020,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -5094,7 +5070,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5106,7 +5082,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5119,7 +5095,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -5151,7 +5127,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5163,7 +5139,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5176,7 +5152,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -5219,7 +5195,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5207,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5220,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -5279,7 +5255,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5291,7 +5267,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5304,7 +5280,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -5339,7 +5315,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5351,7 +5327,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5364,7 +5340,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -5402,7 +5378,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5414,7 +5390,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5427,7 +5403,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -5476,7 +5452,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5464,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5477,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -5544,7 +5520,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5556,7 +5532,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5569,7 +5545,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -5640,7 +5616,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5652,7 +5628,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5665,7 +5641,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListRules) GetPath() string {
@@ -5692,7 +5668,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5704,7 +5680,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5717,7 +5693,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -5744,7 +5720,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5756,7 +5732,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5769,7 +5745,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -5789,7 +5765,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5801,7 +5777,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5814,7 +5790,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -5844,7 +5820,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +5832,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +5845,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Explain) GetPath() string {
@@ -5909,7 +5885,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5921,7 +5897,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5934,7 +5910,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -5986,7 +5962,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5998,7 +5974,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6011,7 +5987,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -6065,7 +6041,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6077,7 +6053,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6090,7 +6066,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -6153,7 +6129,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6165,7 +6141,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6178,7 +6154,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -6210,7 +6186,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6222,7 +6198,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6235,7 +6211,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -6319,7 +6295,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6331,7 +6307,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6344,7 +6320,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -6441,7 +6417,7 @@ type ListLeft struct {
 
 func (x *ListLeft) Reset() {
 	*x = ListLeft{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6453,7 +6429,7 @@ func (x *ListLeft) String() string {
 func (*ListLeft) ProtoMessage() {}
 
 func (x *ListLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6466,7 +6442,7 @@ func (x *ListLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeft.ProtoReflect.Descriptor instead.
 func (*ListLeft) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListLeft) GetPrefix() string {
@@ -6515,7 +6491,7 @@ type LeftList struct {
 
 func (x *LeftList) Reset() {
 	*x = LeftList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6503,7 @@ func (x *LeftList) String() string {
 func (*LeftList) ProtoMessage() {}
 
 func (x *LeftList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6516,7 @@ func (x *LeftList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftList.ProtoReflect.Descriptor instead.
 func (*LeftList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *LeftList) GetLeft() []*Left {
@@ -6577,7 +6553,7 @@ type Left struct {
 
 func (x *Left) Reset() {
 	*x = Left{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6589,7 +6565,7 @@ func (x *Left) String() string {
 func (*Left) ProtoMessage() {}
 
 func (x *Left) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6602,7 +6578,7 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Left.ProtoReflect.Descriptor instead.
 func (*Left) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Left) GetPath() string {
@@ -6647,7 +6623,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6659,7 +6635,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6672,7 +6648,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -6718,7 +6694,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6730,7 +6706,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6743,7 +6719,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -6817,7 +6793,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +6805,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +6818,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -6882,7 +6858,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6894,7 +6870,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6907,7 +6883,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -6947,7 +6923,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6959,7 +6935,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6972,7 +6948,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -6998,7 +6974,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7010,7 +6986,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7023,7 +6999,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -7077,7 +7053,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7089,7 +7065,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7102,7 +7078,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -7132,7 +7108,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7120,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7133,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -7228,7 +7204,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7240,7 +7216,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7253,7 +7229,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -7327,7 +7303,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7339,7 +7315,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7352,7 +7328,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -7399,7 +7375,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7411,7 +7387,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7424,7 +7400,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -7466,7 +7442,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7478,7 +7454,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7491,7 +7467,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -7531,7 +7507,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7543,7 +7519,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7556,7 +7532,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -7617,7 +7593,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7629,7 +7605,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7642,7 +7618,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 type Status struct {
@@ -7707,7 +7683,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7719,7 +7695,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7732,7 +7708,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Status) GetNode() string {
@@ -7992,7 +7968,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8004,7 +7980,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8017,7 +7993,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Distance) GetNode() string {
@@ -8053,7 +8029,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8065,7 +8041,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8078,7 +8054,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -8133,7 +8109,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8145,7 +8121,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8158,7 +8134,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Authority) GetId() string {
@@ -8209,7 +8185,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8221,7 +8197,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8234,7 +8210,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -8296,7 +8272,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8308,7 +8284,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8321,7 +8297,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 type BackupFrame struct {
@@ -8338,7 +8314,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8350,7 +8326,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8363,7 +8339,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -8433,7 +8409,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8445,7 +8421,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8458,7 +8434,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -8477,7 +8453,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8489,7 +8465,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8502,7 +8478,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -8521,7 +8497,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8533,7 +8509,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8546,7 +8522,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -8565,7 +8541,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8577,7 +8553,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8590,7 +8566,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -8609,7 +8585,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8621,7 +8597,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8634,7 +8610,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -8653,7 +8629,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8665,7 +8641,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8678,7 +8654,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -8697,7 +8673,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8709,7 +8685,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8722,7 +8698,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -8741,7 +8717,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8753,7 +8729,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8766,7 +8742,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -8789,7 +8765,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8801,7 +8777,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8814,7 +8790,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -8871,7 +8847,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8883,7 +8859,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8896,7 +8872,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -8949,7 +8925,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +8937,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +8950,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -8993,7 +8969,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9005,7 +8981,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9018,7 +8994,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -9037,7 +9013,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9049,7 +9025,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9062,7 +9038,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -9081,7 +9057,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9093,7 +9069,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9106,7 +9082,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -9125,7 +9101,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9137,7 +9113,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9150,7 +9126,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -9169,7 +9145,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9181,7 +9157,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9194,7 +9170,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -9213,7 +9189,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9225,7 +9201,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9238,7 +9214,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -9257,7 +9233,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9269,7 +9245,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9282,7 +9258,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -9301,7 +9277,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9313,7 +9289,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9326,7 +9302,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -9345,7 +9321,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9357,7 +9333,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9370,7 +9346,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -9389,7 +9365,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9401,7 +9377,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9414,7 +9390,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -9433,7 +9409,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9445,7 +9421,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9458,7 +9434,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -9477,7 +9453,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9489,7 +9465,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9502,7 +9478,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -9521,7 +9497,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9533,7 +9509,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9546,7 +9522,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -9565,7 +9541,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9577,7 +9553,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9590,7 +9566,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -9609,7 +9585,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9621,7 +9597,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9634,7 +9610,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -9653,7 +9629,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9665,7 +9641,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9678,7 +9654,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -9697,7 +9673,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9709,7 +9685,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9722,7 +9698,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -9741,7 +9717,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9753,7 +9729,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9766,7 +9742,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -9786,7 +9762,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9798,7 +9774,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9933,9 +9909,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
 	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x124\n" +
 	"\tlist_left\x18n \x01(\v2\x15.lockstep.v1.ListLeftH\x00R\blistLeftB\x06\n" +
-	"\x04body\"\xdb\v\n" +
+	"\x04body\"\x91\f\n" +
 	"\tNodeFrame\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x120\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
+	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
+	"\bsequence\x18\x14 \x01(\x04R\bsequence\x120\n" +
 	"\aproblem\x18\x02 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblem\x120\n" +
 	"\arefusal\x18\x03 \x01(\v2\x14.lockstep.v1.RefusalH\x00R\arefusal\x12C\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedH\x00R\rsessionOpened\x12@\n" +
@@ -10082,12 +10060,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bposition\x18\x02 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\\\n" +
 	"\x0eRevocationSeen\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x16\n" +
-	"\x06number\x18\x02 \x01(\x04R\x06number\"L\n" +
-	"\n" +
-	"Revocation\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x10\n" +
-	"\x03age\x18\x03 \x01(\x04R\x03age\"\x8c\x01\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\"\x8c\x01\n" +
 	"\n" +
 	"ShortenTTL\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x15\n" +
@@ -10112,21 +10085,23 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fOUTCOME_LOST\x10\x05\"&\n" +
 	"\n" +
 	"GetSession\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"\x84\x02\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"\xb6\x02\n" +
 	"\fSessionState\x122\n" +
 	"\asession\x18\x01 \x01(\v2\x18.lockstep.v1.SessionInfoR\asession\x12.\n" +
 	"\x06grants\x18\x02 \x03(\v2\x16.lockstep.v1.HeldGrantR\x06grants\x12-\n" +
 	"\awaiters\x18\x03 \x03(\v2\x13.lockstep.v1.WaiterR\awaiters\x12.\n" +
 	"\x05ended\x18\x04 \x03(\v2\x18.lockstep.v1.WaitOutcomeR\x05ended\x121\n" +
-	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"a\n" +
+	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x120\n" +
+	"\aanswers\x18\x06 \x03(\v2\x16.lockstep.v1.NodeFrameR\aanswers\"a\n" +
 	"\tHeldGrant\x12(\n" +
 	"\x05grant\x18\x01 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
-	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\"d\n" +
+	"\x11hold_remaining_ns\x18\x02 \x01(\x03R\x0fholdRemainingNs\"\x7f\n" +
 	"\bValidate\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\x04R\x05token\"\xa8\x01\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x19\n" +
+	"\bfor_hold\x18\x05 \x01(\bR\aforHold\"\xa8\x01\n" +
 	"\tValidated\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\bR\x04held\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
@@ -10143,14 +10118,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eHeartbeatReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
 	"\aresults\x18\x02 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12.\n" +
-	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\"\x84\x04\n" +
+	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\"\xcf\x03\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
 	"\x06ttl_ns\x18\x03 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x12>\n" +
-	"\x0fgrants_position\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x129\n" +
-	"\vrevocations\x18( \x03(\v2\x17.lockstep.v1.RevocationR\vrevocations\x12\x1f\n" +
+	"\x0fgrants_position\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\x0egrantsPosition\x12\x1f\n" +
 	"\vttl_version\x18) \x01(\x04R\n" +
 	"ttlVersion\x12$\n" +
 	"\x0eoffered_ttl_ns\x18* \x01(\x03R\fofferedTtlNs\x12(\n" +
@@ -10162,7 +10136,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"STATE_GONE\x10\x02\x12\x14\n" +
 	"\x10STATE_SUPERSEDED\x10\x03\x12\x13\n" +
 	"\x0fSTATE_NOT_BOUND\x10\x04\x12\x13\n" +
-	"\x0fSTATE_UNDECIDED\x10\x05\"u\n" +
+	"\x0fSTATE_UNDECIDED\x10\x05J\x04\b(\x10)\"u\n" +
 	"\fWatchRequest\x12/\n" +
 	"\x05start\x18\x02 \x01(\v2\x17.lockstep.v1.StartWatchH\x00R\x05start\x12,\n" +
 	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stopB\x06\n" +
@@ -10201,11 +10175,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eREASON_STOPPED\x10\x03\x12\x12\n" +
 	"\x0eREASON_INVALID\x10\x04\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x05\x12\x10\n" +
-	"\fREASON_QUOTA\x10\x06\"\x86\x01\n" +
+	"\fREASON_QUOTA\x10\x06\"\xa8\x01\n" +
 	"\rSessionEvents\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12/\n" +
-	"\athrough\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\athrough\":\n" +
+	"\athrough\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\athrough\x12 \n" +
+	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
 	"\vConsistency\x12\x1e\n" +
 	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
 	"\t_stale_ns\"\xbc\x01\n" +
@@ -10618,7 +10593,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -10655,119 +10630,118 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Revoke)(nil),                  // 32: lockstep.v1.Revoke
 	(*Revoked)(nil),                 // 33: lockstep.v1.Revoked
 	(*RevocationSeen)(nil),          // 34: lockstep.v1.RevocationSeen
-	(*Revocation)(nil),              // 35: lockstep.v1.Revocation
-	(*ShortenTTL)(nil),              // 36: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 37: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 38: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 39: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 40: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 41: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 42: lockstep.v1.Validate
-	(*Validated)(nil),               // 43: lockstep.v1.Validated
-	(*HeartbeatRequest)(nil),        // 44: lockstep.v1.HeartbeatRequest
-	(*Heartbeat)(nil),               // 45: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 46: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 47: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 48: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),              // 49: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 50: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 51: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),            // 52: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 53: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 54: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 55: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 56: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 57: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 58: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 59: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 60: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 61: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 62: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 63: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 64: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 65: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 66: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 67: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 68: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 69: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 70: lockstep.v1.Explain
-	(*Explanation)(nil),             // 71: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 72: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 73: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 74: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 75: lockstep.v1.ACL
-	(*Usage)(nil),                   // 76: lockstep.v1.Usage
-	(*ListLeft)(nil),                // 77: lockstep.v1.ListLeft
-	(*LeftList)(nil),                // 78: lockstep.v1.LeftList
-	(*Left)(nil),                    // 79: lockstep.v1.Left
-	(*AccessRule)(nil),              // 80: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 81: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 82: lockstep.v1.RevokedCertificate
-	(*SetACL)(nil),                  // 83: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 84: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 85: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 86: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 87: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 88: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 89: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 90: lockstep.v1.History
-	(*HistorySource)(nil),           // 91: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 92: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 93: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 94: lockstep.v1.Status
-	(*Distance)(nil),                // 95: lockstep.v1.Distance
-	(*Certificates)(nil),            // 96: lockstep.v1.Certificates
-	(*Authority)(nil),               // 97: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 98: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 99: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 100: lockstep.v1.BackupFrame
-	(*OpenSessionResponse)(nil),     // 101: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 102: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 103: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 104: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 105: lockstep.v1.EndSessionResponse
-	(*ShortenTTLResponse)(nil),      // 106: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 107: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 108: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 109: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 110: lockstep.v1.ConvertResponse
-	(*ReleaseResponse)(nil),         // 111: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 112: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 113: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 114: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 115: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 116: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 117: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 118: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 119: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 120: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 121: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 122: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 123: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 124: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 125: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 126: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 127: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 128: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 129: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 130: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 131: lockstep.v1.Member
-	(*Problem)(nil),                 // 132: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 133: lockstep.v1.Refusal
-	(*Position)(nil),                // 134: lockstep.v1.Position
-	(Mode)(0),                       // 135: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 136: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 137: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 138: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 139: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 140: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 141: lockstep.v1.Event
-	(*Lock)(nil),                    // 142: lockstep.v1.Lock
-	(Policy)(0),                     // 143: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 144: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 145: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 146: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 147: lockstep.v1.LockDelay
+	(*ShortenTTL)(nil),              // 35: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 36: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 37: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 38: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 39: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 40: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 41: lockstep.v1.Validate
+	(*Validated)(nil),               // 42: lockstep.v1.Validated
+	(*HeartbeatRequest)(nil),        // 43: lockstep.v1.HeartbeatRequest
+	(*Heartbeat)(nil),               // 44: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 45: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 46: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 47: lockstep.v1.WatchRequest
+	(*StartWatch)(nil),              // 48: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 49: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 50: lockstep.v1.WatchFrame
+	(*WatchStarted)(nil),            // 51: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 52: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 53: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 54: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 55: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 56: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 57: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 58: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 59: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 60: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 61: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 62: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 63: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 64: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 65: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 66: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 67: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 68: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 69: lockstep.v1.Explain
+	(*Explanation)(nil),             // 70: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 71: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 72: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 73: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 74: lockstep.v1.ACL
+	(*Usage)(nil),                   // 75: lockstep.v1.Usage
+	(*ListLeft)(nil),                // 76: lockstep.v1.ListLeft
+	(*LeftList)(nil),                // 77: lockstep.v1.LeftList
+	(*Left)(nil),                    // 78: lockstep.v1.Left
+	(*AccessRule)(nil),              // 79: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 80: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 81: lockstep.v1.RevokedCertificate
+	(*SetACL)(nil),                  // 82: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 83: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 84: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 85: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 86: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 87: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 88: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 89: lockstep.v1.History
+	(*HistorySource)(nil),           // 90: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 91: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 92: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 93: lockstep.v1.Status
+	(*Distance)(nil),                // 94: lockstep.v1.Distance
+	(*Certificates)(nil),            // 95: lockstep.v1.Certificates
+	(*Authority)(nil),               // 96: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 97: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 98: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 99: lockstep.v1.BackupFrame
+	(*OpenSessionResponse)(nil),     // 100: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 101: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 102: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 103: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 104: lockstep.v1.EndSessionResponse
+	(*ShortenTTLResponse)(nil),      // 105: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 106: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 107: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 108: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 109: lockstep.v1.ConvertResponse
+	(*ReleaseResponse)(nil),         // 110: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 111: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 112: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 113: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 114: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 115: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 116: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 117: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 118: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 119: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 120: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 121: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 122: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 123: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 124: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 125: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 126: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 127: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 128: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 129: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 130: lockstep.v1.Member
+	(*Problem)(nil),                 // 131: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 132: lockstep.v1.Refusal
+	(*Position)(nil),                // 133: lockstep.v1.Position
+	(Mode)(0),                       // 134: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 135: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 136: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 137: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 138: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 139: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 140: lockstep.v1.Event
+	(*Lock)(nil),                    // 141: lockstep.v1.Lock
+	(Policy)(0),                     // 142: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 143: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 144: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 145: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 146: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -10775,9 +10749,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	131, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	131, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	132, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	130, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	130, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	131, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -10786,30 +10760,30 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
 	24,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
 	27,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	37,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	39,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	42,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	59,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	61,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	63,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	93,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	36,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	38,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	41,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	58,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	60,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	62,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	92,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
-	65,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	66,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	68,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	70,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	64,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	65,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	67,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	69,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
 	30,  // 28: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
 	32,  // 29: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	34,  // 30: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	36,  // 31: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	84,  // 32: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	85,  // 33: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	88,  // 34: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	83,  // 35: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	74,  // 36: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	77,  // 37: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
-	132, // 38: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	133, // 39: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	35,  // 31: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	83,  // 32: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	84,  // 33: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	87,  // 34: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	82,  // 35: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	73,  // 36: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	76,  // 37: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	131, // 38: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	132, // 39: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
 	16,  // 40: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 41: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 42: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
@@ -10817,232 +10791,232 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	25,  // 44: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
 	26,  // 45: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
 	28,  // 46: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	38,  // 47: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	40,  // 48: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	43,  // 49: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	60,  // 50: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	62,  // 51: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	64,  // 52: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	94,  // 53: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	55,  // 54: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	67,  // 55: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 56: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	71,  // 57: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	37,  // 47: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	39,  // 48: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	42,  // 49: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	59,  // 50: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	61,  // 51: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	63,  // 52: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	93,  // 53: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	54,  // 54: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	66,  // 55: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	68,  // 56: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	70,  // 57: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
 	31,  // 58: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
 	33,  // 59: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	86,  // 60: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	90,  // 61: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	75,  // 62: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	78,  // 63: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	134, // 64: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	130, // 65: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	134, // 66: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	134, // 67: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	134, // 68: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	85,  // 60: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	89,  // 61: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	74,  // 62: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	77,  // 63: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	133, // 64: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	129, // 65: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	133, // 66: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	133, // 67: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	133, // 68: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
 	14,  // 69: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 70: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	134, // 71: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	133, // 71: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	14,  // 72: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	135, // 73: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	136, // 74: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	137, // 75: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	137, // 76: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	134, // 77: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	134, // 78: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	134, // 73: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	135, // 74: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	136, // 75: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	136, // 76: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	133, // 77: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	133, // 78: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	14,  // 79: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	134, // 80: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	133, // 80: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	14,  // 81: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	135, // 82: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	134, // 82: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	14,  // 83: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	134, // 84: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	133, // 84: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	14,  // 85: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	134, // 86: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	133, // 86: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	14,  // 87: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 88: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 89: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 90: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	137, // 91: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	137, // 92: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	134, // 93: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	138, // 94: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	41,  // 95: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	139, // 96: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	140, // 97: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	134, // 98: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	137, // 99: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	137, // 100: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	134, // 101: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	45,  // 102: lockstep.v1.HeartbeatRequest.heartbeats:type_name -> lockstep.v1.Heartbeat
-	47,  // 103: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	132, // 104: lockstep.v1.HeartbeatReply.problem:type_name -> lockstep.v1.Problem
-	3,   // 105: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	134, // 106: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	35,  // 107: lockstep.v1.HeartbeatResult.revocations:type_name -> lockstep.v1.Revocation
-	49,  // 108: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	50,  // 109: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	134, // 110: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	52,  // 111: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	60,  // 112: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	53,  // 113: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	54,  // 114: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	134, // 115: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	141, // 116: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	134, // 117: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	136, // 91: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	136, // 92: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	133, // 93: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	137, // 94: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	40,  // 95: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	138, // 96: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	139, // 97: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	133, // 98: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	13,  // 99: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	136, // 100: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	136, // 101: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	133, // 102: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	44,  // 103: lockstep.v1.HeartbeatRequest.heartbeats:type_name -> lockstep.v1.Heartbeat
+	46,  // 104: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	131, // 105: lockstep.v1.HeartbeatReply.problem:type_name -> lockstep.v1.Problem
+	3,   // 106: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	133, // 107: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	48,  // 108: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	49,  // 109: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	133, // 110: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	51,  // 111: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	59,  // 112: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	52,  // 113: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	53,  // 114: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	133, // 115: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	140, // 116: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	133, // 117: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 118: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	134, // 119: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	141, // 120: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	134, // 121: lockstep.v1.SessionEvents.through:type_name -> lockstep.v1.Position
-	134, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	58,  // 123: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	56,  // 124: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	142, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	57,  // 126: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 127: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	138, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	57,  // 129: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 130: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	139, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	57,  // 132: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	133, // 119: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	140, // 120: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	133, // 121: lockstep.v1.SessionEvents.through:type_name -> lockstep.v1.Position
+	133, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	57,  // 123: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	55,  // 124: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	141, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	56,  // 126: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	55,  // 127: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	137, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	56,  // 129: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	55,  // 130: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	138, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	56,  // 132: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	14,  // 133: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	143, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	144, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	56,  // 136: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	145, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	57,  // 138: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 139: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	146, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	57,  // 141: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 142: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	142, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	145, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	72,  // 145: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	138, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	57,  // 147: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	139, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	73,  // 149: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	135, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	137, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	147, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	139, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	56,  // 154: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	80,  // 155: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	81,  // 156: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	82,  // 157: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	57,  // 158: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	76,  // 159: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	56,  // 160: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	79,  // 161: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	79,  // 162: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	57,  // 163: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
+	142, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	143, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	55,  // 136: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	144, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	56,  // 138: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	55,  // 139: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	145, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	56,  // 141: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	55,  // 142: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	141, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	144, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	71,  // 145: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	137, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	56,  // 147: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	138, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	72,  // 149: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	134, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	136, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	146, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	138, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	55,  // 154: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	79,  // 155: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	80,  // 156: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	81,  // 157: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	56,  // 158: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	75,  // 159: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	55,  // 160: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
+	78,  // 161: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
+	78,  // 162: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
+	56,  // 163: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
 	5,   // 164: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
 	14,  // 165: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	75,  // 166: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	74,  // 166: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
 	6,   // 167: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	87,  // 168: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	131, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	89,  // 170: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	89,  // 171: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	92,  // 172: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	91,  // 173: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	89,  // 174: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	89,  // 175: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	131, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	131, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	134, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	98,  // 179: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	96,  // 180: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	95,  // 181: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	97,  // 182: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	132, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	86,  // 168: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	130, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	88,  // 170: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	88,  // 171: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	91,  // 172: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	90,  // 173: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	88,  // 174: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	88,  // 175: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	130, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	130, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	133, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	97,  // 179: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	95,  // 180: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	94,  // 181: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	96,  // 182: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	131, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
 	16,  // 184: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 185: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 186: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
 	23,  // 187: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
 	23,  // 188: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
 	23,  // 189: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	40,  // 190: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	62,  // 191: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	39,  // 190: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	61,  // 191: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
 	25,  // 192: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
 	26,  // 193: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
 	25,  // 194: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
 	26,  // 195: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
 	28,  // 196: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	38,  // 197: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	43,  // 198: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	37,  // 197: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	42,  // 198: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
 	31,  // 199: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
 	33,  // 200: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
 	23,  // 201: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
 	23,  // 202: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	67,  // 203: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	60,  // 204: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	64,  // 205: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	78,  // 206: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	69,  // 207: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	71,  // 208: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	90,  // 209: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	94,  // 210: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	86,  // 211: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	86,  // 212: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	75,  // 213: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	66,  // 203: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	59,  // 204: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	63,  // 205: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	77,  // 206: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	68,  // 207: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	70,  // 208: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	89,  // 209: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	93,  // 210: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	85,  // 211: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	85,  // 212: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	74,  // 213: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
 	23,  // 214: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
 	15,  // 215: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
 	17,  // 216: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
 	19,  // 217: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
 	21,  // 218: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
 	22,  // 219: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	36,  // 220: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	39,  // 221: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	61,  // 222: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	35,  // 220: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	38,  // 221: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	60,  // 222: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
 	24,  // 223: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
 	29,  // 224: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
 	27,  // 225: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	37,  // 226: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	42,  // 227: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	36,  // 226: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	41,  // 227: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
 	30,  // 228: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
 	32,  // 229: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
 	34,  // 230: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	65,  // 231: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	66,  // 232: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	59,  // 233: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	63,  // 234: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	77,  // 235: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	68,  // 236: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	70,  // 237: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	88,  // 238: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	93,  // 239: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	84,  // 240: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	85,  // 241: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	74,  // 242: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	83,  // 243: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	101, // 244: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	102, // 245: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	103, // 246: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	104, // 247: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	105, // 248: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	106, // 249: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	107, // 250: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	108, // 251: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	109, // 252: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	110, // 253: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	111, // 254: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	112, // 255: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	113, // 256: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	114, // 257: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	115, // 258: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	116, // 259: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	117, // 260: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	118, // 261: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	119, // 262: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	120, // 263: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	121, // 264: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	122, // 265: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	123, // 266: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	124, // 267: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	125, // 268: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	126, // 269: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	127, // 270: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	128, // 271: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	129, // 272: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	64,  // 231: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	65,  // 232: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	58,  // 233: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	62,  // 234: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	76,  // 235: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	67,  // 236: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	69,  // 237: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	87,  // 238: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	92,  // 239: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	83,  // 240: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	84,  // 241: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	73,  // 242: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	82,  // 243: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	100, // 244: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	101, // 245: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	102, // 246: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	103, // 247: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	104, // 248: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	105, // 249: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	106, // 250: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	107, // 251: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	108, // 252: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	109, // 253: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	110, // 254: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	111, // 255: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	112, // 256: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	113, // 257: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	114, // 258: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	115, // 259: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	116, // 260: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	117, // 261: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	118, // 262: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	119, // 263: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	120, // 264: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	121, // 265: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	122, // 266: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	123, // 267: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	124, // 268: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	125, // 269: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	126, // 270: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	127, // 271: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	128, // 272: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
 	244, // [244:273] is the sub-list for method output_type
 	215, // [215:244] is the sub-list for method input_type
 	215, // [215:215] is the sub-list for extension type_name
@@ -11116,28 +11090,28 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_LeftList)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[23].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[41].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[40].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[44].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[43].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
 		(*WatchFrame_Ended)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[49].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[58].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[93].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[48].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[57].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[92].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -11147,7 +11121,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   124,
+			NumMessages:   123,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

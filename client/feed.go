@@ -1,0 +1,131 @@
+package client
+
+import (
+	"cmp"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/internal/probe"
+)
+
+// feed applies a session's sequence of events: the answers to its requests, the ends of its waits, and the other changes of
+// its grants. They arrive in log order and without a gap, so the session's grants are those of the log at one position.
+// docs/protocol.md has the rules. Guarded by Session.mu.
+type feed struct {
+	session *Session
+	// seen is the position up to which the session's grants and waits are known.
+	seen Position
+	// fetch is set from a gap in the events until the state has arrived.
+	fetch *fetch
+	// withdrawing counts the unanswered cancellations of waits that an earlier process began.
+	withdrawing int
+}
+
+// begin is called when the session was bound to a stream, which delivers the events after at.
+func (f *feed) begin(at Position) {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.cause != nil:
+	case len(s.grants.byLock)+len(s.window.open) > 0 || f.fetch != nil:
+		f.fetchLocked()
+	default: // there were no grants or requests that could have changed meanwhile
+		f.seen = later(f.seen, at)
+		s.catchUpLocked()
+	}
+}
+
+// receive applies a frame with events or with an answer, and reports whether it did. It applies none that arrives before the
+// state, which includes them.
+func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.fetch != nil {
+		probe.Reached(probe.ClientSkippedToTheState)
+		return false
+	}
+	for _, e := range frame.GetSessionEvents().GetEvents() {
+		// A node that has stopped leading may be behind this client.
+		if at := position(e.GetPosition()); at.Compare(f.seen) > 0 && s.cause == nil {
+			f.seen = at
+			f.eventLocked(e)
+		}
+	}
+	f.answerLocked(frame, from)
+	s.catchUpLocked()
+	return true
+}
+
+// placeOf returns the position of an answer that reports a change of grants or waits, and nil for other frames. Such an
+// answer only counts at its place among the events.
+func placeOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
+	return cmp.Or(f.GetGranted().GetPosition(), f.GetReleased().GetPosition(), f.GetQueued().GetPosition(), f.GetCancelled().GetPosition())
+}
+
+// answerLocked applies the answer to the request with the frame's sequence number, if it has one.
+func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
+	s := f.session
+	// An earlier answer is repeated, or is part of the state. Its grants may have ended since.
+	if at := position(placeOf(frame)); at.Compare(f.seen) >= 0 {
+		f.seen = at
+		if granted := frame.GetGranted(); granted != nil {
+			s.grants.adopt(s, grantInfo(granted.GetGrant()))
+			for _, g := range granted.GetAnd() {
+				s.grants.adopt(s, grantInfo(g))
+			}
+		}
+	}
+	if r := s.window.open[frame.GetSequence()]; r != nil && !r.queued {
+		s.link.discard(&r.call)
+		s.link.observeAnswer(&r.call, from, frame)
+		r.answerLocked(frame)
+	}
+}
+
+// eventLocked applies one event of the session.
+func (f *feed) eventLocked(e *lockstepv1.Event) {
+	s := f.session
+	h, r := s.grants.at(OwnerID(e.GetOwner()), e.GetPath()), s.window.open[e.GetSequence()]
+	switch e.GetKind() { //nolint:exhaustive // answers report the other changes, or the client does not act on them
+	case lockstepv1.EventKind_EVENT_KIND_GRANTED:
+		if h = s.grants.adopt(s, eventInfo(e)); !h.holdKnown {
+			h.askForHoldLocked()
+		}
+		r.grantEventLocked(e)
+	case lockstepv1.EventKind_EVENT_KIND_CONVERTED:
+		if h != nil {
+			info := eventInfo(e)
+			info.First = h.info.holding()
+			s.grants.adopt(s, info)
+		}
+		r.grantEventLocked(e)
+	case lockstepv1.EventKind_EVENT_KIND_WAIT_ENDED:
+		r.waitEndedLocked(EndReason(e.GetReason()), e.GetAge())
+	case lockstepv1.EventKind_EVENT_KIND_GRANT_ENDED:
+		if h != nil {
+			h.endedLocked(EndReason(e.GetReason()), revoker(e.GetRevoker()))
+		}
+	case lockstepv1.EventKind_EVENT_KIND_REVOKING:
+		if h != nil {
+			h.revoker = revoker(e.GetRevoker())
+			h.revokingLocked(e.GetRevocation(), e.GetAge())
+		}
+	case lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER:
+		if e.GetIncarnation() > s.incarnation {
+			probe.Reached(probe.ClientWasTakenOver)
+			s.endLocked(errTakenOver())
+		}
+	case lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, lockstepv1.EventKind_EVENT_KIND_SESSION_ENDED,
+		lockstepv1.EventKind_EVENT_KIND_SESSION_GONE:
+		s.endLocked(s.overLocked())
+	}
+}
+
+// eventInfo returns the grant that an event reports.
+func eventInfo(e *lockstepv1.Event) GrantInfo {
+	return GrantInfo{
+		Path: e.GetPath(), Session: SessionID(e.GetSession()), Owner: OwnerID(e.GetOwner()), Mode: Mode(e.GetMode()),
+		Token: Token(e.GetToken()), Floor: Token(e.GetFloor()), Count: e.GetCount(), Permits: e.GetPermits(), Until: LogTime(e.GetUntilNs()),
+	}
+}

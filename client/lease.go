@@ -1,0 +1,110 @@
+package client
+
+import (
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+	"lockstep/internal/probe"
+	"lockstep/internal/traffic"
+)
+
+// lease says how long a session and its grants are valid. Guarded by Session.mu.
+type lease struct {
+	// ttl and grace are the values that this client uses, as of ttlVersion. The service has either
+	// set them, or offered them (shortening): then it has yet to learn that the client accepted.
+	ttl, grace time.Duration
+	ttlVersion uint64
+	shortening bool
+	// span is the validity of the session, grantSpan that of its grants.
+	span, grantSpan validity.Span
+	// pending is set while the last acknowledged heartbeat does not count for the grants. It extends them by next once the
+	// session has seen its events up to changed, where the grants changed last. Heartbeats have a stream of their own, so their
+	// answers may overtake those events.
+	pending bool
+	next    validity.Span
+	changed Position
+	// tooSlowAt is when an acknowledgement last arrived after the end of the validity that it renewed.
+	tooSlowAt time.Time
+}
+
+// extend records the acknowledgement of a heartbeat that was sent after the reading from.
+func (l *lease) extend(from validity.Reading, changed Position, now validity.Reading) {
+	span := validity.Since(from, validity.SessionLength(l.ttl, l.grace))
+	l.span = validity.Later(l.span, span, now)
+	l.pending, l.next, l.changed = true, span, changed
+	if span.Remaining(now) <= 0 {
+		l.tooSlowAt = now.Mono
+	}
+}
+
+// due reports whether the last heartbeat begins to count for the grants, if the session has seen its events up to seen.
+func (l *lease) due(seen Position) bool { return l.pending && l.changed.Compare(seen) <= 0 }
+
+// retime applies the TTL from a heartbeat's answer. The service lengthens TTLs under load, and offers the original TTL when
+// the load has passed. Answers may overtake each other, so versions show which one is newer. retime reports whether it has
+// begun to use a shorter TTL.
+func (l *lease) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
+	ttl, grace := time.Duration(r.GetTtlNs()), time.Duration(r.GetGraceNs())
+	if ttl > 0 && r.GetTtlVersion() > l.ttlVersion {
+		if ttl > l.ttl {
+			probe.Reached(probe.ClientHeardOfALongerTTL)
+		}
+		l.ttl, l.grace, l.ttlVersion = ttl, grace, r.GetTtlVersion()
+	}
+	ttl, grace = time.Duration(r.GetOfferedTtlNs()), time.Duration(r.GetOfferedGraceNs())
+	if ttl <= 0 || ttl >= l.ttl || r.GetTtlVersion() != l.ttlVersion || l.shortening {
+		return false
+	}
+	l.ttl, l.grace = ttl, grace
+	length := validity.SessionLength(ttl, grace)
+	l.span.Cut(length)
+	l.grantSpan.Cut(length)
+	l.next.Cut(length)
+	l.shortening = true
+	return true
+}
+
+// acknowledged extends validity by a heartbeat that the service has acknowledged.
+func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lockstepv1.HeartbeatResult) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.cause != nil || s.resigned {
+		return
+	}
+	if s.lease.retime(r) {
+		// The service uses the longer TTL until it has this request. If it has lengthened the TTL again meanwhile, it
+		// refuses, and the next heartbeat's answer brings the new TTL.
+		shorten := s.newRequest("shorten the TTL", "", func(decision) { s.lease.shortening = false })
+		shorten.frame.Body = &lockstepv1.ClientFrame_ShortenTtl{ShortenTtl: &lockstepv1.ShortenTTL{
+			Header: &shorten.header, TtlNs: r.GetOfferedTtlNs(), GraceNs: r.GetOfferedGraceNs(), Version: r.GetTtlVersion(),
+		}}
+		shorten.issueLocked()
+	}
+	changed := position(r.GetGrantsPosition())
+	behind := changed.Compare(s.feed.seen) > 0
+	if behind {
+		probe.Reached(probe.ClientBeatOvertookEvents)
+	}
+	s.observeAcknowledged(traffic.AcknowledgedHeartbeat, stamp, behind)
+	now := s.client.now()
+	if s.state == StateJeopardy && s.lease.span != (validity.Span{}) {
+		probe.Reached(probe.ClientHeardWhileInJeopardy)
+	}
+	s.lease.extend(from, changed, now)
+	if !s.catchUpLocked() {
+		s.lookLocked(now)
+	}
+}
+
+// catchUpLocked lets the last heartbeat count for the grants if the events before it have arrived, and reports whether it did.
+func (s *Session) catchUpLocked() bool {
+	l := &s.lease
+	if !l.due(s.feed.seen) {
+		return false
+	}
+	now := s.client.now()
+	l.pending, l.grantSpan = false, validity.Later(l.grantSpan, l.next, now)
+	s.lookLocked(now)
+	return true
+}

@@ -1,0 +1,98 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// lastOfProtocol1 is the last released version that speaks version 1 of the protocol.
+const lastOfProtocol1 = "5d0352784372042f8ea7e64b44e87c4f71a16084"
+
+// speaksProtocol1 reports whether that is the version from which the tests upgrade. The Makefile keeps it in a folder of its name.
+func speaksProtocol1(t *testing.T) bool {
+	t.Helper()
+	return filepath.Base(filepath.Dir(harness.Previous(t, "lockstepd"))) == lastOfProtocol1
+}
+
+// TestUpgradeFromProtocol1 stops all nodes and starts them with this version, as docs/operations.md says. Sessions, locks and
+// values survive. Clients and nodes of the other version are told what to do.
+func TestUpgradeFromProtocol1(t *testing.T) {
+	if !speaksProtocol1(t) {
+		t.Skip("the last released version speaks this protocol: TestUpgradeUnderLoad upgrades from it")
+	}
+	u := newUpgrade(t)
+	must := func(program string, args ...string) string {
+		t.Helper()
+		code, out := u.run(t, program, args...)
+		require.Zero(t, code, out)
+		return out
+	}
+	refused := func(program, says string, args ...string) {
+		t.Helper()
+		code, out := u.run(t, program, args...)
+		assert.NotZero(t, code, out)
+		assert.Contains(t, out, says)
+	}
+	handle, work := filepath.Join(t.TempDir(), "handle"), filepath.Join(t.TempDir(), "work")
+	var holder *harness.Process
+	harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
+		u.Cluster = c
+		u.startAll(t, u.oldNode, u.oldNode, u.oldNode)
+		must(u.old, "status", "--wait", "1m")
+		must(u.old, "acquire", "/upgrade/handle", "--ttl", "5m", "--file", handle)
+		must(u.old, "set", "/upgrade/value", "old")
+		const job = `echo "token $LOCKSTEP_TOKEN"; while :; do echo >>"$0"; sleep 0.05; done`
+		holder = u.start(t, u.old, "lock", "/upgrade/held", "--ttl", "10s", "--", "sh", "-c", job, work)
+		holder.Line(t, "token ")
+		refused(u.new, "this node speaks version 1 of the protocol, not 2: upgrade the older side", "get", "/upgrade/value")
+		u.stopAll(t)
+
+		u.startAll(t, "", "", u.oldNode)
+		harness.Eventually(t, "the forgotten node to be told", func() bool {
+			return strings.Contains(c.Nodes[2].Process.Output(), "stop all nodes, and start them all with the newer version")
+		})
+		u.stopAll(t)
+		c.Nodes[2].Program = ""
+	}})
+	u.settle(t)
+
+	refused(u.old, "install the new version of lockstep", "get", "/upgrade/value")
+	assert.Equal(t, "old", must(u.new, "get", "/upgrade/value"))
+	refused(u.new, "/upgrade/handle", "lock", "/upgrade/handle", "--try", "--", "true")
+	must(u.new, "renew", "@"+handle)
+	must(u.new, "release", "@"+handle)
+	must(u.new, "lock", "/upgrade/handle", "--try", "--", "true")
+
+	// The old holder cannot reach the cluster. Its command has ended before another one gets the lock.
+	next := u.start(t, u.new, "lock", "/upgrade/held", "--", "sh", "-c", `rm "$0"; echo "token $LOCKSTEP_TOKEN"; sleep 0.5`, work)
+	assert.Greater(t, number(t, next.Line(t, "token ")), number(t, holder.Line(t, "token ")))
+	require.Zero(t, next.Wait(t), next.Output())
+	assert.NotZero(t, holder.Wait(t))
+	_, err := os.Stat(work)
+	require.ErrorIs(t, err, os.ErrNotExist)
+}
+
+// startAll starts each node with its program. "" is this version.
+func (u *upgrade) startAll(t *testing.T, programs ...string) {
+	t.Helper()
+	for i, n := range u.Nodes {
+		n.Program = programs[i]
+		n.Start(t)
+	}
+}
+
+func (u *upgrade) stopAll(t *testing.T) {
+	t.Helper()
+	for _, n := range u.Nodes {
+		u.stop(t, n)
+	}
+}

@@ -1,0 +1,36 @@
+package nodes_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/nodestest"
+)
+
+func TestStateHasWhatAStreamHasMissed(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		g := newGuest(t, c, "g", c.Leader())
+		g.acquire("/acknowledged")
+		held := g.acquire("/a")
+		cancelled := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{
+			Cancel: &lockstepv1.Cancel{Header: g.header(), Target: 4},
+		}})
+		assert.Equal(t, [2]uint64{g.session, 3}, [2]uint64{cancelled.GetSession(), cancelled.GetSequence()})
+
+		old := g.ops
+		g.move(c.Leader())
+		answers := g.state().GetSessionState().GetAnswers()
+		require.Len(t, answers, 2, "request 1 is acknowledged, and request 4 was never executed")
+		assert.EqualValues(t, 2, answers[0].GetSequence())
+		assert.Equal(t, held.GetToken(), answers[0].GetGranted().GetGrant().GetToken())
+		assert.Equal(t, lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED, answers[1].GetCancelled().GetOutcome())
+		synctest.Wait()
+		pushed := old.Pushed()
+		require.Len(t, pushed, 1)
+		assert.True(t, pushed[0].GetInterrupted())
+	})
+}

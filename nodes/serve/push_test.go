@@ -1,0 +1,136 @@
+package serve
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/share"
+)
+
+// tape is an outlet that describes its frames.
+type tape struct {
+	outlet
+	frames []string
+}
+
+func (o *tape) TryEnqueueMessage(m proto.Message) error {
+	f := m.(*lockstepv1.NodeFrame)
+	says := fmt.Sprintf("answer to %d with ID %d", f.GetSequence(), f.GetId())
+	switch events := f.GetSessionEvents(); {
+	case f.GetSessionState() != nil:
+		says = "state"
+	case events.GetInterrupted():
+		says = "interrupted"
+	case events != nil:
+		says = "events"
+		for _, e := range events.GetEvents() {
+			says += fmt.Sprint(" ", e.GetPosition().GetN())
+		}
+	}
+	o.frames = append(o.frames, says)
+	return nil
+}
+
+// pushing is a server that has nothing but its pushes. Its callers bind session 1.
+type pushing struct {
+	*Server
+	shares *share.Table
+}
+
+func newPushing() pushing {
+	return pushing{&Server{pushes: pushes{receivers: map[engine.SessionID]*receiver{}}}, share.New(share.DefaultLimits(), nobody)}
+}
+
+func (p pushing) bind() (*Caller, *tape) {
+	out := new(tape)
+	c := p.newCaller(&conn{account: p.shares.Enter("p")}, out)
+	p.pushes.add(1, 1, c)
+	return c, out
+}
+
+// entry applies an entry with these commands, which are all done, and events of session 1.
+func (p pushing) entry(commands []engine.Command, events ...engine.Event) {
+	a := new(replica.Applied)
+	a.Entry.Commands, a.Outcome.Events = commands, events
+	for range commands {
+		a.Outcome.Results = append(a.Outcome.Results, &engine.Done{})
+	}
+	for i := range events {
+		events[i].Session, events[i].Position.N = 1, uint32(i+1)
+	}
+	p.pushes.applied(a)
+}
+
+func numbered(session engine.SessionID, incarnation uint32, sequence uint64) engine.Command {
+	return &engine.Acquire{Request: engine.Request{Session: session, Incarnation: incarnation, Sequence: sequence}}
+}
+
+func (c *Caller) sends(id uint64, command engine.Command) *request {
+	q := &request{Caller: c, id: id, command: command}
+	q.expect()
+	return q
+}
+
+func brokenBy(command uint32) engine.Event {
+	return engine.Event{Kind: engine.EventGrantEnded, Reason: engine.EndBroken, Command: command}
+}
+
+func TestAnswersAndEventsLeaveInLogOrder(t *testing.T) {
+	p := newPushing()
+	c, out := p.bind()
+	first, second := c.sends(11, numbered(1, 1, 1)), c.sends(12, numbered(1, 1, 2))
+	p.entry([]engine.Command{first.command, numbered(2, 1, 1), second.command, &engine.ExpireSession{}},
+		brokenBy(0), brokenBy(1), brokenBy(2),
+		engine.Event{Kind: engine.EventWaitEnded, Reason: engine.EndDeadlock, Command: 3, Sequence: 2}, brokenBy(4))
+	first.Decided(&engine.Done{})
+	second.Failed(errLeadershipOver)
+	assert.Equal(t, []string{"events 1 2", "answer to 1 with ID 11", "events 3", "answer to 2 with ID 12", "events 5"}, out.frames)
+	assert.Empty(t, c.order.asked)
+}
+
+func TestAnswerFollowsItsSession(t *testing.T) {
+	p := newPushing()
+	old, oldOut := p.bind()
+	late := old.sends(11, numbered(1, 1, 1))
+	_, out := p.bind()
+	p.entry([]engine.Command{late.command, numbered(1, 2 /* not the bound incarnation */, 2)})
+	late.Decided(&engine.Done{})
+	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
+	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
+	assert.Empty(t, old.order.asked)
+}
+
+func TestStreamIsToldOfAGap(t *testing.T) {
+	p := newPushing()
+	c, first := p.bind()
+	p.pushes.add(1, 1, c)
+	assert.Empty(t, first.frames, "the same stream binds again")
+	_, second := p.bind()
+	assert.EqualValues(t, 1, p.shares.Usage(share.Bindings).Used)
+	p.entry(nil, brokenBy(0))
+	p.pushes.interruptAll()
+	p.entry(nil, brokenBy(0))
+	assert.Equal(t, []string{"interrupted"}, first.frames)
+	assert.Equal(t, []string{"events 1", "interrupted"}, second.frames)
+	assert.Zero(t, p.shares.Usage(share.Bindings).Used)
+}
+
+func TestStateKeepsItsPlace(t *testing.T) {
+	p := newPushing()
+	c, out := p.bind()
+	slow := c.reserve()
+	p.entry(nil, brokenBy(0))
+	failed := c.reserve()
+	p.entry([]engine.Command{numbered(1, 1, 1)})
+	c.fill(failed, nil)
+	assert.Empty(t, out.frames)
+	c.fill(slow, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
+	p.entry(nil, brokenBy(0))
+	assert.Equal(t, []string{"state", "events 1", "answer to 1 with ID 0", "events 1"}, out.frames)
+}
