@@ -47,7 +47,10 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 	harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
 		u.Cluster = c
 		u.startAll(t, u.oldNode, u.oldNode, u.oldNode)
-		must(u.old, "status", "--wait", "1m")
+		harness.Eventually(t, "the old cluster to serve", func() bool {
+			code, _ := u.run(t, u.old, "status")
+			return code == 0
+		})
 		must(u.old, "acquire", "/upgrade/handle", "--ttl", "5m", "--file", handle)
 		must(u.old, "set", "/upgrade/value", "old")
 		const job = `echo "token $LOCKSTEP_TOKEN"; while :; do echo >>"$0"; sleep 0.05; done`
