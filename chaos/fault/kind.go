@@ -2,6 +2,7 @@ package fault
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/chaos/field"
@@ -9,7 +10,7 @@ import (
 
 // Effect is what a fault does: a kind with its parameters. Kinds lists all kinds.
 type Effect interface {
-	// Kind names the kind, such as "isolate".
+	// Kind names the kind, such as "crash" or "partition shape=ring".
 	Kind() string
 	// Fields returns the parameters.
 	Fields() []field.Field
@@ -20,7 +21,7 @@ type Effect interface {
 
 // Kind is a kind of fault.
 type Kind struct {
-	// Name identifies the kind in the text of plans.
+	// Name identifies the kind in the text of plans. If an effect has several forms, a second word names the form.
 	Name string
 	// Family is network, process, disk, clock, membership or client.
 	Family string
@@ -67,11 +68,17 @@ type Cluster struct {
 // Possible reports whether the fault can have an effect in a cluster.
 func (k Kind) Possible(c Cluster) bool { return k.when == nil || k.when(c) }
 
+// Among reports whether names has the name of the kind, or one of its words, such as "partition" or "shape=ring".
+func (k Kind) Among(names []string) bool {
+	return slices.ContainsFunc(append(strings.Fields(k.Name), k.Name), func(word string) bool { return slices.Contains(names, word) })
+}
+
 // Kinds returns all kinds of faults, grouped by family.
 func Kinds() []Kind { return slices.Clone(kinds) }
 
 var kinds = slices.Concat(
-	partitionKinds, linkKinds, reachKinds, processKinds, diskKinds, clockKinds, memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds,
+	partitionKinds(), linkKinds, reachKinds, processKinds, diskKinds, clockKinds,
+	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds,
 )
 
 // New returns a new fault of a kind with default parameters, or nil if the kind is unknown.

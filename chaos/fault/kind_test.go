@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,9 +19,19 @@ func TestKindsAreWellKept(t *testing.T) {
 		assert.NotEmpty(t, k.Heals, k.Name)
 		assert.NotZero(t, k.Needs, k.Name)
 		assert.Equal(t, k.Name, k.new().Kind())
-		assert.NotContains(t, k.Name, " ")
+		assert.Regexp(t, `^[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
 	}
 	for _, family := range []string{"network", "process", "disk", "clock", "membership", "client"} {
 		assert.GreaterOrEqual(t, families[family], 7, family)
 	}
+}
+
+func TestKindsAreSelectedByTheirWords(t *testing.T) {
+	selected := func(name string) int {
+		return len(slices.DeleteFunc(Kinds(), func(k Kind) bool { return !k.Among([]string{name}) }))
+	}
+	assert.Equal(t, 11, selected("partition"))
+	assert.Equal(t, 1, selected("shape=isolate"))
+	assert.Equal(t, 1, selected("partition shape=isolate"))
+	assert.Equal(t, 1, selected("crash"))
 }

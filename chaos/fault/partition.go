@@ -2,127 +2,150 @@ package fault
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"lockstep/chaos/field"
 	"lockstep/chaos/random"
 )
 
-// Partitions. All of them cut and join links in one or both directions.
-var partitionKinds = []Kind{
+// partition cuts links in one or both directions. Its shape says which.
+type partition struct {
+	shape *shape
+	who   string
+	sense sense
+	// clients means that the partition also separates clients from nodes. Otherwise they reach every node.
+	clients bool
+	pairs   int
+	every   time.Duration
+}
+
+// shape is the form of a partition.
+type shape struct {
+	name, does string
+	// takes lists the parameters of the shape.
+	takes string
+	// nodes is the size of the smallest cluster for which the shape is drawn.
+	nodes int
+	// least is the minimum duration, if it is longer than usual. every is the default of that parameter.
+	least, every time.Duration
+	// needs are the capabilities that a target must have besides CanCut.
+	needs Capabilities
+	begin func(f *partition, in *Injection) error
+}
+
+var shapes = []shape{
 	{
-		Name: "split", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "the nodes are divided into two halves that cannot reach each other",
-		Heals: "all nodes reach each other again",
-		new:   func() Effect { return new(split) },
+		name: "split", takes: "clients", nodes: 2, begin: (*partition).split,
+		does: "the nodes are divided into two halves that cannot reach each other",
 	},
 	{
-		Name: "isolate", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "a node and all other nodes cannot reach each other",
-		Heals: "the node reaches the others again",
-		new:   func() Effect { return new(isolate) },
+		name: "isolate", takes: "who clients", nodes: 2, begin: (*partition).isolate,
+		does: "a node and all other nodes cannot reach each other",
 	},
 	{
-		Name: "isolate-leader", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "the leader and all other nodes cannot reach each other, and clients may or may not reach the leader",
-		Heals: "the old leader learns of its successor",
-		new:   func() Effect { return new(isolateLeader) },
+		name: "isolate-leader", takes: "clients", nodes: 2, begin: (*partition).isolateLeader,
+		does: "the leader and all other nodes cannot reach each other, and clients may or may not reach the leader",
 	},
 	{
-		Name: "one-way", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "a node can receive from the other nodes but not send to them, or the reverse",
-		Heals: "both directions work again",
-		new:   func() Effect { return new(oneWay) },
+		name: "one-way", takes: "who is clients", nodes: 2, begin: (*partition).oneWay,
+		does: "a node can receive from the other nodes but not send to them, or the reverse",
 	},
 	{
-		Name: "partial", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "random pairs of nodes cannot reach each other",
-		Heals: "the pairs reach each other again",
-		new:   func() Effect { return new(partial) },
+		name: "partial", takes: "pairs", nodes: 2, begin: (*partition).partial,
+		does: "random pairs of nodes cannot reach each other",
 	},
 	{
-		Name: "bridge", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
-		Does:  "two halves of the cluster reach each other only through one node that belongs to both",
-		Heals: "the halves reach each other again",
-		new:   func() Effect { return new(bridge) },
+		name: "bridge", takes: "clients", nodes: 2, begin: (*partition).bridge,
+		does: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
 	{
-		Name: "mute-catching-up", Family: network, Needs: CanCut | CanReset, Least: 2 * time.Second, when: severalNodes,
-		Does:  "a node that was cut off receives the entries that it missed, but its answers are repeatedly lost",
-		Heals: "the answers of the node arrive again",
-		new:   func() Effect { return new(muteCatchingUp) },
+		name: "mute-catching-up", takes: "every", nodes: 2, begin: (*partition).muteCatchingUp,
+		least: 2 * time.Second, every: 100 * time.Millisecond, needs: CanReset,
+		does: "a node that was cut off receives the entries that it missed, but its answers are repeatedly lost",
 	},
 	{
-		Name: "ring", Family: network, Needs: CanCut, Least: 200 * time.Millisecond,
-		when:  func(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) > 3 },
-		Does:  "each node reaches only its two neighbours in a ring",
-		Heals: "all nodes reach each other again",
-		new:   func() Effect { return new(ring) },
+		name: "ring", nodes: 4, begin: (*partition).ring,
+		does: "each node reaches only its two neighbours in a ring",
 	},
 	{
-		Name: "flap", Family: network, Needs: CanCut, Least: 500 * time.Millisecond, when: severalNodes,
-		Does:  "the links between a node and all others are cut and restored repeatedly",
-		Heals: "the links stay up",
-		new:   func() Effect { return new(flap) },
+		name: "flap", takes: "who every", nodes: 2, begin: (*partition).flap,
+		least: 500 * time.Millisecond, every: 500 * time.Millisecond,
+		does: "the links between a node and all others are cut and restored repeatedly",
 	},
 	{
-		Name: "swizzle", Family: network, Needs: CanCut, Least: time.Second, when: severalNodes,
-		Does:  "nodes are cut off one after the other and reconnected in another order",
-		Heals: "all nodes are connected again",
-		new:   func() Effect { return new(swizzle) },
+		name: "swizzle", nodes: 2, least: time.Second, begin: (*partition).swizzle,
+		does: "nodes are cut off one after the other and reconnected in another order",
 	},
 	{
-		Name: "blackout", Family: network, Needs: CanCut, Least: 200 * time.Millisecond,
-		Does:  "no process can reach any other",
-		Heals: "all processes reach each other again",
-		new:   func() Effect { return new(blackout) },
+		name: "blackout", begin: (*partition).blackout,
+		does: "no process can reach any other",
 	},
 }
+
+// partitionKinds lists the partition once for each shape, so that each shape is drawn and counted by itself.
+func partitionKinds() []Kind {
+	var all []Kind
+	for _, s := range shapes {
+		all = append(all, Kind{
+			Name: (&partition{shape: &s}).Kind(), Family: network, Needs: CanCut | s.needs, Least: max(s.least, 200*time.Millisecond),
+			Does: s.does, Heals: "the links work again",
+			when: func(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) >= s.nodes },
+			new:  func() Effect { return &partition{shape: &s} },
+		})
+	}
+	return all
+}
+
+func (f *partition) Kind() string { return "partition shape=" + f.shape.name }
+
+func (f *partition) Fields() []field.Field {
+	takes := strings.Fields(f.shape.takes)
+	return slices.DeleteFunc([]field.Field{
+		nodeAim(&f.who, aimAny),
+		field.OneOf("is", &f.sense, senses, mute),
+		field.Yes("clients", &f.clients),
+		field.Count("pairs", &f.pairs, 1, 8, 1),
+		field.Duration("every", &f.every, 5*time.Millisecond, time.Minute, f.shape.every),
+	}, func(one field.Field) bool { return !slices.Contains(takes, one.Name) })
+}
+
+func (f *partition) begin(in *Injection) error { return f.shape.begin(f, in) }
 
 // network is the family of network faults.
 const network = "network"
 
 func severalNodes(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) > 1 }
 
-// linger says which side of a partition the clients can reach.
-type linger uint8
-
-const (
-	// clientsFree reach every node.
-	clientsFree linger = 1
-	// clientsDivided reach the nodes of one side, drawn for each client.
-	clientsDivided linger = 2
-)
-
-var companies = []string{clientsFree: "free", clientsDivided: "divided"}
-
-// apart cuts two groups of nodes from each other, and divides the clients if clients says so.
-func (in *Injection) apart(some, others []string, clients linger) {
+// apart cuts two groups of processes from each other.
+func (in *Injection) apart(some, others []string) {
 	for _, a := range some {
 		for _, b := range others {
 			in.part(a, b)
 		}
 	}
-	if clients != clientsDivided {
+}
+
+// divide cuts two groups of nodes from each other. If clients take part, each of them reaches only one of the groups.
+func (f *partition) divide(in *Injection, some, others []string) {
+	in.apart(some, others)
+	if !f.clients {
 		return
 	}
 	for _, c := range in.clients() {
-		for _, far := range random.Pick(in.chance, some, others) {
-			in.part(c, far)
-		}
+		in.apart([]string{c}, random.Pick(in.chance, some, others))
 	}
 }
 
-type split struct {
-	clients linger
+// far returns the processes from which a single node is cut off.
+func (f *partition) far(in *Injection) []string {
+	if f.clients {
+		return in.everybody()
+	}
+	return in.members()
 }
 
-func (*split) Kind() string { return "split" }
-func (f *split) Fields() []field.Field {
-	return []field.Field{field.OneOf("clients", &f.clients, companies, clientsFree)}
-}
-
-func (f *split) begin(in *Injection) error {
+func (f *partition) split(in *Injection) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 2 {
 		return errNobody
@@ -131,46 +154,16 @@ func (f *split) begin(in *Injection) error {
 	half = max(half, 1)
 	in.affects(all[:half]...)
 	in.detail("%s | %s", joined(all[:half]), joined(all[half:]))
-	in.apart(all[:half], all[half:], f.clients)
+	f.divide(in, all[:half], all[half:])
 	return nil
 }
 
-type isolate struct {
-	who     string
-	clients bool
+func (f *partition) isolate(in *Injection) error {
+	return in.one(f.who, in.members(), func(one string) { in.apart([]string{one}, f.far(in)) })
 }
 
-func (*isolate) Kind() string { return "isolate" }
-func (f *isolate) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.Yes("clients", &f.clients)}
-}
-
-func (f *isolate) begin(in *Injection) error {
-	return in.one(f.who, in.members(), func(one string) { in.shutIn(one, f.clients) })
-}
-
-// shutIn cuts a node from all other nodes, and from the clients if clients is true.
-func (in *Injection) shutIn(node string, clients bool) {
-	from := in.members()
-	if clients {
-		from = in.everybody()
-	}
-	for _, other := range from {
-		in.part(node, other)
-	}
-}
-
-type isolateLeader struct {
-	clients bool
-}
-
-func (*isolateLeader) Kind() string { return "isolate-leader" }
-func (f *isolateLeader) Fields() []field.Field {
-	return []field.Field{field.Yes("clients", &f.clients)}
-}
-
-func (f *isolateLeader) begin(in *Injection) error {
-	return in.one(aimLeader, in.members(), func(one string) { in.shutIn(one, f.clients) })
+func (f *partition) isolateLeader(in *Injection) error {
+	return in.one(aimLeader, in.members(), func(one string) { in.apart([]string{one}, f.far(in)) })
 }
 
 // sense is the direction in which a node is cut off.
@@ -185,53 +178,26 @@ const (
 
 var senses = []string{mute: "mute", deaf: "deaf"}
 
-type oneWay struct {
-	who     string
-	sense   sense
-	clients bool
-}
-
-func (*oneWay) Kind() string { return "one-way" }
-func (f *oneWay) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.OneOf("is", &f.sense, senses, mute), field.Yes("clients", &f.clients)}
-}
-
-func (f *oneWay) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.members())
-	if err != nil {
-		return err
-	}
-	from := in.members()
-	if f.clients {
-		from = in.everybody()
-	}
-	for _, other := range from {
-		if f.sense == mute {
-			in.cut(one, other)
-		} else {
-			in.cut(other, one)
+func (f *partition) oneWay(in *Injection) error {
+	return in.one(f.who, in.members(), func(one string) {
+		for _, other := range f.far(in) {
+			if f.sense == mute {
+				in.cut(one, other)
+			} else {
+				in.cut(other, one)
+			}
 		}
-	}
-	return nil
+	})
 }
 
 // muteCatchingUp makes leaders resend entries that have arrived.
-type muteCatchingUp struct{ every time.Duration }
-
-func (*muteCatchingUp) Kind() string { return "mute-catching-up" }
-func (f *muteCatchingUp) Fields() []field.Field {
-	return []field.Field{field.Duration("every", &f.every, 5*time.Millisecond, 5*time.Second, 100*time.Millisecond)}
-}
-
-func (f *muteCatchingUp) begin(in *Injection) error {
+func (f *partition) muteCatchingUp(in *Injection) error {
 	one, err := in.aim(aimFollower, in.alive())
 	if err != nil {
 		return err
 	}
 	others := slices.DeleteFunc(in.members(), func(name string) bool { return name == one })
-	for _, other := range others {
-		in.part(one, other)
-	}
+	in.apart([]string{one}, others)
 	in.after(in.lasts/2, func() {
 		for _, other := range others {
 			in.rejoin(one, other)
@@ -252,16 +218,7 @@ func (f *muteCatchingUp) begin(in *Injection) error {
 	return nil
 }
 
-type partial struct {
-	pairs int
-}
-
-func (*partial) Kind() string { return "partial" }
-func (f *partial) Fields() []field.Field {
-	return []field.Field{field.Count("pairs", &f.pairs, 1, 8, 1)}
-}
-
-func (f *partial) begin(in *Injection) error {
+func (f *partition) partial(in *Injection) error {
 	all := in.members()
 	if len(all) < 2 {
 		return errNobody
@@ -274,16 +231,7 @@ func (f *partial) begin(in *Injection) error {
 	return nil
 }
 
-type bridge struct {
-	clients linger
-}
-
-func (*bridge) Kind() string { return "bridge" }
-func (f *bridge) Fields() []field.Field {
-	return []field.Field{field.OneOf("clients", &f.clients, companies, clientsFree)}
-}
-
-func (f *bridge) begin(in *Injection) error {
+func (f *partition) bridge(in *Injection) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 3 {
 		return errNobody
@@ -291,16 +239,11 @@ func (f *bridge) begin(in *Injection) error {
 	half := 1 + (len(all)-1)/2
 	in.affects(all[0])
 	in.detail("%s | %s | %s", joined(all[1:half]), all[0], joined(all[half:]))
-	in.apart(all[1:half], all[half:], f.clients)
+	f.divide(in, all[1:half], all[half:])
 	return nil
 }
 
-type ring struct{}
-
-func (*ring) Kind() string          { return "ring" }
-func (*ring) Fields() []field.Field { return nil }
-
-func (*ring) begin(in *Injection) error {
+func (*partition) ring(in *Injection) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 4 {
 		return errNobody
@@ -316,43 +259,28 @@ func (*ring) begin(in *Injection) error {
 	return nil
 }
 
-type flap struct {
-	who   string
-	every time.Duration
+func (f *partition) flap(in *Injection) error {
+	return in.one(f.who, in.members(), func(one string) { in.flap(one, f.every) })
 }
 
-func (*flap) Kind() string { return "flap" }
-func (f *flap) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.Duration("every", &f.every, 20*time.Millisecond, time.Minute, 500*time.Millisecond)}
-}
-
-func (f *flap) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.members())
-	if err != nil {
-		return err
-	}
+// flap cuts and restores the links between a process and all nodes repeatedly.
+func (in *Injection) flap(name string, every time.Duration) {
 	cut := false
 	turn := func() {
 		cut = !cut
-		for _, other := range in.members() {
+		for _, node := range in.members() {
 			if cut {
-				in.part(one, other)
+				in.part(name, node)
 			} else {
-				in.rejoin(one, other)
+				in.rejoin(name, node)
 			}
 		}
 	}
 	turn()
-	in.every(f.every, turn)
-	return nil
+	in.every(every, turn)
 }
 
-type swizzle struct{}
-
-func (*swizzle) Kind() string          { return "swizzle" }
-func (*swizzle) Fields() []field.Field { return nil }
-
-func (*swizzle) begin(in *Injection) error {
+func (*partition) swizzle(in *Injection) error {
 	all := in.members()
 	if len(all) < 2 {
 		return errNobody
@@ -362,12 +290,9 @@ func (*swizzle) begin(in *Injection) error {
 	in.affects(going...)
 	// All nodes are cut off by the middle of the fault, and connected again by its end.
 	step := in.lasts / time.Duration(2*len(going)+1)
-	for i, one := range going {
-		if i == 0 {
-			in.shutIn(one, true)
-			continue
-		}
-		in.after(step*time.Duration(i), func() { in.shutIn(one, true) })
+	in.apart(going[:1], in.everybody())
+	for i := 1; i < len(going); i++ {
+		in.after(step*time.Duration(i), func() { in.apart(going[i:i+1], in.everybody()) })
 	}
 	in.detail("%s, then %s", joined(going), joined(coming))
 	away := slices.Clone(going)
@@ -384,21 +309,12 @@ func (*swizzle) begin(in *Injection) error {
 	return nil
 }
 
-type blackout struct{}
-
-func (*blackout) Kind() string          { return "blackout" }
-func (*blackout) Fields() []field.Field { return nil }
-
-func (*blackout) begin(in *Injection) error {
+func (*partition) blackout(in *Injection) error {
 	all := in.everybody()
 	if len(all) < 2 {
 		return errNobody
 	}
 	in.affects(all...)
-	for i, a := range all {
-		for _, b := range all[:i] {
-			in.part(a, b)
-		}
-	}
+	in.apart(all, all)
 	return nil
 }

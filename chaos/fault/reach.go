@@ -78,14 +78,7 @@ func (*clientCutOff) Kind() string            { return "client-cut-off" }
 func (f *clientCutOff) Fields() []field.Field { return []field.Field{clientAim("client", &f.client)} }
 
 func (f *clientCutOff) begin(in *Injection) error {
-	client, err := in.aim(f.client, in.clients())
-	if err != nil {
-		return err
-	}
-	for _, node := range in.members() {
-		in.part(client, node)
-	}
-	return nil
+	return in.one(f.client, in.clients(), func(client string) { in.apart([]string{client}, in.members()) })
 }
 
 type clientOneNode struct{ client, who string }
@@ -148,11 +141,7 @@ func (*clientsCutOff) begin(in *Injection) error {
 		return errNobody
 	}
 	in.affects(clients...)
-	for _, client := range clients {
-		for _, node := range in.members() {
-			in.part(client, node)
-		}
-	}
+	in.apart(clients, in.members())
 	return nil
 }
 
@@ -170,24 +159,7 @@ func (f *clientFlap) Fields() []field.Field {
 }
 
 func (f *clientFlap) begin(in *Injection) error {
-	client, err := in.aim(f.client, in.clients())
-	if err != nil {
-		return err
-	}
-	cut := false
-	turn := func() {
-		cut = !cut
-		for _, node := range in.members() {
-			if cut {
-				in.part(client, node)
-			} else {
-				in.rejoin(client, node)
-			}
-		}
-	}
-	turn()
-	in.every(f.every, turn)
-	return nil
+	return in.one(f.client, in.clients(), func(client string) { in.flap(client, f.every) })
 }
 
 type slowClient struct {

@@ -68,7 +68,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.damage(), "it heals: %v", target.log)
-	if kind.Least > 0 && kind.Family != "membership" && kind.Name != "drop-connections" && kind.Name != "swizzle" && kind.Name != "rights" {
+	if kind.Least > 0 && kind.Family != "membership" && !kind.Among([]string{"drop-connections", "shape=swizzle", "rights"}) {
 		assert.NotEmpty(t, during[0], "there is something to see while it lasts")
 	}
 }

@@ -41,7 +41,7 @@ func TestPairingIsNoticed(t *testing.T) {
 		bubble(t, func() {
 			target = newFake(plan.DefaultSettings(), 1)
 			n := New(plan.Plan{Settings: plan.DefaultSettings(), Faults: []plan.Fault{
-				{ID: 1, At: time.Second, For: time.Second, What: fault.New("isolate")},
+				{ID: 1, At: time.Second, For: time.Second, What: fault.New("partition shape=isolate")},
 			}}, c.target(target), recorder(func(history.Event) {}))
 			assert.NoError(t, n.Play(context.Background()))
 		})

@@ -48,8 +48,8 @@ func TestOverlappingFaultsAreLetGoTogether(t *testing.T) {
 	target, news := played(t, `
 		plan 2
 		set duration=20s
-		fault 1 at=1s for=5s isolate who=n2
-		fault 2 at=2s for=10s isolate who=n2
+		fault 1 at=1s for=5s partition shape=isolate who=n2
+		fault 2 at=2s for=10s partition shape=isolate who=n2
 		fault 3 at=3s for=2s crash who=n3
 		fault 4 at=4s for=4s slow-disk who=n1 by=1s
 		fault 5 at=5s for=5s slow-disk who=n1 by=2s
@@ -85,9 +85,9 @@ func TestAimsAreResolvedWhenTheFaultBegins(t *testing.T) {
 	_, news := played(t, `
 		plan 2
 		set duration=20s
-		fault 1 at=1s for=1s isolate-leader clients=yes
+		fault 1 at=1s for=1s partition shape=isolate-leader clients=yes
 		fault 2 at=3s transfer who=n3
-		fault 3 at=5s for=1s isolate-leader
+		fault 3 at=5s for=1s partition shape=isolate-leader
 		fault 4 at=7s for=1s crash who=follower
 	`, nil, nil)
 	injected := map[uint64][]string{}
@@ -125,7 +125,7 @@ func TestCoreIsHealedAndTheRestStays(t *testing.T) {
 		set duration=20s
 		set voters=5
 		set core-clients=1
-		fault 1 at=10s for=1h blackout
+		fault 1 at=10s for=1h partition shape=blackout
 		fault 2 at=11s for=1h crash-all
 		fault 3 at=12s for=1h client-pause client=c1
 		fault 4 at=13s for=1h node-clock-rate who=n1 rate=+1%

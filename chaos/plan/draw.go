@@ -23,8 +23,8 @@ type Limits struct {
 	Can fault.Capabilities
 	// Network forces a simulation depth. With 0, the network carries streams.
 	Network NetworkDepth
-	// Kinds are the kinds of faults to draw from; nil means all. If Kinds is set, the plan contains
-	// each of them that is possible.
+	// Kinds are the kinds of faults to draw from, as fault.Kind.Among selects them; nil means all. If Kinds is set, the
+	// plan contains each of them that is possible.
 	Kinds []string
 	// Calm draws no faults at all.
 	Calm bool

@@ -62,7 +62,7 @@ func (d *drawing) kinds(r *rand.Rand) []fault.Kind {
 	var present []ranked
 	for _, k := range fault.Kinds() {
 		rank := random.Mix(d.seed ^ hash(k.Name))
-		forced := slices.Contains(d.limits.Kinds, k.Name)
+		forced := k.Among(d.limits.Kinds)
 		switch {
 		case !d.limits.Can.Has(k.Needs) || !k.Possible(cluster):
 		case len(d.limits.Kinds) > 0 && !forced:

@@ -29,7 +29,7 @@ const (
 )
 
 // singleFailures are the failures of which none may cost a client much time.
-var singleFailures = []string{"isolate-leader", "crash-leader", "pause-leader", "isolate", "crash", "pause"}
+var singleFailures = []string{"partition shape=isolate-leader", "crash-leader", "pause-leader", "partition shape=isolate", "crash", "pause"}
 
 // load draws as many operations as a healthy cluster can take, on private locks and on some that a
 // few workers share.

@@ -273,7 +273,7 @@ func TestFailoverLosesWholeMachinesOneAtATime(t *testing.T) {
 	for _, f := range p.Faults {
 		assert.Greater(t, f.At, until+time.Second, "fault %d begins before the cluster has recovered", f.ID)
 		until = f.At + f.For
-		if f.What.Kind() == "isolate-leader" || f.What.Kind() == "isolate" {
+		if strings.HasPrefix(f.Kind(), "partition") {
 			assert.Contains(t, p.String(), fmt.Sprintf("fault %d at=%v for=%v %s clients=yes", f.ID, f.At, f.For, f.What.Kind()))
 			machines++
 		}

@@ -265,6 +265,9 @@ func (in *reader) readFault() error {
 		return err
 	}
 	word := in.next()
+	if slices.ContainsFunc(kindNames(), func(name string) bool { return strings.HasPrefix(name, word+" ") }) {
+		word = strings.TrimSpace(word + " " + in.next())
+	}
 	if f.What = fault.New(word); f.What == nil {
 		return in.fail(word, "no kind of fault is called so%s", field.Near(word, kindNames()))
 	}

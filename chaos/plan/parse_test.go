@@ -25,7 +25,7 @@ func TestParse(t *testing.T) {
 		worker c1/w1 rounds=0
 		step c1/w1 release all=yes
 		step c2/w3 open ttl=3s grace=smallest
-		fault 3 at=12s for=4s isolate-leader clients=yes
+		fault 3 at=12s for=4s partition shape=isolate-leader clients=yes
 		fault 1 at=2s crash
 	`)
 	require.NoError(t, err)
@@ -44,7 +44,7 @@ func TestParse(t *testing.T) {
 		{Client: "c2", Name: "w3", Rounds: 1, Steps: []Step{{Do: &OpenSession{TTL: 3 * time.Second, Grace: GraceSmallest}}}},
 	}, p.Workers)
 	assert.Equal(t, []Fault{
-		{ID: 3, At: 12 * time.Second, For: 4 * time.Second, What: effect(t, "isolate-leader", "clients=yes")},
+		{ID: 3, At: 12 * time.Second, For: 4 * time.Second, What: effect(t, "partition shape=isolate-leader", "clients=yes")},
 		{ID: 1, At: 2 * time.Second, For: 100 * time.Millisecond, What: effect(t, "crash", "who=any", "unsynced=kept")},
 	}, p.Faults)
 	assert.Equal(t, []string{"c1", "c2"}, p.Clients())
@@ -81,10 +81,12 @@ func TestParseErrorsSayWhereAndWhatWasMeant(t *testing.T) {
 		"a step's value":      {"plan 2\nstep c1/w1 acquire paht=/a", `line 2: "paht": no such value here; there are path, mode, permits, of, priority, wait, hold, delay, persistent, patience, through, owner, again, keep, act, validate, become, become-wait, writes, yield, end; did you mean "path"?`},
 		"a path":              {"plan 2\nstep c1/w1 acquire path=a", `"a" is no path`},
 		"a worker":            {"plan 2\nstep w1 idle", `line 2: "w1": a worker is named as c1/w2`},
-		"a kind of fault":     {"plan 2\nfault 1 isolate-leeder", `line 2: "isolate-leeder": no kind of fault is called so; did you mean "isolate-leader"?`},
+		"a kind of fault":     {"plan 2\nfault 1 pause-leeder", `line 2: "pause-leeder": no kind of fault is called so; did you mean "pause-leader"?`},
+		"a shape":             {"plan 2\nfault 1 partition shape=rong", `did you mean "partition shape=ring"?`},
+		"a value of a shape":  {"plan 2\nfault 1 partition shape=ring who=n2", `"who": no such value here`},
 		"a fault's number":    {"plan 2\nfault crash", `line 2: "crash": a fault has a number from 1`},
 		"a fault twice":       {"plan 2\nfault 1 crash\nfault 1 stop", `line 3: "1": stood in line 2 already`},
-		"a fault too short":   {"plan 2\nfault 1 for=1ms swizzle", `line 2: "for=1ms": swizzle lasts at least 1s`},
+		"a fault too short":   {"plan 2\nfault 1 for=1ms partition shape=swizzle", `line 2: "for=1ms": partition shape=swizzle lasts at least 1s`},
 		"a length of time":    {"plan 2\nfault 1 at=soon crash", `line 2: "at=soon": "soon" is not a length of time such as 250ms`},
 		"too much":            {"plan 2\nfault 1 crash now", `line 2: "now": nothing more is expected here`},
 		"a value twice":       {"plan 2\nfault 1 at=1s at=2s crash", `line 2: "at": stands twice in the line`},
@@ -92,7 +94,7 @@ func TestParseErrorsSayWhereAndWhatWasMeant(t *testing.T) {
 		"a rate":              {"plan 2\nclock n1 rate=fast", `"fast" is not a rate such as +1% or -0.25%`},
 		"nothing":             {"", `the first line must be "plan 2"`},
 		"a line that is long": {"plan 2\n" + strings.Repeat("x", 5000), "after line 1"},
-		"a flag":              {"plan 2\nfault 1 isolate clients=maybe", `"maybe" is neither yes nor no`},
+		"a flag":              {"plan 2\nfault 1 partition shape=isolate clients=maybe", `"maybe" is neither yes nor no`},
 		"an aim":              {"plan 2\nfault 1 crash who=boss", `"boss" is none of leader, follower, any, nor a node such as n1`},
 	} {
 		t.Run(name, func(t *testing.T) {

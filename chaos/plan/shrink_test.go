@@ -63,8 +63,8 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 		worker c1/w1 rounds=0
 		step c1/w1 think=317ms acquire path=/x/y keep=4.3s hold=2.3s again=3 validate=yes end=abandon
 		step c1/w1 think=20ms idle
-		fault 3 at=17.3s for=9.1s isolate-leader clients=yes
-		fault 4 at=1s for=1s blackout
+		fault 3 at=17.3s for=9.1s partition shape=isolate-leader clients=yes
+		fault 4 at=1s for=1s partition shape=blackout
 	`)
 	require.NoError(t, err)
 	small := Shrink(t.Context(), p, func(_ context.Context, p Plan) bool {
@@ -76,7 +76,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 			}
 		}
 		for _, f := range p.Faults {
-			isolated = isolated || f.Kind() == "isolate-leader" && f.For >= 2*time.Second
+			isolated = isolated || f.Kind() == "partition shape=isolate-leader" && f.For >= 2*time.Second
 		}
 		return holds && isolated && p.Clock("c1").Rate < -1000
 	}, Budget{Runs: 2000})
@@ -97,7 +97,7 @@ func TestShrinkSimplifiesValues(t *testing.T) {
 	assert.Equal(t, 3, f.ID, "a fault keeps its number")
 	assert.Zero(t, f.At)
 	assert.Less(t, f.For, 3*time.Second)
-	assert.Equal(t, effect(t, "isolate-leader"), f.What)
+	assert.Equal(t, effect(t, "partition shape=isolate-leader"), f.What)
 }
 
 func TestShrinkKeepsItsBudget(t *testing.T) {

@@ -24,7 +24,7 @@ const (
 
 // always lists the kinds that every drawn plan contains: the leader is killed, paused, cut off and
 // slowed.
-var always = []string{"crash-leader", "pause-leader", "isolate-leader", "slow-link"}
+var always = []string{"crash-leader", "pause-leader", "partition shape=isolate-leader", "slow-link"}
 
 // Draw draws a plan for real processes: equal seeds and durations give equal plans.
 func Draw(seed uint64, duration time.Duration) plan.Plan {

@@ -46,7 +46,8 @@ type kind struct {
 
 func (a *app) kindsCommand() *cobra.Command {
 	return a.list("kinds", "List the kinds of faults",
-		`Lists the kinds of faults that can occur in a run, by the names used in plans and with --kinds.
+		`Lists the kinds of faults that can occur in a run, by the names used in plans. --kinds takes any
+word of a name: "partition" selects all shapes, and "shape=ring" one of them.
 LEAST is the minimum duration of such a fault. With -o json, "needs" is what a target must be
 able to do.`,
 		func(w *tabwriter.Writer) {

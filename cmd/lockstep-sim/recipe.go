@@ -119,9 +119,10 @@ func scenes() []string {
 func kindNames() []string {
 	var names []string
 	for _, k := range fault.Kinds() {
-		names = append(names, k.Name)
+		names = append(names, strings.Fields(k.Name)...)
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func mutantNames() []string {

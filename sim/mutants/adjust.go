@@ -141,8 +141,8 @@ func shortLeaderships(p *plan.Plan) {
 // deafLeaders makes leaders lose their leadership while their latest entries have reached other
 // nodes but are not yet acknowledged.
 var deafLeaders = with(
-	"at=3s for=2500ms one-way who=leader is=deaf", "at=8s for=2500ms one-way who=leader is=deaf",
-	"at=13s for=2500ms one-way who=leader is=deaf", "at=18s for=2500ms one-way who=leader is=deaf",
+	"at=3s for=2500ms partition shape=one-way who=leader is=deaf", "at=8s for=2500ms partition shape=one-way who=leader is=deaf",
+	"at=13s for=2500ms partition shape=one-way who=leader is=deaf", "at=18s for=2500ms partition shape=one-way who=leader is=deaf",
 )
 
 // frozenLeaders pauses leaders for longer than an election takes, but for less time than clients

@@ -42,7 +42,7 @@ var hints = map[string]hint{
 	"late-request-executed":          {limits: kinds("client-flap", "slow-client", "slow-way"), adjust: all(hot, impatient)},
 	"old-incarnation-accepted":       {limits: kinds("usurp", "usurp-frozen", "hand-over"), adjust: busy},
 	"no-ticks":                       {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: all(hot, held)},
-	"log-clock-from-last-leadership": {limits: kinds("transfers", "isolate-leader"), adjust: held},
+	"log-clock-from-last-leadership": {limits: kinds("transfers", "shape=isolate-leader"), adjust: held},
 	"uncertain-entry-reported-lost":  {limits: kinds("jitter"), adjust: all(hot, impatient, deafLeaders)},
 	"staleness-from-answer":          {limits: kinds("slow-link", "slow-way", "jitter"), adjust: reading(stale)},
 	"staleness-by-wall-clock":        {limits: kinds("node-wall-back", "wall-chaos"), adjust: reading(stale)},

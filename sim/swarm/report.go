@@ -148,7 +148,7 @@ func (r *Report) addKinds(j *judge.Judged, cfg Config) {
 // couldDraw reports whether a kind could have been among the faults of a plan.
 func (r Recipe) couldDraw(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
-	chosen := len(l.Kinds) == 0 || slices.Contains(l.Kinds, k.Name)
+	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
 	able := capabilities(p.Settings.Network).Has(k.Needs)
 	return r.mixed() && !l.Calm && chosen && able && k.Possible(p.Cluster())
 }

@@ -241,7 +241,7 @@ func TestShrinkingKeepsTheClass(t *testing.T) {
 		}
 		fails(j, judge.Liveness, catalog.LIVE, "stuck")
 	})
-	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "split", "isolate", "pause"}}}.Draw(1)
+	p := Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=split", "shape=isolate", "pause"}}}.Draw(1)
 	require.Greater(t, len(p.Faults), 3)
 	small := Shrink(t.Context(), w.play, p, Class{Verdict: judge.Safety, Oracle: catalog.WIT}, judge.Options{}, plan.Budget{Runs: 3000})
 	assert.Len(t, small.Faults, 4)
@@ -275,6 +275,7 @@ func TestGates(t *testing.T) {
 		want  string
 	}{
 		{"a fault that never fires", chance, 230, never("pause-leader"), "the fault pause-leader never fired"},
+		{"a shape that never fires", chance, 230, never("partition shape=blackout"), "the fault partition shape=blackout never fired"},
 		{"few seeds prove nothing", chance, 20, never("pause-leader"), ""},
 		{"no expiries", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Expiries = 0 }, "no session expired"},
 		{"few grants", chance, 10, func(j *judge.Judged, _ int) { j.Counts.Grants = 2 }, "20 grants together"},
