@@ -1,6 +1,7 @@
 package fault
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -45,7 +46,7 @@ func checkClientAim(s string) error {
 
 // aim resolves an aim to one of the given nodes.
 func (in *Injection) aim(at string, among []string) (string, error) {
-	leader := in.target.Leader()
+	leader := cmp.Or(in.leader, in.target.Leader())
 	switch at {
 	case aimLeader:
 		among = slices.DeleteFunc(among, func(name string) bool { return name != leader })

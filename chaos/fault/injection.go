@@ -24,6 +24,8 @@ type Injection struct {
 	target  Target
 	// chance is the fault's own random stream.
 	chance *rand.Rand
+	// leader is the node that led at the event at which the fault begins, or "". It counts only while the fault begins.
+	leader string
 	healed bool
 	// When the fault heals, Heal calls healing, undo and settling in this order. undo reverts the
 	// fault's actions.

@@ -35,6 +35,8 @@ type Kind struct {
 	Least time.Duration
 	// Lasts says how long a drawn fault lasts.
 	Lasts Span
+	// On is the event at which a drawn fault begins, or 0 if it begins at a time.
+	On Event
 
 	// when reports whether the fault can have an effect in a cluster; nil means always.
 	when func(Cluster) bool
@@ -73,26 +75,35 @@ func (k Kind) Among(names []string) bool {
 	return slices.ContainsFunc(append(strings.Fields(k.Name), k.Name), func(word string) bool { return slices.Contains(names, word) })
 }
 
-// Kinds returns all kinds of faults, grouped by family.
+// Kinds returns all kinds of faults. The pairs of an event and a fault come last.
 func Kinds() []Kind { return slices.Clone(kinds) }
 
-var kinds = slices.Concat(
+var kinds = withEvents(slices.Concat(
 	partitionKinds(), linkKinds, reachKinds, processKinds, diskKinds, clockKinds,
-	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds,
-)
+	memberKinds, restoreKinds, successorKinds, identityKinds, clientKinds, rightsKinds, deposeKinds,
+))
+
+// named returns the kind with that name, or false.
+func named(all []Kind, name string) (Kind, bool) {
+	for _, k := range all {
+		if k.Name == name {
+			return k, true
+		}
+	}
+	return Kind{}, false
+}
 
 // New returns a new fault of a kind with default parameters, or nil if the kind is unknown.
 func New(kind string) Effect {
-	for _, k := range kinds {
-		if k.Name == kind {
-			e := k.new()
-			for _, f := range e.Fields() {
-				f.Reset()
-			}
-			return e
-		}
+	k, known := named(kinds, kind)
+	if !known {
+		return nil
 	}
-	return nil
+	e := k.new()
+	for _, f := range e.Fields() {
+		f.Reset()
+	}
+	return e
 }
 
 // RateOf returns the clock rate that a fault gives a process, or 0 if it changes none.
@@ -108,6 +119,6 @@ func RateOf(e Effect) Rate {
 
 // KindOf returns the kind of a fault.
 func KindOf(e Effect) Kind {
-	name := e.Kind()
-	return kinds[slices.IndexFunc(kinds, func(k Kind) bool { return k.Name == name })]
+	k, _ := named(kinds, e.Kind()) // every effect is listed
+	return k
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestKindsAreWellKept(t *testing.T) {
@@ -18,8 +19,8 @@ func TestKindsAreWellKept(t *testing.T) {
 		assert.NotEmpty(t, k.Does, k.Name)
 		assert.NotEmpty(t, k.Heals, k.Name)
 		assert.NotZero(t, k.Needs, k.Name)
-		assert.Equal(t, k.Name, k.new().Kind())
-		assert.Regexp(t, `^[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
+		assert.Equal(t, k.Name, k.On.Begins(k.new().Kind()))
+		assert.Regexp(t, `^(on=[a-z-]+ )?[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
 	}
 	for _, family := range []string{"network", "process", "disk", "clock", "membership", "client"} {
 		assert.GreaterOrEqual(t, families[family], 7, family)
@@ -34,4 +35,13 @@ func TestKindsAreSelectedByTheirWords(t *testing.T) {
 	assert.Equal(t, 1, selected("shape=isolate"))
 	assert.Equal(t, 1, selected("partition shape=isolate"))
 	assert.Equal(t, 1, selected("crash"))
+	assert.Equal(t, 3, selected("on=elected"))
+}
+
+func TestEveryCauseIsAKind(t *testing.T) {
+	require.Len(t, events, len(eventNames))
+	for e, about := range events {
+		_, known := Event(e).Cause()
+		assert.Equal(t, about.cause != "", known, Event(e))
+	}
 }

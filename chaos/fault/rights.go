@@ -3,7 +3,6 @@ package fault
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
@@ -87,11 +86,7 @@ func (f *rights) Fields() []field.Field {
 }
 
 // bound is a quota; 0 means none.
-func bound(name string, at *int) field.Field {
-	return field.Number[int]{
-		At: at, Least: 0, Most: 1000, Low: 0, High: 12, Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number",
-	}.Named(name)
-}
+func bound(name string, at *int) field.Field { return field.Few(name, at, 1000, 12) }
 
 func checkLock(path string) error {
 	if path != "/" && (!strings.HasPrefix(path, "/") || strings.HasSuffix(path, "/") || strings.ContainsAny(path, " #")) {

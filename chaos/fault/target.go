@@ -252,7 +252,7 @@ const (
 )
 
 // Capabilities is a set of actions that a target supports.
-type Capabilities uint32
+type Capabilities uint64
 
 // The capabilities.
 const (
@@ -318,6 +318,8 @@ const (
 	CanGovern
 	// CanLie: Intrude with a Stranger that lies.
 	CanLie
+	// CanReport: the target reports each Event to its nemesis.
+	CanReport
 
 	lastCapability
 )
@@ -329,7 +331,7 @@ var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",
 	"slow-disk", "stall-disk", "fail-disk", "fill-disk", "rot", "skew-nodes", "skew-clients", "jump",
 	"change-members", "transfer", "snapshot", "crash-clients", "tell", "preempt",
-	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie",
+	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events",
 }
 
 // Has reports whether the set contains all of others.

@@ -126,6 +126,11 @@ func Count(name string, at *int, least, most, fallback int) Field {
 	}.Named(name)
 }
 
+// Few returns the field of an integer from 0 to most whose default is 0. Likely draws up to high.
+func Few(name string, at *int, most, high int) Field {
+	return Number[int]{At: at, Most: most, High: high, Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number"}.Named(name)
+}
+
 // Share returns the field of a fraction in millionths.
 func Share(name string, at *int, least, most, fallback int) Field {
 	return Number[int]{

@@ -39,7 +39,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 	t.Helper()
 	settings := roomy()
 	target := newFake(settings, 3)
-	one := plan.Fault{ID: 7, At: 5 * time.Second, For: max(kind.Least, 10*time.Second), What: fault.New(kind.Name)}
+	one := plan.Fault{ID: 7, At: 5 * time.Second, On: kind.On, For: max(kind.Least, 10*time.Second), What: fault.New(kind.Name)}
 	cluster := plan.Plan{Settings: settings}.Cluster()
 	cluster.Clients = []string{"c1", "c2", "c3"}
 	require.True(t, kind.Possible(cluster))
@@ -49,6 +49,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 		news = append(news, e.(history.Fault))
 		during = append(during, strings.Join(target.damage(), "; "))
 	}))
+	report(n, 0, 0, 0, 0, 0, kind.On)
 	require.NoError(t, n.Play(context.Background()))
 	core, err := n.Heal(context.Background())
 	require.NoError(t, err)
@@ -81,7 +82,7 @@ func TestKindsNeedWhatTheyUse(t *testing.T) {
 			target := newFake(roomy(), 3)
 			target.can = 0
 			n := New(plan.Plan{Settings: roomy(), Faults: []plan.Fault{
-				{ID: 1, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
+				{ID: 1, On: kind.On, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) { t.Error("it fired") }))
 			require.NoError(t, n.Play(context.Background()))
 			assert.False(t, target.touched())
@@ -100,7 +101,7 @@ func TestNobodyToAffect(t *testing.T) {
 			target := newFake(settings, 0)
 			target.nodes["n1"].Running = false
 			n := New(plan.Plan{Settings: settings, Faults: []plan.Fault{
-				{ID: 1, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
+				{ID: 1, On: kind.On, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) {}))
 			require.NoError(t, n.Play(context.Background()))
 			tally := n.Tallies()[0]

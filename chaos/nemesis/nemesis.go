@@ -3,6 +3,7 @@ package nemesis
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ type Nemesis struct {
 	record  history.Recorder
 
 	timeline timeline
+	events   events
 	// begun is the true time at which the safety phase began.
 	begun  time.Duration
 	active []active
@@ -39,7 +41,7 @@ type active struct {
 type Tally struct {
 	Kind string
 	// Planned counts the faults within the safety phase, and Fired those that took effect. Missed
-	// ones found no process to affect; Unable ones lacked a capability of the target.
+	// ones found no process to affect, or waited for their event in vain; Unable ones lacked a capability of the target.
 	Planned, Fired, Missed, Unable int
 }
 
@@ -62,24 +64,29 @@ func (n *Nemesis) Play(ctx context.Context) error {
 	end := n.plan.Settings.Duration
 	for _, f := range n.plan.Faults {
 		if f.At < end {
-			n.timeline.put(f.At, func() { n.begin(f) })
+			n.timeline.put(f.At, func() { n.arm(f) })
 		}
 	}
 	n.timeline.put(n.plan.Settings.RestartAfter, n.look)
 	for {
-		at, more := n.timeline.next()
-		if !more || at >= end {
-			break
-		}
-		if err := n.target.Wait(ctx, n.begun+at); err != nil {
+		at := n.timeline.next() // the next look is always there
+		due, err := n.events.wait(ctx, n.target, n.begun+min(at, end))
+		switch {
+		case err != nil:
 			return err
+		case len(due) > 0:
+			for _, f := range due {
+				n.timeline.put(n.now()+f.Delay, func() { n.begin(f.Fault, f.leader) })
+			}
+		case at >= end:
+			return nil
+		default:
+			n.timeline.take()()
 		}
-		n.timeline.take()()
 		if err := n.broken(); err != nil {
 			return err
 		}
 	}
-	return n.target.Wait(ctx, n.begun+end)
 }
 
 func (n *Nemesis) broken() error {
@@ -89,20 +96,30 @@ func (n *Nemesis) broken() error {
 	return nil
 }
 
-// begin starts a fault if there is a process to affect.
-func (n *Nemesis) begin(f plan.Fault) {
-	kind := fault.KindOf(f.What)
-	t := n.tallyOf(kind.Name)
+// arm begins a fault whose time has come, or lets it wait for its event.
+func (n *Nemesis) arm(f plan.Fault) {
+	t, can := n.tallyOf(f.Kind()), n.target.Capabilities()
 	t.Planned++
-	if !n.target.Capabilities().Has(kind.Needs) {
+	if !can.Has(fault.KindOf(f.What).Needs) || f.On != 0 && !can.Has(fault.CanReport) {
 		t.Unable++
 		return
 	}
-	in, begun := n.ongoing.Begin(f.ID, f.For, f.What, random.New(n.plan.Seed, random.ForAims, uint64(f.ID)))
-	if !begun {
-		t.Missed++
+	t.Missed++ // until it takes effect
+	if f.On != 0 {
+		n.events.await(f)
 		return
 	}
+	n.begin(f, "")
+}
+
+// begin starts a fault if there is a process to affect. leader is the node that led at the fault's event, or "".
+func (n *Nemesis) begin(f plan.Fault, leader string) {
+	in, begun := n.ongoing.Begin(f.ID, f.For, f.What, leader, random.New(n.plan.Seed, random.ForAims, uint64(f.ID)))
+	if !begun {
+		return
+	}
+	t := n.tallyOf(f.Kind())
+	t.Missed--
 	t.Fired++
 	a := active{f, in}
 	n.active = append(n.active, a)
@@ -201,13 +218,11 @@ func (n *Nemesis) Keep(ctx context.Context, core Core) error {
 	}
 }
 
-// Tallies returns the counts of each kind in the plan, in the order of Kinds.
+// Tallies returns the counts of each kind in the plan, ordered by name.
 func (n *Nemesis) Tallies() []Tally {
 	var all []Tally
-	for _, k := range fault.Kinds() {
-		if t := n.tally[k.Name]; t != nil {
-			all = append(all, *t)
-		}
+	for _, kind := range slices.Sorted(maps.Keys(n.tally)) {
+		all = append(all, *n.tally[kind])
 	}
 	return all
 }

@@ -14,6 +14,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/random"
 	"lockstep/linearizability/history"
 )
 
@@ -239,6 +240,11 @@ func playDrawn(t *testing.T, p plan.Plan) (o outcome) {
 				wrong("%+v", f)
 			}
 		}))
+		var events []fault.Event
+		for i := range uint64(p.Settings.Duration / time.Second) {
+			events = append(events, fault.Event(1+random.Mix(p.Seed+i)%uint64(fault.EventQuorumCheck)))
+		}
+		report(n, events...)
 		if err := n.Play(context.Background()); err != nil {
 			wrong("play: %v", err)
 		}

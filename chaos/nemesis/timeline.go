@@ -24,13 +24,8 @@ func (t *timeline) put(at time.Duration, do func()) {
 	heap.Push(&t.moments, moment{at, t.last, do})
 }
 
-// next returns when the earliest action is due, or false if the timeline is empty.
-func (t *timeline) next() (time.Duration, bool) {
-	if len(t.moments) == 0 {
-		return 0, false
-	}
-	return t.moments[0].at, true
-}
+// next returns when the earliest action is due. The timeline must not be empty.
+func (t *timeline) next() time.Duration { return t.moments[0].at }
 
 func (t *timeline) take() func() { return heap.Pop(&t.moments).(moment).do }
 

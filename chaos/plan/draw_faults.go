@@ -26,7 +26,7 @@ func (d *drawing) faults(r *rand.Rand) {
 	s := d.plan.Settings
 	// busy is the average number of concurrent faults, in tenths.
 	busy := draw(r, []weighted[int]{{3, 4}, {5, 10}, {3, 20}, {1, 40}})
-	var all []Fault
+	var all, causes []Fault
 	for at := firstFault + logTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
 		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
 		// Use each kind once before repeating any.
@@ -35,6 +35,9 @@ func (d *drawing) faults(r *rand.Rand) {
 			kind = random.Pick(own, kinds...)
 		}
 		f := d.fault(own, kind, at)
+		if f.On != 0 {
+			causes = append(causes, d.provoke(own, &f)...)
+		}
 		all = append(all, f)
 		gap := f.For * 10 / time.Duration(busy)
 		gap = logTime(r, max(gap/4, 10*time.Millisecond), max(gap*2, 100*time.Millisecond))
@@ -43,10 +46,38 @@ func (d *drawing) faults(r *rand.Rand) {
 		}
 		at += max(gap, time.Millisecond)
 	}
+	all = append(all, causes...)
 	for i := range all {
 		all[i].ID = i + 1
 	}
 	d.plan.Faults = all
+}
+
+// provoke draws how a fault waits for its event, and returns faults that bring its events about.
+func (d *drawing) provoke(r *rand.Rand, f *Fault) (causes []Fault) {
+	s := d.plan.Settings
+	// The fault begins at once, while the next messages are under way, or within a second.
+	trips := random.Between(r, 0, 4*(s.Latency+s.Jitter+s.SyncTime)).Round(time.Microsecond)
+	f.Delay = random.Pick(r, 0, trips, logTime(r, time.Millisecond, time.Second))
+	at := f.At
+	bring := func(e fault.Event) bool {
+		cause, needed := e.Cause()
+		if !d.limits.Can.Has(cause.Needs) || !cause.Possible(d.plan.Cluster()) {
+			return false
+		}
+		if needed {
+			causes = append(causes, d.fault(r, cause, at))
+			at += logTime(r, 50*time.Millisecond, 2*time.Second)
+		}
+		return true
+	}
+	// An election is the first event of its leadership.
+	first := random.Pick(r, fault.EventElected, fault.EventVoteGiven, fault.EventVoteTaken, fault.EventOtherDisk, fault.EventSilence)
+	if f.On != fault.EventElected && random.OneIn(r, 3) && bring(first) {
+		f.Since = first
+	}
+	bring(f.On)
+	return causes
 }
 
 // kinds draws the seed's subset of kinds, in random order. Each kind has its own random number, so
@@ -107,7 +138,7 @@ func hash(name string) uint64 {
 
 // fault draws one fault of a kind.
 func (d *drawing) fault(r *rand.Rand, kind fault.Kind, at time.Duration) Fault {
-	f := Fault{At: at.Round(time.Millisecond), What: fault.New(kind.Name)}
+	f := Fault{At: at.Round(time.Millisecond), On: kind.On, What: fault.New(kind.Name)}
 	for _, value := range f.What.Fields() {
 		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
 		value.Likely(own)

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func genLimits() *rapid.Generator[Limits] {
 		return Limits{
 			Scene:       Scene(rapid.IntRange(0, 5).Draw(t, "scene")),
 			Duration:    rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
-			Can:         fault.Capabilities(rapid.Uint32().Draw(t, "can")) & fault.EverythingCan,
+			Can:         fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.EverythingCan,
 			Network:     NetworkDepth(rapid.IntRange(0, 2).Draw(t, "network")),
 			Calm:        rapid.Bool().Draw(t, "calm"),
 			MostClients: rapid.IntRange(0, 8).Draw(t, "clients"),
@@ -280,4 +281,23 @@ func TestFailoverLosesWholeMachinesOneAtATime(t *testing.T) {
 	}
 	assert.NotZero(t, machines)
 	assert.NotZero(t, p.Settings.GrantWithin)
+}
+
+func TestEventsAreProvoked(t *testing.T) {
+	twice, delayed := 0, 0
+	for seed := range uint64(100) {
+		p := Draw(seed, Limits{Kinds: []string{"on=vote-taken"}})
+		for _, f := range p.Faults {
+			for _, e := range []fault.Event{f.On, f.Since} {
+				cause, needed := e.Cause()
+				assert.Equal(t, needed, slices.ContainsFunc(p.Faults, func(c Fault) bool { return c.Kind() == cause.Name && c.At >= f.At }))
+			}
+			if f.On != 0 {
+				assert.Greater(t, f.For, p.Settings.TTL)
+			}
+			twice, delayed = twice+min(int(f.Since), 1), delayed+int(min(f.Delay, 1))
+		}
+	}
+	assert.NotZero(t, twice)
+	assert.NotZero(t, delayed)
 }

@@ -58,6 +58,10 @@ type Fault struct {
 	ID int
 	// At is the start, measured from the beginning of the safety phase.
 	At time.Duration
+	// On, if not 0, makes the fault wait from At on for an event, and begin Delay after it. If Since is not 0, the event
+	// counts only after that other one has happened during the wait, in the same leadership.
+	On, Since fault.Event
+	Delay     time.Duration
 	// For is the duration, at least the minimum of the fault's kind.
 	For time.Duration
 	// What is the fault's effect.
@@ -174,8 +178,8 @@ func (p Plan) Drift() fault.Rate {
 // FullName returns the worker's name across processes, such as "c1/w2".
 func (w Worker) FullName() string { return w.Client + "/" + w.Name }
 
-// Kind returns the kind of the fault.
-func (f Fault) Kind() string { return f.What.Kind() }
+// Kind returns the kind of the fault, with the event at which it begins.
+func (f Fault) Kind() string { return f.On.Begins(f.What.Kind()) }
 
 func (c *Clock) fields() []field.Field {
 	const most = 10 * 365 * 24 * time.Hour
@@ -196,6 +200,9 @@ func (f *Fault) fields() []field.Field {
 	return []field.Field{
 		field.Duration("at", &f.At, 0, 24*time.Hour, 0),
 		field.Duration("for", &f.For, f.least(), 24*time.Hour, f.least()),
+		fault.EventField("since", &f.Since),
+		fault.EventField("on", &f.On),
+		field.Duration("delay", &f.Delay, 0, time.Hour, 0),
 	}
 }
 

@@ -136,3 +136,12 @@ func TestShrinkDoesNotDependOnParallelism(t *testing.T) {
 	many := Shrink(t.Context(), p, fails, Budget{Runs: 5000, Parallel: 5})
 	assert.Equal(t, one.String(), many.String())
 }
+
+func TestShrinkDropsEventsThatDoNotMatter(t *testing.T) {
+	p, err := Parse("plan 2\nfault 1 at=3s for=4s since=vote-taken on=quorum-check delay=3ms depose how=freeze with=1")
+	require.NoError(t, err)
+	small := Shrink(t.Context(), p, func(_ context.Context, p Plan) bool {
+		return len(p.Faults) > 0 && p.Faults[0].On == fault.EventQuorumCheck
+	}, Budget{Runs: 100})
+	assert.Equal(t, []string{"fault 1 on=quorum-check depose how=freeze"}, small.Decisions())
+}

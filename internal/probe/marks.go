@@ -64,6 +64,7 @@ const (
 	LeadershipLengthenedATTL
 	LeadershipTickRefused
 	LeadershipSilentDuringARound
+	ConfirmAsked
 	ConfirmServedByACommit
 	ConfirmAnsweredTooLate
 	ConfirmNoQuorum
@@ -242,6 +243,7 @@ var markNames = [lastMark]string{
 	LeadershipLengthenedATTL:       "leadership: a leader that was behind with heartbeats lengthened a TTL",
 	LeadershipTickRefused:          "leadership: the proposal of a tick failed",
 	LeadershipSilentDuringARound:   "leadership: a session was declared silent while its heartbeat waited for a quorum check",
+	ConfirmAsked:                   "quorum: a leader asked the voters for their terms",
 	ConfirmServedByACommit:         "quorum: a commit served requests that were waiting for a quorum check",
 	ConfirmAnsweredTooLate:         "quorum: a voter answered after the round had ended",
 	ConfirmNoQuorum:                "quorum: a request timed out because no quorum answered",

@@ -10,6 +10,9 @@ const Enabled = false
 // Reached does nothing in this build.
 func Reached(Mark) {}
 
+// Listen does nothing in this build.
+func Listen(Mark, func()) {}
+
 // Activate returns an error if any mutant is named, because this build has none.
 func Activate(_ uint64, mutants ...string) error {
 	if len(mutants) > 0 {

@@ -22,9 +22,10 @@ var (
 	// woven lists the mutants compiled into this build.
 	woven []string
 	// active and seed are written before anything else runs, and only read afterwards.
-	active map[string]bool
-	seed   uint64
-	counts [lastMark]atomic.Uint64
+	active    map[string]bool
+	seed      uint64
+	counts    [lastMark]atomic.Uint64
+	listeners [lastMark]atomic.Pointer[func()]
 )
 
 // weave registers mutants. The file that sim/mutants/weave adds to this package calls it.
@@ -54,7 +55,15 @@ func Activate(runSeed uint64, mutants ...string) error {
 func Active(mutant string) bool { return len(active) != 0 && active[mutant] }
 
 // Reached increments the counter of a coverage mark.
-func Reached(m Mark) { counts[m].Add(1) }
+func Reached(m Mark) {
+	counts[m].Add(1)
+	if f := listeners[m].Load(); f != nil {
+		(*f)()
+	}
+}
+
+// Listen makes Reached call f for a mark, in place of an earlier function. f must return at once.
+func Listen(m Mark, f func()) { listeners[m].Store(&f) }
 
 // Coverage returns all marks in numerical order, with how often each was reached.
 func Coverage() []Count {

@@ -54,3 +54,11 @@ func TestNowDoesNotGoBack(t *testing.T) {
 	first := Now()
 	require.GreaterOrEqual(t, Now(), first)
 }
+
+func TestListenerHearsItsMark(t *testing.T) {
+	heard := 0
+	Listen(ConfirmAsked, func() { heard++ })
+	Reached(ConfirmAsked)
+	Reached(EngineReentered)
+	require.Equal(t, 1, heard)
+}

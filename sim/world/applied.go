@@ -7,8 +7,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lockstep/chaos/fault"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
+	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/sim/gate"
@@ -57,6 +59,9 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 			inside.LeaderBegan(tracker.Node, tracker.Term)
 			w.deps.Record.Record(history.Role{Node: tracker.Node, Term: tracker.Term, Leader: true, Leadership: true})
 		}
+		if c.Kind() == engine.KindSilent {
+			w.nemesis.Happened(fault.EventSilence, "")
+		}
 	}
 }
 
@@ -75,6 +80,7 @@ func (s *applied) Restored(e *engine.Engine) {
 func (s *applied) stores(stores raftwire.Stores) raftwire.Stores {
 	if !s.node.stranger {
 		stores = s.node.world.deps.Inside.Stores(s.node.name, stores)
+		stores.Log = &leaderLog{stores.Log, s.node}
 	}
 	stores.Stable = &stable{stores.Stable, s}
 	return stores
@@ -97,11 +103,16 @@ func (s *stable) Set(key, value []byte) error {
 	return s.StableStore.Set(key, value)
 }
 
+// current returns the current process, or nil.
+func (n *node) current() *nodes.Node {
+	n.world.mu.Lock()
+	defer n.world.mu.Unlock()
+	return n.process
+}
+
 // clusterID returns the cluster ID of the current process.
 func (n *node) clusterID() string {
-	n.world.mu.Lock()
-	process := n.process
-	n.world.mu.Unlock()
+	process := n.current()
 	if process == nil {
 		return ""
 	}

@@ -36,6 +36,8 @@ type node struct {
 	// is the copy that CopyDisk made.
 	own    *disk.Contents
 	copied disk.Contents
+	// foreign means that no process has started yet on a disk that is not the node's own. Guarded by world.mu.
+	foreign bool
 
 	// Guarded by world.mu. These fields describe the current process and are nil without one.
 	process  *nodes.Node
@@ -73,6 +75,10 @@ func (n *node) start() {
 	ctx, stop := context.WithCancelCause(context.Background())
 	n.stop = stop
 	n.world.tell(n.name, history.ProcessStarted, "")
+	if n.foreign && !n.stranger {
+		n.foreign = false
+		n.world.nemesis.Happened(fault.EventOtherDisk, "")
+	}
 	incarnation := n.incarnation
 	go n.run(ctx, g, n.world.net.hosts[n.name].enter(), incarnation)
 }

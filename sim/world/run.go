@@ -56,7 +56,7 @@ func (w *World) Run(ctx context.Context) (RunResult, error) {
 	if err := w.begin(ctx); err != nil {
 		return r, err
 	}
-	n := nemesis.New(w.plan, w, w.deps.Record)
+	n := w.nemesis
 	w.phase(history.Phase{Name: history.PhaseSafety, GrantWithin: w.plan.Settings.GrantWithin})
 	if err := n.Play(ctx); err != nil {
 		return r, err

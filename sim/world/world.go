@@ -11,9 +11,11 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/chaos/fault"
+	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
+	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
 	"lockstep/sim/inside"
@@ -41,6 +43,7 @@ type World struct {
 	resources *workload.Guarded
 	board     workload.Memory
 	delays    delays
+	nemesis   *nemesis.Nemesis
 	// healed is closed at the end of the safety phase.
 	healed chan struct{}
 
@@ -77,6 +80,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		delays:        delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, most: p.Settings.DelayMost},
 		configuration: make(map[string]bool), cuts: make(map[way]bool),
 	}
+	w.nemesis = nemesis.New(p, w, deps.Record)
+	probe.Listen(probe.ConfirmAsked, func() { w.nemesis.Happened(fault.EventQuorumCheck, "") })
 	var err error
 	if w.net, err = newNetwork(p, deps.Logger); err != nil {
 		return nil, err

@@ -212,6 +212,7 @@ func (r *Checker) beginLocked() []func() {
 	for _, v := range voters {
 		if v != r.self {
 			r.with.Ask(v, r.term, next.nonce)
+			probe.Reached(probe.ConfirmAsked)
 		}
 	}
 	r.scheduleLocked()

@@ -1,0 +1,131 @@
+package fault
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/chaos/field"
+)
+
+// Event is a moment after which a cluster is vulnerable for a short time. A fault can begin at an event instead of a
+// time, if the target has CanReport.
+type Event uint8
+
+// The events. The zero Event is none.
+const (
+	// EventElected: a node has won an election and stored the first entry of its term.
+	EventElected Event = 1
+	// EventVoteGiven and EventVoteTaken: the leader has stored a configuration with one more voter, or one fewer.
+	EventVoteGiven Event = 2
+	EventVoteTaken Event = 3
+	// EventOtherDisk: a node has started with an empty disk or an old copy of its own.
+	EventOtherDisk Event = 4
+	// EventSilence: the log has recorded that a session is silent.
+	EventSilence Event = 5
+	// EventQuorumCheck: the leader has asked the voters for their terms.
+	EventQuorumCheck Event = 6
+)
+
+var eventNames = []string{
+	"none", EventElected: "elected", EventVoteGiven: "vote-given", EventVoteTaken: "vote-taken",
+	EventOtherDisk: "other-disk", EventSilence: "silence", EventQuorumCheck: "quorum-check",
+}
+
+// events describes each event, and names a kind of fault that brings it about. Quorum checks need none.
+var events = []struct{ when, cause string }{
+	EventElected:     {"a node is elected", "transfer"},
+	EventVoteGiven:   {"a member gets its vote", "promote"},
+	EventVoteTaken:   {"a member loses its vote", "remove"},
+	EventOtherDisk:   {"a node returns with another disk", "wiped-minority"},
+	EventSilence:     {"a session is recorded as silent", "client-cut-off"},
+	EventQuorumCheck: {"a quorum check is under way", ""},
+}
+
+// String returns the name of the event in plans.
+func (e Event) String() string { return field.NameOf(e, eventNames) }
+
+// EventField returns the field of an event; the default is none.
+func EventField(name string, at *Event) field.Field { return field.OneOf(name, at, eventNames, 0) }
+
+// Begins returns the name of a kind of fault that begins at the event.
+func (e Event) Begins(kind string) string {
+	if e == 0 {
+		return kind
+	}
+	return "on=" + e.String() + " " + kind
+}
+
+// Cause returns a kind of fault that brings the event about, or false if it needs none.
+func (e Event) Cause() (Kind, bool) { return named(kinds, events[e].cause) }
+
+// withEvents adds a kind for each pair of an event and a way to depose the leader, so that each pair is drawn and
+// counted by itself. A pair is possible where the cause of its event is.
+func withEvents(all []Kind) []Kind {
+	for e := EventElected; int(e) < len(events); e++ {
+		cause, _ := named(all, events[e].cause)
+		for _, k := range deposeKinds {
+			k.On, k.Name, k.Does = e, e.Begins(k.Name), "when "+events[e].when+", "+k.Does
+			k.Needs |= CanReport | cause.Needs
+			k.when = func(c Cluster) bool { return severalVoters(c) && cause.Possible(c) }
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// Leaders that are lost for longer than a TTL.
+var deposeKinds = []Kind{
+	deposeKind("cut", "the leader is cut off", 0),
+	deposeKind("freeze", "the leader is frozen and cut off", CanPause),
+	deposeKind("kill", "the leader crashes and is cut off", CanCrash),
+}
+
+func deposeKind(how, does string, needs Capabilities) Kind {
+	return Kind{
+		Name: (&depose{how: how}).Kind(), Family: network, Needs: CanCut | needs, Least: 2 * thawLead, Lasts: SpanPastTTL,
+		Does:  does + ", with some nodes and one client on its side",
+		Heals: "the old leader runs and learns of its successor",
+		when:  severalVoters, new: func() Effect { return &depose{how: how} },
+	}
+}
+
+// thawLead is how long before the end of the partition a frozen leader resumes. So it first hears only its own side.
+const thawLead = 100 * time.Millisecond
+
+type depose struct {
+	how string
+	// with is the number of other nodes on the leader's side. That side never has more than half of all nodes.
+	with   int
+	client string
+}
+
+func (f *depose) Kind() string { return "depose how=" + f.how }
+func (f *depose) Fields() []field.Field {
+	return []field.Field{field.Few("with", &f.with, 4, 2), clientAim("client", &f.client)}
+}
+
+func (f *depose) begin(in *Injection) error {
+	leader, err := in.aim(aimLeader, in.running())
+	if err != nil {
+		return err
+	}
+	// A node that has just been removed is no member, but may still be needed for a quorum.
+	far := in.some(in.where(func(n NodeState) bool { return n.Name != leader && (n.Member || n.Running) }), 1<<10)
+	with := min(f.with, max(len(far)-1, 0)/2)
+	near, far := append([]string{leader}, far[:with]...), far[with:]
+	in.detail("%s | %s", joined(near), joined(far))
+	clients := in.clients()
+	if one, err := in.aim(f.client, in.liveClients()); err == nil {
+		in.apart([]string{one}, far)
+		clients = slices.DeleteFunc(clients, func(name string) bool { return name == one })
+	}
+	in.apart(near, slices.Concat(far, clients))
+	switch f.how {
+	case "freeze":
+		in.pause(leader, PauseProcess)
+		in.after(in.lasts-thawLead, func() { in.resume(leader) })
+	case "kill":
+		in.crash(leader, UnsyncedKept, false)
+	}
+	return nil
+}

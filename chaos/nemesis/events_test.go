@@ -1,0 +1,83 @@
+package nemesis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/chaos/fault"
+	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
+)
+
+// report reports one event after each second. n2 leads at all of them.
+func report(n *Nemesis, events ...fault.Event) {
+	for i, e := range events {
+		time.AfterFunc(time.Duration(i+1)*time.Second, func() { n.Happened(e, "n2") }) //nolint:forbidigo // virtual time
+	}
+}
+
+func TestFaultsBeginAtEvents(t *testing.T) {
+	const elected, taken, check = fault.EventElected, fault.EventVoteTaken, fault.EventQuorumCheck
+	for name, c := range map[string]struct {
+		fault  string
+		events []fault.Event
+		want   []string
+	}{
+		"at once and only once":     {"on=elected", []fault.Event{check, elected, elected}, []string{"2s begin", "5s heal"}},
+		"after a delay":             {"on=elected delay=250ms", []fault.Event{elected}, []string{"1.25s begin", "4.25s heal"}},
+		"not before its time":       {"at=1500ms on=elected", []fault.Event{elected, elected}, []string{"2s begin", "5s heal"}},
+		"never without its event":   {"on=elected", []fault.Event{check, taken}, nil},
+		"not after the last moment": {"on=elected delay=1m", []fault.Event{elected}, nil},
+		"at the second of two":      {"since=vote-taken on=quorum-check", []fault.Event{check, taken, check}, []string{"3s begin", "6s heal"}},
+		"at the same event again":   {"since=vote-taken on=vote-taken", []fault.Event{taken, taken}, []string{"2s begin", "5s heal"}},
+		"not in another leadership": {"since=vote-taken on=quorum-check", []fault.Event{taken, elected, check}, nil},
+		"in a new leadership":       {"since=elected on=quorum-check", []fault.Event{check, elected, check}, []string{"3s begin", "6s heal"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, err := plan.Parse("plan 2\nfault 1 for=3s " + c.fault + " pause-leader")
+			require.NoError(t, err)
+			bubble(t, func() {
+				var got []string
+				target := newFake(p.Settings, 2)
+				n := New(p, target, recorder(func(e history.Event) {
+					f := e.(history.Fault)
+					assert.Equal(t, []string{"n2"}, f.Injected, "the leader is the one of the event")
+					got = append(got, fmt.Sprint(target.Now(), " ", f.Edge))
+				}))
+				report(n, c.events...)
+				assert.NoError(t, n.Play(context.Background()))
+				assert.Equal(t, c.want, got)
+				fired := len(c.want) / 2
+				assert.Equal(t, []Tally{{Kind: p.Faults[0].Kind(), Planned: 1, Fired: fired, Missed: 1 - fired}}, n.Tallies())
+			})
+		})
+	}
+}
+
+func TestDeposedLeaderHasASideOfItsOwn(t *testing.T) {
+	for how, does := range map[string]string{"cut": "", "freeze": "1s pause n1", "kill": "1s crash n1"} {
+		target, news := played(t, "plan 2\nset voters=5\nfault 1 at=1s for=1h depose how="+how+" with=4 client=c2", nil, nil)
+		require.Len(t, news, 1)
+		assert.Contains(t, strings.Join(target.log, "\n"), does)
+		var near []string
+		for _, other := range []string{"n2", "n3", "n4", "n5", "c1", "c2"} {
+			if !target.cuts[link{"n1", other}] {
+				near = append(near, other)
+			}
+		}
+		require.Len(t, near, 2, "the other side keeps a majority")
+		assert.Equal(t, "c2", near[1])
+		for _, node := range []string{"n1", "n2", "n3", "n4", "n5"} {
+			with := node == "n1" || node == near[0]
+			assert.Equal(t, with, target.cuts[link{"c1", node}], node)
+			assert.Equal(t, !with, target.cuts[link{"c2", node}], node)
+			assert.Equal(t, !with, target.cuts[link{node, near[0]}], node)
+		}
+	}
+}
