@@ -83,7 +83,7 @@ func New(cfg Config) *Engine {
 func newEngine(st state) *Engine {
 	return &Engine{
 		state:      st,
-		portions:   portions{looks: LooksPerEntry, moves: MovesPerEntry},
+		portions:   portions{looks: LooksPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
 		generation: 1,
 		bySecret:   make(map[[32]byte]SessionID),
 		users:      make(map[string]*user),

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -103,6 +104,9 @@ type Limits struct {
 	FreedPerEntry uint32
 	// ValueBytes bounds the total size of all values.
 	ValueBytes uint32
+	// Moves is 0, or a smaller portion that takes the place of MovesPerEntry: at least 8. With it, the small workloads of
+	// tests leave work to later entries. Snapshots do not contain it, so Restore takes it from its Config.
+	Moves uint32
 }
 
 // all returns the limits in the order in which they are encoded.
@@ -143,6 +147,7 @@ func (l Limits) Validate() error {
 		{"due per entry", l.DuePerEntry, 1, 1 << 20},
 		{"freed per entry", l.FreedPerEntry, 1, 1 << 20},
 		{"bytes of values", l.ValueBytes, 1, 1 << 30},
+		{"moves per entry", cmp.Or(l.Moves, MovesPerEntry), 8, MovesPerEntry},
 	} {
 		if f.value < f.low || f.value > f.high {
 			return fmt.Errorf("%w: limit %s is %d: want %d to %d", ErrConfig, f.name, f.value, f.low, f.high)

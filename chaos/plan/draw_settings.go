@@ -154,6 +154,7 @@ func drawLimitsOfState(r *rand.Rand, s *Settings) {
 func drawWork(r *rand.Rand, s *Settings) {
 	sometimes(r, 2, &s.DuePerEntry, logInt(r, 1, 16))
 	sometimes(r, 2, &s.FreedPerEntry, logInt(r, 1, 16))
+	sometimes(r, 2, &s.MovesPerEntry, logInt(r, 8, 128))
 }
 
 func drawDelays(r *rand.Rand, s *Settings) {

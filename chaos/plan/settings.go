@@ -74,6 +74,8 @@ type Settings struct {
 	// Limits of the replicated state.
 	Sessions, Locks, RequestsPerLock, HoldingsPerSession    int
 	WaitsPerSession, DuePerEntry, FreedPerEntry, ValueBytes int
+	// MovesPerEntry is the engine's portion of work on queues; 0 means that of the product.
+	MovesPerEntry int
 
 	// Connections and the following settings configure the clients.
 	Connections                                 int

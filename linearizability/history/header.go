@@ -61,6 +61,8 @@ type Limits struct {
 	FreedPerEntry uint32 `json:"freed_per_entry,omitzero"`
 	// ValueBytes is the total size of the values of all locks.
 	ValueBytes uint32 `json:"value_bytes,omitzero"`
+	// MovesPerEntry bounds the work of one entry on queues.
+	MovesPerEntry uint32 `json:"moves_per_entry,omitzero"`
 }
 
 // Phase records that a phase of the run begins.

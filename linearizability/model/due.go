@@ -22,9 +22,9 @@ type due struct {
 	lockDelay *lockDelay
 }
 
-// fireDue ends what is due, ordered by deadline and then by age, up to the limit of an entry.
+// fireDue ends what is due, ordered by deadline and then by age, up to the limits of an entry.
 func (s *Service) fireDue() {
-	for n := uint32(0); s.soonest != 0 && s.soonest <= s.now && n < s.limits.DuePerEntry; n++ {
+	for n := uint32(0); s.soonest != 0 && s.soonest <= s.now && n < s.limits.DuePerEntry && s.moves > 0; n++ {
 		d, found := s.nextDue()
 		s.soonest = d.at
 		switch {
@@ -32,14 +32,16 @@ func (s *Service) fireDue() {
 			s.soonest = 0
 		case d.at > s.now:
 		case d.grant != nil:
+			s.spend(d.grant.lock.depth())
 			s.endGrant(d.grant, history.EndHoldEnded)
 			s.settleWithout(d.grant)
 		case d.waiter != nil:
-			s.endWait(d.waiter, history.EndWaitTimedOut)
+			s.dismiss(d.waiter, history.EndWaitTimedOut)
 		default:
+			s.spend(d.lockDelay.lock.depth())
 			s.reopen(d.lockDelay)
+			s.settle()
 		}
-		s.settle()
 	}
 }
 

@@ -73,7 +73,7 @@ const (
 func DefaultLimits() history.Limits {
 	return history.Limits{
 		Sessions: 100_000, Locks: 2_000_000, RequestsPerLock: 131_072, HoldingsPerSession: 100_000,
-		WaitsPerSession: 4_096, DuePerEntry: 1_024, FreedPerEntry: 1_024, ValueBytes: 256 << 20,
+		WaitsPerSession: 4_096, DuePerEntry: 1_024, FreedPerEntry: 1_024, ValueBytes: 256 << 20, MovesPerEntry: 4_096,
 	}
 }
 
@@ -89,6 +89,7 @@ func withDefaults(l history.Limits) history.Limits {
 		{&l.DuePerEntry, &d.DuePerEntry},
 		{&l.FreedPerEntry, &d.FreedPerEntry},
 		{&l.ValueBytes, &d.ValueBytes},
+		{&l.MovesPerEntry, &d.MovesPerEntry},
 	} {
 		if *f.to == 0 {
 			*f.to = *f.from

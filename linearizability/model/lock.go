@@ -305,9 +305,9 @@ func (s *Service) dequeue(w *waiter) {
 }
 
 // settle grants what has become possible. It always serves the first waiter by key that can be
-// granted, until there is none. Then it deletes the records of unused locks.
+// granted, until there is none or the entry has no moves left. Then it deletes the records of unused locks.
 func (s *Service) settle() {
-	for {
+	for s.moves > 0 {
 		var next *waiter
 		for _, l := range s.touched {
 			for _, w := range l.queue {
@@ -322,6 +322,7 @@ func (s *Service) settle() {
 		if next == nil {
 			break
 		}
+		s.spend(movesToServe + s.movesOf(next))
 		if !s.mayWait(next) {
 			s.endWait(next, history.EndForbidden)
 			continue
@@ -336,7 +337,7 @@ func (s *Service) settle() {
 	for _, l := range s.touched {
 		s.collect(l)
 	}
-	s.touched = nil
+	s.touched = slices.DeleteFunc(s.touched, func(l *lock) bool { return s.moves > 0 || len(l.queue) == 0 })
 }
 
 // fit reports whether a waiter may be granted anything. A waiter whose deadline has passed, or

@@ -31,16 +31,10 @@ func (s *Service) doubt(g *grant) {
 }
 
 // waitingFor returns the requests of an owner and of the sessions inside of it, in log order.
-func (s *Service) waitingFor(o history.Outer) (all []*waiter) {
-	for _, x := range s.sessions {
-		for _, w := range x.waits {
-			if slices.Contains(x.outers, o) || x.id == o.Session && w.owner == o.Owner {
-				all = append(all, w)
-			}
-		}
-	}
-	slices.SortFunc(all, func(v, w *waiter) int { return cmp.Compare(v.id, w.id) })
-	return all
+func (s *Service) waitingFor(o history.Outer) []*waiter {
+	return slices.DeleteFunc(s.waiting(), func(w *waiter) bool {
+		return !slices.Contains(w.session.outers, o) && (w.session.id != o.Session || w.owner != o.Owner)
+	})
 }
 
 // searchInside breaks the deadlocks that grants have completed. The principals take turns at being the first.

@@ -25,8 +25,10 @@ func (s *Service) revoke(c *history.Command) history.Result {
 	case c.Now:
 		s.endGrant(g, history.EndBroken)
 		s.settleWithout(g)
-	case g.revocation == 0:
-		s.revocation(g, history.EndRevoked)
+	default:
+		if g.revocation == 0 {
+			s.revocation(g, history.EndRevoked)
+		}
 		s.settle()
 	}
 	r := history.Result{Kind: history.ResultRevoked, Position: s.position()}

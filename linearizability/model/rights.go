@@ -1,7 +1,6 @@
 package model
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -74,17 +73,10 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	}
 	s.acl = next
 	s.change(history.Change{Kind: history.ChangeACLSet, Path: everything, Session: x.id, Name: x.principal})
-	var waiting []*waiter
-	for _, o := range s.sessions {
-		waiting = append(waiting, o.waits...)
+	if s.reviewing = (pass{}); len(next.rules) > 0 {
+		s.reviewing.begin()
 	}
-	slices.SortFunc(waiting, func(a, b *waiter) int { return cmp.Compare(a.id, b.id) })
-	for _, w := range waiting {
-		if s.waitsStill(w) && !w.session.over() && !s.mayWait(w) {
-			s.endWait(w, history.EndForbidden)
-			s.settle()
-		}
-	}
+	s.review()
 	return s.done()
 }
 
@@ -141,4 +133,13 @@ func (s *Service) refuseFor(reason history.Reason, limit string) history.Result 
 	r := s.refuse(reason)
 	r.Limit = limit
 	return r
+}
+
+// review continues to end the waits of requests whose principals have lost their rights.
+func (s *Service) review() {
+	s.proceed(&s.reviewing, 0, func(w *waiter) {
+		if !w.session.over() && !s.mayWait(w) {
+			s.dismiss(w, history.EndForbidden)
+		}
+	})
 }

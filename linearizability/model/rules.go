@@ -100,7 +100,9 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 			}
 		}
 	}
-	s.requeue()
+	s.requeueing.begin()
+	s.requeue(requeuedAtOnce)
+	s.searchReordered()
 	return s.done()
 }
 
@@ -130,21 +132,34 @@ func (s *Service) roomForRules(principal string) string {
 	return s.exceeded(principal, limitRules, maxRules, len(s.rules)+2, s.usageOf(principal).Rules+2)
 }
 
-// requeue reorders all waiters by the current rules, and then looks for deadlocks that the new
-// order may have caused. In each deadlock, at least one owner holds a lock, or an owner around it.
-func (s *Service) requeue() {
-	var waiting []*waiter
-	for _, x := range s.sessions {
-		waiting = append(waiting, x.waits...)
+// requeue continues to reorder the waiters by the current rules. From level 1 on, it spends at most so many moves.
+func (s *Service) requeue(moves int) {
+	if s.requeueing.next == 0 {
+		return
 	}
-	slices.SortFunc(waiting, func(a, b *waiter) int { return cmp.Compare(a.id, b.id) })
-	for _, w := range waiting {
-		s.leaveQueues(w)
-		w.key = s.keyOf(w, w.id)
-		s.enterQueues(w)
+	if s.level < charged {
+		moves = s.moves
 	}
+	done := s.proceed(&s.requeueing, max(s.moves-moves, 0), func(w *waiter) {
+		if next := s.keyOf(w, w.id); next != w.key {
+			s.spend(movesToServe + s.movesOf(w))
+			s.leaveQueues(w)
+			w.key = next
+			s.enterQueues(w)
+		}
+	})
+	s.reordered = s.reordered || done
 	s.settle()
-	for _, w := range waiting {
+}
+
+// searchReordered looks for deadlocks that a new order may have caused. In each deadlock, at least one owner holds a
+// lock, or an owner around it.
+func (s *Service) searchReordered() {
+	if !s.reordered {
+		return
+	}
+	s.reordered = false
+	for _, w := range s.waiting() {
 		if s.waitsStill(w) && (len(w.session.outers) > 0 || slices.ContainsFunc(w.session.grants, w.mine)) && detects(s.rulesOf(w.requested[0].Path).scheme) {
 			s.breakDeadlock(w)
 		}

@@ -20,6 +20,12 @@ type Service struct {
 	// told counts the changes of the entry, freed what it has freed of ended sessions.
 	told  uint32
 	freed uint32
+	// moves is what remains of the entry's portion.
+	moves int
+	// requeueing follows a change of rules, and reviewing a change of rights. reordered means that the search for the
+	// deadlocks of the new order is still to come.
+	requeueing, reviewing pass
+	reordered             bool
 
 	// leaderships holds the log times at which the last leaderships began; earlier ones are
 	// forgotten.
@@ -39,7 +45,7 @@ type Service struct {
 	acl       ACL
 	deadlocks []history.Deadlock
 	doubted   map[history.Outer]*doubted
-	// touched holds the locks at which something has ended since the last settle.
+	// touched holds the locks at which something has ended since the last settle, or where it has left work.
 	touched []*lock
 	// nobody holds the persistent grants whose sessions are over.
 	nobody *session
@@ -76,15 +82,29 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 			x.takeoverWaitFrom, x.fresh = s.now, false
 		}
 	}
-	s.fireDue()
-	s.freeEnded()
-	if before/searchStep < s.now/searchStep {
+	s.moves = int(s.limits.MovesPerEntry)
+	s.step(s.settle)
+	s.step(s.fireDue)
+	s.step(s.freeEnded)
+	s.step(func() {
+		if s.level < charged || before/requeueStep < s.now/requeueStep {
+			s.requeue(requeuedLater)
+		}
+	})
+	s.step(s.review)
+	searches := before/searchStep < s.now/searchStep
+	if searches {
 		s.searchInside()
 	}
-	results := make([]history.Result, len(e.Commands))
-	for i := range e.Commands {
-		results[i] = s.execute(&e.Commands[i])
+	if searches || s.level < charged {
+		s.searchReordered()
 	}
+	results := make([]history.Result, len(e.Commands))
+	s.step(func() {
+		for i := range e.Commands {
+			results[i] = s.execute(&e.Commands[i])
+		}
+	})
 	return results, s.changes
 }
 

@@ -135,37 +135,44 @@ func (s *Service) end(x *session, why history.EndReason) {
 	s.change(history.Change{Kind: kind, Session: x.id})
 	i, _ := slices.BinarySearchFunc(s.ending, x.id, func(e *session, id uint64) int { return cmp.Compare(e.id, id) })
 	s.ending = slices.Insert(s.ending, i, x)
-	s.freeEnded()
+	for s.mayFree() && s.sessions[x.id] != nil {
+		s.freeNext(x)
+	}
 }
 
-// freeEnded frees the grants and waits of ended sessions, up to the limit of an entry. It handles
-// sessions by ID; for each, it frees the waiters in the order of queueing, then the grants by
-// token, then the session itself.
+// mayFree reports whether the limits of the entry allow it to free anything more.
+func (s *Service) mayFree() bool { return s.freed < s.limits.FreedPerEntry && s.moves > 0 }
+
+// freeEnded frees the grants and waits of ended sessions, by their IDs, up to the limits of an entry.
 func (s *Service) freeEnded() {
-	for len(s.ending) > 0 && s.freed < s.limits.FreedPerEntry {
-		x := s.ending[0]
-		why := history.EndSessionExpired
-		if x.ended {
-			why = history.EndSessionEnded
+	for s.mayFree() && len(s.ending) > 0 {
+		s.freeNext(s.ending[0])
+	}
+}
+
+// freeNext frees one thing of an ended session: first the waiters in the order of queueing, then the grants by
+// token, then the session itself.
+func (s *Service) freeNext(x *session) {
+	why := history.EndSessionExpired
+	if x.ended {
+		why = history.EndSessionEnded
+	}
+	s.freed++
+	switch {
+	case len(x.waits) > 0:
+		s.dismiss(x.waits[0], why)
+	case len(x.grants) > 0:
+		g := x.grants[0]
+		s.spend(g.lock.depth())
+		if g.persistent && g.revocation == 0 {
+			s.leaveBehind(g, why)
+			return
 		}
-		s.freed++
-		switch {
-		case len(x.waits) > 0:
-			w := x.waits[0]
-			s.endWait(w, why)
-			s.settle()
-		case len(x.grants) > 0:
-			g := x.grants[0]
-			if g.persistent && g.revocation == 0 {
-				s.leaveBehind(g, why)
-				continue
-			}
-			s.endGrant(g, why)
-			s.settleWithout(g)
-		default:
-			s.ending = s.ending[1:]
-			delete(s.sessions, x.id)
-			s.change(history.Change{Kind: history.ChangeSessionGone, Session: x.id})
-		}
+		s.endGrant(g, why)
+		s.settleWithout(g)
+	default:
+		s.ending = without(s.ending, x)
+		delete(s.sessions, x.id)
+		s.change(history.Change{Kind: history.ChangeSessionGone, Session: x.id})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 )
 
 // Time checks that nothing ends early. No session ends before its TTL has passed since its last
@@ -22,6 +23,9 @@ func checkTime(log *history.Log) Judgement {
 	}
 	d, s := newDelays(&t.Judgement), newSilences(log, &t.Judgement)
 	d.limit = int(log.Header().Limits.DuePerEntry)
+	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
+		d.limit = 1 // a single deadline can take all moves of its entry; WIT counts them
+	}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Sent:

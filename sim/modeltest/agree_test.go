@@ -59,6 +59,9 @@ func limitsOf(rng *rand.Rand) (engine.Limits, history.Limits) {
 			DuePerEntry: 1 + rng.Uint32N(3), FreedPerEntry: 1 + rng.Uint32N(3), ValueBytes: 1 + rng.Uint32N(12),
 		}
 	}
+	if rng.IntN(2) == 0 {
+		l.Moves = 8 + rng.Uint32N(24)
+	}
 	return l, historyLimits(l)
 }
 
@@ -66,7 +69,7 @@ func historyLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
-		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes,
+		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
 	}
 }
 

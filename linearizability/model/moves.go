@@ -1,0 +1,97 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// An entry has a portion of moves for its work on queues. Later entries do what it leaves.
+const (
+	// movesToServe is what it costs to grant or requeue a request, besides its places. movesToEnd is the cost, for each
+	// place, of ending a wait.
+	movesToServe = 4
+	movesToEnd   = 2
+	// Each place beyond the first plainPlaces costs movesPerDeepPlace more.
+	plainPlaces       = 8
+	movesPerDeepPlace = 3
+	// A change of rules spends requeuedAtOnce moves on requeueing, and the first entry of each requeueStep requeuedLater.
+	requeuedAtOnce = 128
+	requeuedLater  = 512
+	requeueStep    = 10 * time.Millisecond
+)
+
+// step runs one step of an entry. It has the moves that earlier steps have left, and at least an eighth of the portion.
+func (s *Service) step(run func()) {
+	s.moves = max(s.moves, int(s.limits.MovesPerEntry)/8)
+	run()
+}
+
+func (s *Service) spend(moves int) { s.moves = max(s.moves-moves, 0) }
+
+// movesOf returns what the places of a request cost.
+func (s *Service) movesOf(w *waiter) int {
+	if s.level < charged {
+		return len(w.places)
+	}
+	return len(w.places) + movesPerDeepPlace*max(len(w.places)-plainPlaces, 0)
+}
+
+// dismiss ends a wait that no client has asked to end.
+func (s *Service) dismiss(w *waiter, why history.EndReason) {
+	s.spend(movesToEnd * s.movesOf(w))
+	s.endWait(w, why)
+	s.settle()
+}
+
+// depth returns what it costs to end a grant or a lock delay.
+func (l *lock) depth() int { return strings.Count(l.path, "/") }
+
+// pass goes through all waiting requests in log order, and may take several entries.
+type pass struct {
+	// next is the lowest ID that has not had its turn, or 0 if no pass is under way. again means that another pass follows.
+	next  uint64
+	again bool
+}
+
+// begin begins a pass, or lets one follow that which is under way.
+func (p *pass) begin() {
+	p.again = p.again || p.next > 1
+	p.next = max(p.next, 1)
+}
+
+// proceed gives requests their turn, for one move each, while more than least moves are left. It reports whether the pass
+// has reached its end.
+func (s *Service) proceed(p *pass, least int, turn func(w *waiter)) bool {
+	if p.next == 0 {
+		return false
+	}
+	for _, w := range s.waiting() {
+		if w.id < p.next || !s.waitsStill(w) {
+			continue
+		}
+		if p.next = w.id; s.moves <= least {
+			return false
+		}
+		p.next++
+		s.spend(1)
+		turn(w)
+	}
+	again := p.again
+	if *p = (pass{}); again {
+		p.begin()
+	}
+	return true
+}
+
+// waiting returns all waiting requests in log order.
+func (s *Service) waiting() (all []*waiter) {
+	for _, x := range s.sessions {
+		all = append(all, x.waits...)
+	}
+	slices.SortFunc(all, func(a, b *waiter) int { return cmp.Compare(a.id, b.id) })
+	return all
+}
