@@ -57,9 +57,10 @@ func PrincipalOf(client string, principals int) string {
 // allClients is a pattern that matches the principals of all client processes.
 const allClients = "client*"
 
-// rights gives a right to some clients below a path, and another one to all clients everywhere.
+// rights gives a right to some clients below a path, and another one to all clients everywhere. The same clients
+// may get a third one at a neighbour, whose name begins with that of the path.
 type rights struct {
-	who, may, all                       uint8
+	who, may, all, beside               uint8
 	at                                  string
 	sessions, locks, waiters, namespace int
 }
@@ -67,6 +68,8 @@ type rights struct {
 var (
 	whoHas      = []string{"client", "client1", allClients}
 	rightsGiven = []string{"nothing", "read", "acquire", "value", "force", "admin"}
+	// neighbours pairs locks of the workloads of which one name begins with the other, although it is not below it.
+	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00"}
 )
 
 func (*rights) Kind() string { return "rights" }
@@ -75,9 +78,10 @@ func (f *rights) Fields() []field.Field {
 		field.OneOf("who", &f.who, whoHas, 0),
 		field.OneOf("may", &f.may, rightsGiven, 2),
 		field.Word{
-			At: &f.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"}, Probable: []string{"/", "/a/b", "/hot"},
+			At: &f.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"}, Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
 		}.Named("at"),
 		field.OneOf("all", &f.all, rightsGiven, 1),
+		field.OneOf("beside", &f.beside, rightsGiven, 0),
 		bound("sessions", &f.sessions),
 		bound("locks", &f.locks),
 		bound("waiters", &f.waiters),
@@ -104,6 +108,9 @@ func (f *rights) list() AccessList {
 	}
 	if f.at != "/" || whoHas[f.who] != allClients { // otherwise both rules would be the same
 		give(whoHas[f.who], f.at, f.may)
+	}
+	if next, has := neighbours[f.at]; has {
+		give(whoHas[f.who], next, f.beside)
 	}
 	give(allClients, "/", f.all)
 	if f.sessions+f.locks+f.waiters > 0 {

@@ -56,6 +56,8 @@ type burst struct {
 	hot, cold []string
 	// workers holds the full names of all workers.
 	workers []string
+	// One acquire in namedOneIn names its owner, which is one of owners. Requests with the same owner share their locks.
+	namedOneIn, owners int
 	// slots counts the watches that the current worker has begun.
 	slots int
 }
@@ -64,6 +66,7 @@ type burst struct {
 func (d *drawing) workload(r *rand.Rand) {
 	c := &burst{settings: &d.plan.Settings, can: d.limits.Can}
 	c.paths(r)
+	c.namedOneIn, c.owners = random.Pick(r, 12, 12, 4, 1), random.Pick(r, 1, 2, 3, 8)
 	clients := random.Between(r, 1, most(d.limits.MostClients, mostClients))
 	if clients == 1 && r.IntN(3) > 0 {
 		clients = min(2, most(d.limits.MostClients, mostClients))
@@ -164,7 +167,7 @@ func (c *burst) acquire(r *rand.Rand) *Acquire {
 	sometimes(r, 12, &a.Mode, Shared)
 	sometimes(r, 16, &a.Mode, random.Pick(r, IntentShared, IntentExclusive, SharedIntentExclusive))
 	sometimes(r, 10, &a.Delay, logTime(r, 20*time.Millisecond, 3*time.Second))
-	sometimes(r, 12, &a.Owner, random.Between(r, 1, 3))
+	sometimes(r, c.namedOneIn, &a.Owner, random.Between(r, 1, c.owners))
 	sometimes(r, 8, &a.Validate, true)
 	return a
 }
@@ -394,6 +397,10 @@ func (c *burst) gather(r *rand.Rand) Action {
 	sometimes(r, 4, &a.Mode, Shared)
 	a.Apart = random.OneIn(r, 3)
 	a.Ends = random.OneIn(r, 4)
+	sometimes(r, 3, &a.Owners, random.Between(r, 1, c.owners))
+	if a.Apart && a.Owners > 0 {
+		a.Keep = logTime(r, time.Millisecond, time.Second) // meanwhile other workers ask as the owners of many locks
+	}
 	return a
 }
 

@@ -82,8 +82,10 @@ type Acquire struct {
 type Burst struct {
 	Path string
 	Mode Mode
-	// Size is the number of owners.
-	Size int
+	// Size is the number of requests. They take turns with the owner IDs 1 to Owners; with 0, each has a new one.
+	Size, Owners int
+	// Keep is how long each request keeps its lock at least.
+	Keep time.Duration
 	// Wait bounds the time in the queue: Forever, or 0 to only try.
 	Wait time.Duration
 	// Patience is the timeout of the acquires' contexts; 0 means none.
@@ -285,6 +287,8 @@ func (a *Burst) fields() []field.Field {
 		path("path", &a.Path, "/a"),
 		field.OneOf("mode", &a.Mode, modes, Exclusive),
 		field.Count("size", &a.Size, 1, mostInBurst, 2),
+		field.Count("owners", &a.Owners, 0, mostInBurst, 0),
+		field.Duration("keep", &a.Keep, 0, longest, 0),
 		bound("wait", &a.Wait, Forever),
 		field.Duration("patience", &a.Patience, 0, longest, 0),
 		field.Yes("apart", &a.Apart), field.Yes("ends", &a.Ends), field.Yes("ranked", &a.Ranked),

@@ -17,7 +17,7 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 		return false
 	}
 	request := plan.Acquire{
-		Path: a.Path, Mode: a.Mode, Wait: a.Wait, Patience: a.Patience, Through: plan.Handle, End: plan.EndRelease,
+		Path: a.Path, Mode: a.Mode, Wait: a.Wait, Patience: a.Patience, Keep: a.Keep, Through: plan.Handle, End: plan.EndRelease,
 	}
 	if a.Apart || a.Ends {
 		request.End = plan.EndKeep
@@ -29,6 +29,9 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 	var got atomic.Int64
 	together(members, func(i int) {
 		own := request
+		if a.Owners > 0 {
+			own.Owner = 1 + i%a.Owners
+		}
 		if a.Ranked {
 			own.Priority = i
 		}
