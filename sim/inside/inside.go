@@ -33,6 +33,7 @@ type Checker struct {
 	report Report
 	hash   hash
 	raft   raftRules
+	audits audits
 }
 
 // New returns a Checker with the named oracles switched off.
@@ -42,6 +43,7 @@ func New(silent ...string) *Checker {
 		i.silent[name] = true
 	}
 	i.hash.digests = map[moment]seenDigest{}
+	i.audits = audits{principals: map[uint64]string{}, next: map[string]int{}}
 	i.raft.init()
 	return i
 }

@@ -29,11 +29,13 @@ func (i *Checker) Stores(node string, s raftwire.Stores) raftwire.Stores {
 	return s
 }
 
-// Exchanged records that a node has another disk, which never was in the terms of the old one.
+// Exchanged records that a node has another disk, which never was in the terms of the old one. It begins a
+// new audit log.
 func (i *Checker) Exchanged(node string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	delete(i.raft.terms, node)
+	delete(i.audits.next, node)
 }
 
 // reopenedTerm reads the durable term, which begins the record that raftwire stores under the key.

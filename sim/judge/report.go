@@ -78,7 +78,8 @@ func (j *Judged) Report() Report {
 		r.Oracles = append(r.Oracles, a)
 		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
 	}
-	r.NotJudged = append(r.NotJudged, NotJudged{catalog.RAFT, "a history does not hold what each node's log and vote were"})
+	r.NotJudged = append(r.NotJudged, NotJudged{catalog.RAFT, "a history does not hold what each node's log and vote were"},
+		NotJudged{catalog.AUDIT, "a history does not hold the audit logs"})
 	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
 		r.Because = append(r.Because, strings.Join(broken, ", ")+" found broken promises")
 	}

@@ -56,6 +56,8 @@ var hints = map[string]hint{
 	"watch-not-resumed":              {limits: plan.Limits{Habits: []string{"watcher"}, Kinds: []string{"client-flap", "drop-connections"}}},
 	"try-refused-from-memory":        {limits: plan.Limits{Calm: true}, adjust: trying},
 	"removed-node-accepted":          {limits: kinds("stolen-key")},
+	"audit-repeats-after-restart":    {limits: kinds("crash")},
+	"audit-hides-gap":                {adjust: directed("installed")},
 	"hold-halved":                    {limits: kinds("jitter"), adjust: all(hot, longHolds)},
 	// A single follower of a healthy cluster crashes: the other nodes bring it up to date before
 	// any of them can notice the fault.

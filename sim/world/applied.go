@@ -52,7 +52,9 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 		return // recorded by another node, or by this one before a restart
 	}
 	w.entries = index
-	w.deps.Record.Record(neutral.Entry(a))
+	entry := neutral.Entry(a)
+	w.deps.Record.Record(entry)
+	inside.Logged(e.Epoch(), entry)
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken {

@@ -52,7 +52,7 @@ func (w *World) Exchange(name string, with fault.Contents) error {
 // insert puts contents on the node's disk. The caller holds world.mu.
 func (n *node) insert(c disk.Contents, holds history.DiskHolds) {
 	n.disk.Exchange(c)
-	n.foreign = holds != history.HoldsOwn
+	n.foreign, n.audited = holds != history.HoldsOwn, auditFile{}
 	n.world.deps.Inside.Exchanged(n.name)
 	n.world.deps.Record.Record(history.Disk{Name: n.name, Holds: holds})
 }

@@ -38,6 +38,8 @@ type node struct {
 	copied disk.Contents
 	// foreign means that no process has started yet on a disk that is not the node's own. Guarded by world.mu.
 	foreign bool
+	// audited is guarded by world.mu.
+	audited auditFile
 
 	// Guarded by world.mu. These fields describe the current process and are nil without one.
 	process  *nodes.Node
@@ -135,6 +137,7 @@ func (n *node) build(g *gate.Gate, net transport.Network, stores raftwire.Stores
 		Logger:  logger,
 		Halt:    func(reason error) { halt(reason.Error()) },
 		Applied: seen,
+		Audit:   n.openAudit(g),
 		Bug:     func(what string) { panic("a node could not answer a request: " + what) },
 	})
 	if err != nil {

@@ -40,6 +40,7 @@ const (
 	WATCH    = "WATCH"
 	RIGHTS   = "RIGHTS"
 	ONE      = "ONE"
+	AUDIT    = "AUDIT"
 )
 
 // Canary is the mutant that acts in one run of a hundred: a swarm that reports it shows
@@ -51,7 +52,7 @@ var ErrUnknown = errors.New("unknown mutant")
 
 // Oracles returns the names of all oracles.
 func Oracles() []string {
-	return []string{PORC, WIT, HASH, RAFT, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE}
+	return []string{PORC, WIT, HASH, RAFT, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT}
 }
 
 // Mutant is a fault that can be switched on in a test build.

@@ -1,0 +1,64 @@
+package world
+
+import (
+	"context"
+	"time"
+
+	"lockstep/engine"
+	"lockstep/nodes/audit"
+	"lockstep/nodes/group/replica"
+	"lockstep/sim/gate"
+)
+
+// auditLinger is how long records wait before they are written. A crash loses those that wait.
+const auditLinger = 100 * time.Millisecond
+
+// auditFile is what a node's disk has of its audit log. The oracle gets the records, so only their end is kept.
+type auditFile struct{ last, through audit.Position }
+
+// auditLog is the audit log of one process: the production collector and translator, without files.
+type auditLog struct {
+	*audit.Collector
+	node *node
+	gate *gate.Gate
+	// The goroutine that applies entries uses these.
+	translator audit.Translator
+	batch      audit.Batch
+	written    time.Duration
+}
+
+var _ audit.Log = (*auditLog)(nil)
+
+func (n *node) openAudit(g *gate.Gate) *auditLog {
+	n.world.mu.Lock()
+	defer n.world.mu.Unlock()
+	f := n.audited
+	return &auditLog{Collector: audit.NewCollector(n.id, max(f.through.Epoch, firstEpoch), f.last, f.through, n.wall), node: n, gate: g}
+}
+
+// Applied implements replica.Sink. It also writes the records that have waited long enough.
+func (l *auditLog) Applied(e *engine.Engine, a *replica.Applied) {
+	l.Collector.Applied(e, a)
+	n, w := l.node, l.node.world
+	if n.stranger || w.Now() < l.written+auditLinger {
+		return
+	}
+	l.batch, l.written = l.Take(l.batch, false /* last */), w.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if n.gate != l.gate {
+		return // a crashed process has no effects
+	}
+	l.translator.Records(l.batch, func(r *audit.Record) {
+		n.audited.last = r.Position
+		w.deps.Inside.Audited(n.name, r)
+	})
+	n.audited.through = l.batch.Through
+	w.deps.Inside.AuditedThrough(n.name, l.batch.Through.Index)
+}
+
+// Search implements audit.Log. No simulated client asks.
+func (*auditLog) Search(context.Context, audit.Query) (audit.Found, error) { return audit.Found{}, nil }
+
+// Lost implements audit.Log.
+func (l *auditLog) Lost() uint64 { return l.LeftOut() }
