@@ -52,6 +52,7 @@ var notTold = map[string]string{
 	catalog.HASH:   "no two nodes told of their states at one index of the log",
 	catalog.LIVE:   "nobody was healed in the end, or nobody waited for what would become of them",
 	catalog.RIGHTS: "no operator set an access control list",
+	catalog.STEADY: "no simulated cluster was left alone for long enough",
 }
 
 // Report returns the judgement in serializable form.

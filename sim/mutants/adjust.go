@@ -115,6 +115,11 @@ func smallestGrace(p *plan.Plan) { p.Settings.Grace = plan.GraceSmallest }
 // littleWork limits each log entry to one expired deadline and one freed object.
 func littleWork(p *plan.Plan) { p.Settings.DuePerEntry, p.Settings.FreedPerEntry = 1, 1 }
 
+// rareSnapshots lets three voters take a snapshot every few seconds.
+func rareSnapshots(p *plan.Plan) {
+	p.Settings.Voters, p.Settings.SnapshotThreshold, p.Settings.SnapshotInterval = 3, 4, 6*time.Second
+}
+
 // with adds faults, written as in a plan but without their numbers.
 func with(faults ...string) func(*plan.Plan) {
 	return func(p *plan.Plan) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"lockstep/client"
+	"lockstep/linearizability/history"
 	"lockstep/nodes"
 )
 
@@ -41,6 +42,9 @@ func (w *World) Promote(ctx context.Context, name string) error {
 
 // Remove implements fault.Membership.
 func (w *World) Remove(ctx context.Context, name string) error {
+	// The request may come long after its fault, and end a leadership.
+	w.tell(w.operator.name, history.ProcessStarted, "removes "+name)
+	defer w.tell(w.operator.name, history.ProcessStopped, "")
 	_, err := w.change(ctx, func(ctx context.Context, a *client.Admin) ([]client.MemberInfo, error) {
 		return a.RemoveMember(ctx, name)
 	})

@@ -41,6 +41,7 @@ const (
 	RIGHTS   = "RIGHTS"
 	ONE      = "ONE"
 	AUDIT    = "AUDIT"
+	STEADY   = "STEADY"
 )
 
 // Canary is the mutant that acts in one run of a hundred: a swarm that reports it shows
@@ -52,7 +53,7 @@ var ErrUnknown = errors.New("unknown mutant")
 
 // Oracles returns the names of all oracles.
 func Oracles() []string {
-	return []string{PORC, WIT, HASH, RAFT, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT}
+	return []string{PORC, WIT, HASH, RAFT, VALIDITY, HELD, FENCE, TIME, LIVE, WATCH, RIGHTS, ONE, AUDIT, STEADY}
 }
 
 // Mutant is a fault that can be switched on in a test build.

@@ -1,0 +1,67 @@
+package oracle
+
+import (
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// Steady checks that a healthy cluster keeps its leader. Needless elections break no other promise, but each of them
+// stalls all clients.
+var Steady = Oracle{"STEADY", "A leadership ends only after a fault of a node or its links, or at the request of an operator.", checkSteady}
+
+// aftermath is how long after its end a disturbance may still end a leadership.
+const aftermath = 5 * time.Second
+
+// checkSteady looks for a disturbance between a leadership's last entry, or shortly before it, and the next leadership.
+func checkSteady(log *history.Log) (v Judgement) {
+	h := log.Header()
+	if h.Target == history.TargetProcess {
+		return v // a busy machine stalls real processes without a fault
+	}
+	isClient := func(name string) bool { return slices.Contains(h.Clients, name) }
+	faults := map[uint64]bool{}
+	var disturbed time.Duration
+	// calm is the last entry if nothing has disturbed the cluster since shortly before it, otherwise 0.
+	var calm uint64
+	disturb := func(l history.Line) { disturbed, calm = l.At, 0 }
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Fault:
+			spares := len(e.Injected) > 0 && !slices.ContainsFunc(e.Injected, func(name string) bool { return !isClient(name) })
+			if e.Edge == history.FaultBegins && !spares {
+				faults[e.ID] = true
+			}
+			if faults[e.ID] {
+				disturb(l)
+			}
+			if e.Edge == history.FaultHeals {
+				delete(faults, e.ID)
+			}
+		case history.Process:
+			if !isClient(e.Name) {
+				disturb(l)
+			}
+		case history.Entry:
+			if calm != 0 {
+				v.keepsLeader(calm, l, e)
+			}
+			if len(faults) == 0 && l.At >= disturbed+aftermath {
+				calm = l.Seq
+			}
+		}
+	}
+	return v
+}
+
+// keepsLeader checks an entry that follows another one without any disturbance.
+func (v *Judgement) keepsLeader(before uint64, l history.Line, e history.Entry) {
+	v.checked()
+	for _, c := range e.Changes {
+		if c.Kind == history.ChangeLeadershipBegan {
+			v.broke([]uint64{before, l.Seq}, "%s becomes leader in term %d, although nothing has happened to any node for more than %v",
+				c.Name, c.Term, aftermath)
+		}
+	}
+}
