@@ -13,9 +13,6 @@ func (n *Node) Campaign() error { return n.raft.Load().Campaign() }
 // Level returns the level of this node's engine.
 func (n *Node) Level() engine.Level { return n.level() }
 
-// KnowOnly lets this node say that it knows only commands up to kind, as one of an earlier version does.
-func (n *Node) KnowOnly(kind engine.CommandKind) { n.knows.Store(uint32(kind)) }
-
 // RemoveMember removes a member without the guard rails of Remove.
 func (n *Node) RemoveMember(ctx context.Context, node string) error {
 	return n.withRaft(func(r *raftwire.Raft) error { return r.Remove(ctx, node) })

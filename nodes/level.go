@@ -9,6 +9,10 @@ import (
 // askAgain is how long a leader waits before it asks again whether all members know the last level.
 const askAgain = 5 * time.Second
 
+// KnowOnly lets this node act as one of an earlier version, which knows only commands up to kind: it says so, and does
+// not raise the level. Tests and the simulator use it.
+func (n *Node) KnowOnly(kind engine.CommandKind) { n.knows.Store(uint32(kind)) }
+
 // raiser raises the engine's level while this node leads. Only keepMembers uses it.
 type raiser struct {
 	node *Node
@@ -21,7 +25,7 @@ type raiser struct {
 func (r *raiser) look() {
 	n := r.node
 	t, now := n.tracker.Current(), n.deps.Clocks.Mono.Now()
-	if t == nil || now.Before(r.next) || n.level() >= engine.LastLevel {
+	if t == nil || now.Before(r.next) || n.level() >= engine.LastLevel || n.knows.Load() < uint32(engine.KindRaiseLevel) {
 		return
 	}
 	r.next = now.Add(askAgain)

@@ -72,6 +72,7 @@ func (d *drawing) add(text string) {
 	s := &d.plan.Settings
 	*s = with.Settings
 	s.Duration = cmp.Or(d.limits.Duration, max(s.Duration, before.Settings.Duration))
+	s.OldVoters = 0 // directed plans are about the rules of this version
 	s.bearable()
 	if !possible(with.Faults, d.plan.Cluster()) {
 		s.Voters = DefaultSettings().Voters

@@ -46,6 +46,10 @@ func (d *drawing) faults(r *rand.Rand) {
 		}
 		at += max(gap, time.Millisecond)
 	}
+	if s.OldVoters > 0 && len(d.limits.Kinds) == 0 && d.limits.Can.Has(fault.CanCrash) {
+		upgrade := d.fault(r, fault.KindOf(fault.New("rolling-restart")), s.UpgradeAt)
+		causes = append(causes, upgrade)
+	}
 	all = append(all, causes...)
 	for i := range all {
 		all[i].ID = i + 1

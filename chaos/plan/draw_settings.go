@@ -20,6 +20,9 @@ func (d *drawing) cluster(r *rand.Rand) {
 	s.Duration = time.Duration(random.Between(r, 15, 45)) * time.Second
 	s.CoreClients = random.Between(r, 1, 3)
 	s.RestartAfter = logTime(r, 100*time.Millisecond, 4*time.Second)
+	if random.OneIn(r, 8) {
+		s.OldVoters, s.UpgradeAt = random.Between(r, 1, s.Voters), logTime(r, time.Second, s.Duration)
+	}
 }
 
 // settings draws the settings group by group; many seeds use a group's defaults. A healthy cluster

@@ -29,6 +29,10 @@ type Settings struct {
 	// added when there is a leader. Spares have the names after those and run only once a fault
 	// adds them.
 	Voters, Nonvoters, Spares int
+	// OldVoters is the number of voters, from n1 on, whose processes are of an earlier version if they start before the true
+	// time UpgradeAt. That version does not know the engine's last level.
+	OldVoters int
+	UpgradeAt time.Duration
 
 	// Network is the simulation depth of the network.
 	Network NetworkDepth

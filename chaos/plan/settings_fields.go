@@ -34,6 +34,8 @@ func (s *Settings) fields() []field.Field {
 		field.Count("voters", &s.Voters, 1, 5, 3),
 		field.Count("nonvoters", &s.Nonvoters, 0, 2, 0),
 		field.Count("spares", &s.Spares, 0, 3, 0),
+		field.Count("old-voters", &s.OldVoters, 0, 5, 0),
+		field.Duration("upgrade-at", &s.UpgradeAt, sec, 24*time.Hour, 10*sec),
 
 		field.OneOf("network", &s.Network, networkDepths, Streams),
 		field.Duration("latency", &s.Latency, 0, 2*sec, ms),

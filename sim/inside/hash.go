@@ -49,6 +49,17 @@ func (i *Checker) Restored(node string, e *engine.Engine) {
 	i.stateIsSound(node, e)
 }
 
+// LevelRose checks that all members can follow the engine to a higher level. old lists the members of an earlier version,
+// which would stop at that entry.
+func (i *Checker) LevelRose(index uint64, old []string) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.checked("HASH")
+	if len(old) > 0 {
+		i.found("HASH", "AllMembersKnowTheLevel", "entry %d raises the level, although %v run an earlier version", index, old)
+	}
+}
+
 func (i *Checker) replicasHaveEqualStates(node string, e *engine.Engine) {
 	const rule = "ReplicasHaveEqualStates"
 	index, sum, at := e.Index(), e.Digest(), e.Time()

@@ -189,3 +189,11 @@ func TestNobodyWaitsForAProcessThatIsStoppedInItsStores(t *testing.T) {
 	store(t, watched(i, "n2"), entry(1, 2, "a"), entry(2, 1, "b"))
 	require.Len(t, i.Report().Findings, 1, "what was there is known")
 }
+
+func TestLevelWaitsForAllMembers(t *testing.T) {
+	i := New()
+	i.LevelRose(5, nil)
+	require.Empty(t, i.Report().Findings)
+	i.LevelRose(5, []string{"n2"})
+	assert.Contains(t, i.Report().Findings[0].Says, "[n2] run an earlier version")
+}

@@ -120,6 +120,11 @@ func rareSnapshots(p *plan.Plan) {
 	p.Settings.Voters, p.Settings.SnapshotThreshold, p.Settings.SnapshotInterval = 3, 4, 6*time.Second
 }
 
+// twoVersions leaves one of three voters at an earlier version.
+func twoVersions(p *plan.Plan) {
+	p.Settings.Voters, p.Settings.OldVoters, p.Settings.UpgradeAt = 3, 1, time.Hour
+}
+
 // with adds faults, written as in a plan but without their numbers.
 func with(faults ...string) func(*plan.Plan) {
 	return func(p *plan.Plan) {

@@ -59,6 +59,7 @@ var hints = map[string]hint{
 	"audit-repeats-after-restart":    {limits: kinds("crash")},
 	"audit-hides-gap":                {adjust: directed("installed")},
 	"leader-yields-after-snapshot":   {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: rareSnapshots},
+	"level-raised-early":             {limits: kinds("transfers"), adjust: twoVersions},
 	"hold-halved":                    {limits: kinds("jitter"), adjust: all(hot, longHolds)},
 	// A single follower of a healthy cluster crashes: the other nodes bring it up to date before
 	// any of them can notice the fault.

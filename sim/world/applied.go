@@ -55,6 +55,10 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	entry := neutral.Entry(a)
 	w.deps.Record.Record(entry)
 	inside.Logged(e.Epoch(), entry)
+	if e.Level() > w.level {
+		w.level = e.Level()
+		inside.LevelRose(index, w.oldMembers())
+	}
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
 		if _, taken := a.Outcome.Results[i].(*engine.BecameLeader); is && taken {
@@ -65,6 +69,16 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 			w.nemesis.Happened(fault.EventSilence, "")
 		}
 	}
+}
+
+// oldMembers returns the members of an earlier version. The caller holds world.mu.
+func (w *World) oldMembers() (names []string) {
+	for _, n := range w.nodes {
+		if _, member := w.configuration[n.name]; member && n.old {
+			names = append(names, n.name)
+		}
+	}
+	return names
 }
 
 // Restored implements replica.Sink.

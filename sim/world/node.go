@@ -10,6 +10,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/random"
+	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
@@ -38,8 +39,9 @@ type node struct {
 	copied disk.Contents
 	// foreign means that no process has started yet on a disk that is not the node's own. Guarded by world.mu.
 	foreign bool
-	// audited is guarded by world.mu.
+	// Guarded by world.mu. old means that the last process was of an earlier version.
 	audited auditFile
+	old     bool
 
 	// Guarded by world.mu. These fields describe the current process and are nil without one.
 	process  *nodes.Node
@@ -154,6 +156,11 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 		return false
 	}
 	n.process, n.life = process, life
+	// An operator starts no earlier version once the level has risen.
+	w, s := n.world, n.world.plan.Settings
+	if n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0; n.old {
+		process.KnowOnly(engine.KindRaiseLevel - 1)
+	}
 	return true
 }
 

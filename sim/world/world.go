@@ -15,6 +15,7 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
+	"lockstep/engine"
 	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
@@ -66,8 +67,9 @@ type World struct {
 	ops uint64
 	// newest is the latest term for which a leader's configuration was seen.
 	newest uint64
-	// entries is the highest recorded log index.
+	// entries is the highest recorded log index, and level that of the engine there.
 	entries uint64
+	level   engine.Level
 }
 
 var _ fault.Target = (*World)(nil)
