@@ -92,6 +92,12 @@ var processKinds = []Kind{
 		Heals: "the machine resumes",
 		new:   func() Effect { return new(suspend) },
 	},
+	{
+		Name: "slow-engine", Family: process, Needs: CanPreempt, Least: 500 * time.Millisecond,
+		Does:  "a node takes long to apply each entry, so its engine lags behind Raft",
+		Heals: "the engine catches up",
+		new:   func() Effect { return new(slowEngine) },
+	},
 }
 
 // process is the family of node process faults.
@@ -372,4 +378,18 @@ func (f *suspend) Fields() []field.Field { return []field.Field{nodeAim(&f.who, 
 
 func (f *suspend) begin(in *Injection) error {
 	return in.one(f.who, in.alive(), func(one string) { in.pause(one, PauseMachine) })
+}
+
+type slowEngine struct {
+	who string
+	by  time.Duration
+}
+
+func (*slowEngine) Kind() string { return "slow-engine" }
+func (f *slowEngine) Fields() []field.Field {
+	return []field.Field{nodeAim(&f.who, aimAny), field.Duration("by", &f.by, time.Millisecond, 5*time.Second, 100*time.Millisecond)}
+}
+
+func (f *slowEngine) begin(in *Injection) error {
+	return in.one(f.who, in.alive(), func(one string) { in.preempt(one, Preemption{Apply: f.by}) })
 }

@@ -143,6 +143,8 @@ type Preemption struct {
 	// Share is the number of cases per million, Most the longest interruption.
 	Share int
 	Most  time.Duration
+	// Apply is how long the thread that applies entries is interrupted after each one.
+	Apply time.Duration
 }
 
 // Unsynced is what a crash does to unsynced writes.

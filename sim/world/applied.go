@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"hash/fnv"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -40,6 +41,9 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	})
 	if s.node.stranger {
 		return
+	}
+	if lag := time.Duration(s.node.lag.Load()); lag > 0 {
+		defer time.Sleep(lag) //nolint:forbidigo // the guest's time is the world's
 	}
 	inside := w.deps.Inside
 	inside.ApplyingEntry(s.node.name, index, a.Entry.Term, sumOf(a.Entry))

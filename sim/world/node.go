@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"runtime"
+	"sync/atomic"
 
 	"github.com/jonboulle/clockwork"
 
@@ -32,6 +33,8 @@ type node struct {
 	stranger, lies bool
 	// number gives each node its own random streams.
 	number uint64
+	// lag is the time that the engine takes for each entry.
+	lag atomic.Int64
 
 	// Guarded by world.mu. own is what the node's own disk held when the disk was exchanged; copied
 	// is the copy that CopyDisk made.

@@ -120,6 +120,7 @@ func (w *World) Preempt(node string, p fault.Preemption) error {
 	n, err := w.node(node)
 	if err == nil {
 		n.clocks.Preempt(func() { w.delays.draw(p.Share, p.Most) })
+		n.lag.Store(int64(p.Apply))
 	}
 	return err
 }
