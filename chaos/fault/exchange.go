@@ -68,6 +68,9 @@ type Stranger struct {
 	// current contents of its disk. If CopyOf is empty, the stranger is a new node with an empty
 	// disk.
 	CopyOf string
+	// Restored means that the disk is no copy. It begins another epoch from the state of the last Restore, with Members.
+	// Needs CanRestore.
+	Restored bool
 	// Members are the nodes and strangers with which a new node is to form a cluster, including
 	// itself.
 	Members []string

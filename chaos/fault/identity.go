@@ -197,13 +197,19 @@ func (f *clonedDisk) begin(in *Injection) error {
 	if err != nil {
 		return err
 	}
-	in.calmlyFor(one, func() {
-		names, err := in.intrude(1, func(name string, _ []string) Stranger { return Stranger{Name: name, CopyOf: one} })
-		if err == nil {
-			in.ongoing.fragile(names[0], func() { in.ongoing.expelLocked(in.id, names[0]) })
-		}
-	})
+	in.calmlyFor(one, func() { in.impersonate(Stranger{CopyOf: one}) })
 	return nil
+}
+
+// impersonate starts a stranger with the name of a node. It ends before any other fault affects a node.
+func (in *Injection) impersonate(s Stranger) {
+	names, err := in.intrude(1, func(name string, _ []string) Stranger {
+		s.Name = name
+		return s
+	})
+	if err == nil {
+		in.ongoing.fragile(names[0], func() { in.ongoing.expelLocked(in.id, names[0]) })
+	}
 }
 
 type rolledBackDisk struct{ who string }

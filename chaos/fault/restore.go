@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/chaos/field"
+	"lockstep/chaos/random"
 )
 
 var restoreKinds = []Kind{{
@@ -12,6 +13,11 @@ var restoreKinds = []Kind{{
 	Does:  "all nodes stop, one of them begins a new epoch with the newest state of all disks, and the others copy it to empty disks",
 	Heals: "the new epoch goes on, and a node that was started with its old disk gets an empty one",
 	new:   func() Effect { return new(restore) },
+}, {
+	Name: "restore-twice", Family: membership, Needs: CanRestore | CanExchange | CanIntrude, Least: 4 * time.Second, when: severalVoters,
+	Does:  "the cluster is restored, and later the same backup once more, on another machine with the name of a member",
+	Heals: "the first of the two epochs goes on, and the other machine is removed",
+	new:   func() Effect { return new(restoreTwice) },
 }}
 
 type restore struct {
@@ -45,6 +51,29 @@ func (f *restore) begin(in *Injection) error {
 		in.detail("%s has its old disk", one)
 		in.takeBack(contentsKey(one), func() { in.ongoing.giveBack(in.id, one) })
 	}
+	return nil
+}
+
+type restoreTwice struct{}
+
+func (*restoreTwice) Kind() string          { return "restore-twice" }
+func (*restoreTwice) Fields() []field.Field { return nil }
+
+func (*restoreTwice) begin(in *Injection) error {
+	if err := (&restore{who: aimAny}).begin(in); err != nil {
+		return err
+	}
+	var again func()
+	again = func() {
+		// A member without data could rightly join the second cluster.
+		if !in.ongoing.calm() || len(in.voters()) < len(in.members()) {
+			in.after(calmLook, again)
+			return
+		}
+		one := random.Pick(in.chance, in.members()...)
+		in.impersonate(Stranger{CopyOf: one, Members: in.members(), Restored: true})
+	}
+	in.after(time.Second, again) // two epochs of one backup must begin in different seconds
 	return nil
 }
 

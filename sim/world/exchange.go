@@ -95,6 +95,12 @@ func (w *World) Intrude(s fault.Stranger) error {
 		}
 		n.id, holds, contents = s.CopyOf, history.HoldsCopy, original.disk.Copy()
 	}
+	if s.Restored {
+		if contents, err = w.restoreAgain(n, s); err != nil {
+			return err
+		}
+		holds = history.HoldsOwn
+	}
 	if err := w.net.hosts[s.Name].become(simnet.AsNode(n.id)); err != nil {
 		return err
 	}

@@ -38,10 +38,13 @@ func (w *World) Restore(r fault.Restoration) error {
 	if err != nil {
 		return err
 	}
-	first, err := w.begins(one, state, r.Members)
+	first, begun, err := w.begins(one, state, w.addresses(r.Members))
 	if err != nil {
 		return err
 	}
+	w.deps.Record.Record(history.Epoch{
+		Number: begun.Epoch, Node: one.name, Cluster: begun.ClusterID, Index: state.Index, Term: state.Term, FirstToken: begun.FirstToken,
+	})
 	w.deps.Inside.Renewed()
 	w.configuration, w.newest = make(map[string]bool, len(r.Members)), 0
 	for _, name := range r.Members {
@@ -115,6 +118,7 @@ func (w *World) newestState(from []string) (epoch.State, error) {
 	if newest.Engine == nil {
 		return epoch.State{}, epoch.ErrEmpty
 	}
+	w.backup, w.saved = has, newest.Saved
 	_, err := w.offline(has, w.recordRest)
 	return newest, err
 }
@@ -149,23 +153,37 @@ func (r rest) Applied(_ *engine.Engine, a *replica.Applied) {
 // Restored implements replica.Sink.
 func (rest) Restored(*engine.Engine) {}
 
-// begins returns the disk contents with which a node begins the next epoch, and records the epoch. The caller
-// holds world.mu.
-func (w *World) begins(n *node, s epoch.State, members []string) (disk.Contents, error) {
+// restoreAgain returns the disk contents with which a stranger begins an epoch from the last backup. The caller holds
+// world.mu.
+func (w *World) restoreAgain(n *node, s fault.Stranger) (disk.Contents, error) {
+	var state epoch.State
+	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
+		state, _, err = epoch.Read(stores, limits(w.plan.Settings), w.deps.Logger)
+		return err
+	})
+	if err != nil {
+		return disk.Contents{}, err
+	}
+	state.Saved = w.saved
+	members := w.addresses(s.Members)
+	members[n.id] = w.address(n.name)
+	first, _, err := w.begins(n, state, members)
+	return first, err
+}
+
+// begins returns the disk contents with which a node begins the next epoch. members maps nodes to their addresses. The
+// caller holds world.mu.
+func (w *World) begins(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
 	cfg := epoch.Config{
-		Cluster: clusterName, Node: n.name, Members: w.addresses(members), Now: n.wall(),
-		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+s.Index),
+		Cluster: clusterName, Node: n.id, Members: members, Now: n.wall(),
+		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
 	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {
 		cfg.AboveToken = uint64(s.Engine.LastToken()) // the operator does not trust the clocks
 	}
-	return w.offline(disk.Contents{}, func(stores raftwire.Stores) error {
-		begun, err := epoch.Begin(stores, s, cfg)
-		if err == nil {
-			w.deps.Record.Record(history.Epoch{
-				Number: begun.Epoch, Node: n.name, Cluster: begun.ClusterID, Index: s.Index, Term: s.Term, FirstToken: begun.FirstToken,
-			})
-		}
+	first, err = w.offline(disk.Contents{}, func(stores raftwire.Stores) (err error) {
+		begun, err = epoch.Begin(stores, s, cfg)
 		return err
 	})
+	return first, begun, err
 }

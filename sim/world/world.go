@@ -19,6 +19,7 @@ import (
 	"lockstep/internal/probe"
 	"lockstep/linearizability/history"
 	"lockstep/sim/clock"
+	"lockstep/sim/disk"
 	"lockstep/sim/inside"
 )
 
@@ -63,6 +64,9 @@ type World struct {
 	configuration map[string]bool // node -> voter
 	// cuts are the one-way links that are cut.
 	cuts map[way]bool
+	// backup is the disk with the state from which the last epoch began, and saved when that state was saved.
+	backup disk.Contents
+	saved  time.Time
 	// ops counts the operations of all clients.
 	ops uint64
 	// newest is the latest term for which a leader's configuration was seen.
