@@ -80,6 +80,21 @@ func TestDowngradeLetsReadersIn(t *testing.T) {
 	})
 }
 
+// The question names the old token, and the service answers it after the conversion.
+func TestValidateDuringAConversion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{Latency: 10 * time.Millisecond})
+		cl, _ := c.connect(t)
+		mine := acquire(t, session(t, cl), "/a", client.WithMode(client.ModeShared))
+		first, done := mine.Token(), make(chan error, 1)
+		go func() { done <- mine.Upgrade(t.Context()) }()
+		<-mono.After(15 * time.Millisecond)
+		require.Equal(t, first, mine.Token())
+		require.NoError(t, mine.Validate(t.Context()))
+		require.NoError(t, <-done)
+	})
+}
+
 func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, nodestest.Config{})

@@ -131,6 +131,14 @@ func (st *state) FindGrant(path string, session SessionID, owner OwnerID) (Grant
 	return l.holder(g), true
 }
 
+// HadToken reports whether an existing grant of a session has a token, or had it before a conversion.
+func (st *state) HadToken(g *Grant, t Token) bool {
+	l, _ := st.locks.Get(g.Path)
+	s, _ := st.sessions.Get(g.Session)
+	_, named := l.named(s, g.Owner, t)
+	return named
+}
+
 // Lock returns a lock that is held, waited for, under a lock delay, or has a value.
 func (st *state) Lock(path string) (LockInfo, bool) {
 	l, found := st.locks.Get(path)

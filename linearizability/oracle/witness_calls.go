@@ -60,6 +60,8 @@ type tallies struct {
 	toldAcquired, toldReleased int
 	// givenUp means that a caller has begun a release. The client denies that acquisition without asking from then on.
 	givenUp bool
+	// over is the event at which the grant ended, or 0.
+	over uint64
 }
 
 // follow processes a change of the grant.
@@ -70,7 +72,7 @@ func (g *stand) follow(l history.Line, c history.Change) {
 	case history.ChangeLeftOnce:
 		g.released++
 	case history.ChangeGrantEnded:
-		g.end, g.reason = l.Seq, c.Reason
+		g.end, g.over, g.reason = l.Seq, l.Seq, c.Reason
 		if c.Reason == history.EndReleased {
 			g.released++
 		}
@@ -274,7 +276,7 @@ func (w *witness) releaseReturned(l history.Line, op *operation) {
 }
 
 // validateReturned checks that a grant reported as existing existed at some moment of the
-// operation.
+// operation. A conversion does not end it.
 func (w *witness) validateReturned(l history.Line, op *operation) {
 	g := w.grants[op.call.Token]
 	if g != nil && !g.givenUp {
@@ -284,7 +286,7 @@ func (w *witness) validateReturned(l history.Line, op *operation) {
 		return
 	}
 	w.checked()
-	if g == nil || g.end != 0 && g.end < op.seq {
+	if g == nil || g.over != 0 && g.over < op.seq {
 		w.broke([]uint64{op.seq, l.Seq}, "%s is told that token %d of %s stands; by the log it did not at any moment of the question",
 			op.call.Worker, op.call.Token, op.call.Path)
 	}

@@ -219,7 +219,7 @@ func validate(q *request) {
 		now := q.leadership.Now()
 		answer.Position = wire.Position(after(e.Index()))
 		g, ok := e.FindGrant(q.path, q.session, engine.OwnerID(v.GetOwner()))
-		if !ok || uint64(g.Token) != v.GetToken() {
+		if !ok || !e.HadToken(&g, engine.Token(v.GetToken())) { // the client may not have heard of a conversion yet
 			return
 		}
 		answer.Held, answer.Grant, answer.HoldRemainingNs = true, wire.Grant(&g), remaining(g.Until, now)
