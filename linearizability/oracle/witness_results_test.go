@@ -106,3 +106,27 @@ func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
 	a.validateTold(1, "/p", g.Token, refused("ErrNotHeld"))
 	r.keeps(oracle.Witness)
 }
+
+func TestWitnessKnowsWhatACancellationTellsAtEachLevel(t *testing.T) {
+	for level := range uint64(2) {
+		r := newRun(t)
+		a := r.join("c1")
+		if level > 0 {
+			r.commit(history.Command{Kind: history.CommandRaiseLevel, Term: 1, Version: level})
+		}
+		c := a.request(briefly())
+		op := a.call(callOf(c))
+		a.ask(c)
+		a.commit(c)
+		a.pass(time.Second)
+		withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
+		withdrawal.AckedThrough = c.AckedThrough
+		a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
+		a.returned(op, refused("ErrTimeout"))
+		if level == 0 {
+			r.keeps(oracle.Witness)
+		} else {
+			r.breaks(oracle.Witness, "granted and not given back")
+		}
+	}
+}
