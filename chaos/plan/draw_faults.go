@@ -15,17 +15,33 @@ const (
 	firstFault = 2 * time.Second
 	// longestFault bounds the duration of a drawn fault, unless its kind needs more.
 	longestFault = 10 * time.Second
+	// fewKinds is the smallest percentage of kinds that a seed with faults has. Such a seed has pairShare percent of the pairs.
+	fewKinds, pairShare = 8, 25
 )
 
 // faults draws the kinds, number and times of the faults.
 func (d *drawing) faults(r *rand.Rand) {
-	kinds := d.kinds(r)
+	timed, pairs := d.kinds(r)
+	busy := draw(r, []weighted[int]{{3, 4}, {5, 10}, {3, 20}, {1, 40}})
+	if len(pairs) > 0 {
+		busy = 4 // events need a leader
+	}
+	all := slices.Concat(d.series(r, timed, busy), d.series(r, pairs, 5))
+	if s := d.plan.Settings; s.OldVoters > 0 && len(all) > 0 && len(d.limits.Kinds) == 0 && d.limits.Can.Has(fault.CanCrash) {
+		all = append(all, d.fault(r, fault.KindOf(fault.New("rolling-restart")), s.UpgradeAt))
+	}
+	for i := range all {
+		all[i].ID = i + 1
+	}
+	d.plan.Faults = all
+}
+
+// series draws faults of these kinds for the whole safety phase. busy is the average number of concurrent ones, in tenths.
+func (d *drawing) series(r *rand.Rand, kinds []fault.Kind, busy int) []Fault {
 	if len(kinds) == 0 {
-		return
+		return nil
 	}
 	s := d.plan.Settings
-	// busy is the average number of concurrent faults, in tenths.
-	busy := draw(r, []weighted[int]{{3, 4}, {5, 10}, {3, 20}, {1, 40}})
 	var all, causes []Fault
 	for at := firstFault + logTime(r, time.Millisecond, 4*time.Second); at < s.Duration; {
 		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
@@ -46,15 +62,7 @@ func (d *drawing) faults(r *rand.Rand) {
 		}
 		at += max(gap, time.Millisecond)
 	}
-	if s.OldVoters > 0 && len(d.limits.Kinds) == 0 && d.limits.Can.Has(fault.CanCrash) {
-		upgrade := d.fault(r, fault.KindOf(fault.New("rolling-restart")), s.UpgradeAt)
-		causes = append(causes, upgrade)
-	}
-	all = append(all, causes...)
-	for i := range all {
-		all[i].ID = i + 1
-	}
-	d.plan.Faults = all
+	return append(all, causes...)
 }
 
 // provoke draws how a fault waits for its event, and returns faults that bring its events about.
@@ -85,11 +93,12 @@ func (d *drawing) provoke(r *rand.Rand, f *Fault) (causes []Fault) {
 }
 
 // kinds draws the seed's subset of kinds, in random order. Each kind has its own random number, so
-// that a new kind changes nothing except by its own presence.
-func (d *drawing) kinds(r *rand.Rand) []fault.Kind {
+// that a new kind changes nothing except by its own presence. Only the seeds with few kinds that begin at times also
+// have pairs of an event and a fault, because the others are seldom without a fault for long enough.
+func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 	cluster := d.plan.Cluster()
 	// share is the percentage of kinds that take part.
-	share := draw(r, []weighted[int]{{1, 0}, {3, 8}, {6, 20}, {2, 45}})
+	share := draw(r, []weighted[int]{{1, 0}, {3, fewKinds}, {6, 20}, {2, 45}})
 	type ranked struct {
 		kind fault.Kind
 		rank uint64
@@ -102,8 +111,8 @@ func (d *drawing) kinds(r *rand.Rand) []fault.Kind {
 		case !d.limits.Can.Has(k.Needs) || !k.Possible(cluster):
 		case len(d.limits.Kinds) > 0 && !forced:
 		case k.Needs.Has(fault.CanMangle) && d.network() != Datagrams: // streams have nothing to mangle
-		case forced || int(rank%100) < share:
-			if rank /= 2; k.Needs.Has(fault.CanExchange) {
+		case forced || k.On == 0 && int(rank%100) < share || k.On != 0 && share == fewKinds && rank%100 < pairShare:
+			if rank /= 2; k.On == 0 && k.Needs.Has(fault.CanExchange) {
 				// A lost disk plus a crash can remove the quorum, so such kinds come last.
 				rank |= 1 << 63
 			}
@@ -116,11 +125,14 @@ func (d *drawing) kinds(r *rand.Rand) []fault.Kind {
 		}
 		return 1
 	})
-	drawn := make([]fault.Kind, len(present))
-	for i, p := range present {
-		drawn[i] = p.kind
+	for _, p := range present {
+		if p.kind.On == 0 {
+			timed = append(timed, p.kind)
+		} else {
+			pairs = append(pairs, p.kind)
+		}
 	}
-	return drawn
+	return timed, pairs
 }
 
 // network returns the network depth of the plan.

@@ -124,9 +124,8 @@ func TestSwarmCoversEverything(t *testing.T) {
 		for _, f := range p.Faults {
 			seen[f.Kind()] = true
 		}
-		cluster := p.Cluster()
 		for _, k := range fault.Kinds() {
-			if k.Possible(cluster) {
+			if p.Admits(k) {
 				possible[k.Name]++
 			}
 			if seen[k.Name] {

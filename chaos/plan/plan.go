@@ -139,6 +139,11 @@ func (p Plan) Strangers() []string {
 	return nil
 }
 
+// Admits reports whether a kind of fault could have been drawn for the plan. Only some plans have faults that begin at events.
+func (p Plan) Admits(k fault.Kind) bool {
+	return k.Possible(p.Cluster()) && (k.On == 0 || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.On != 0 }))
+}
+
 // WorkersOf returns the workers of one client process, in the plan's order.
 func (p Plan) WorkersOf(client string) []Worker {
 	var workers []Worker

@@ -150,7 +150,7 @@ func (r Recipe) couldDraw(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
 	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
 	able := capabilities(p.Settings.Network).Has(k.Needs)
-	return r.mixed() && !l.Calm && chosen && able && k.Possible(p.Cluster())
+	return r.mixed() && !l.Calm && chosen && able && p.Admits(k)
 }
 
 // mixed reports whether plans are drawn from all scenes instead of a single one.
