@@ -78,7 +78,8 @@ func (f *rights) Fields() []field.Field {
 		field.OneOf("who", &f.who, whoHas, 0),
 		field.OneOf("may", &f.may, rightsGiven, 2),
 		field.Word{
-			At: &f.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"}, Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
+			At: &f.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
+			Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
 		}.Named("at"),
 		field.OneOf("all", &f.all, rightsGiven, 1),
 		field.OneOf("beside", &f.beside, rightsGiven, 0),

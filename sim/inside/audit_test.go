@@ -24,7 +24,8 @@ func audited() (*Checker, []audit.Record) {
 		{Position: at(5), Kind: history.ChangeGrantEnded, Session: 7, Path: "/a", Token: 9, Reason: history.EndHoldEnded},
 	}})
 	record := func(index uint64, action audit.Action, path string, token uint64) audit.Record {
-		return audit.Record{Position: audit.Position{Epoch: 1, Index: index, N: 1}, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
+		at := audit.Position{Epoch: 1, Index: index, N: 1}
+		return audit.Record{Position: at, Action: action, Session: 7, Principal: "ci", Path: path, Token: token}
 	}
 	return i, []audit.Record{record(2, audit.SessionOpened, "", 0), record(4, audit.Granted, "/a", 9), record(5, audit.Expired, "/a", 9)}
 }
