@@ -184,7 +184,7 @@ func (f *fake) Intrude(s fault.Stranger) error {
 	defer f.mu.Unlock()
 	_, there := f.guests[s.Name]
 	f.guests[s.Name] = s
-	return f.do(there || !s.Lies && (s.CopyOf == "") == (len(s.Members) == 0), "intrude %+v", s)
+	return f.do(there || !s.Lies && (s.CopyOf == "" || s.Restored) == (len(s.Members) == 0), "intrude %+v", s)
 }
 
 func (f *fake) Expel(name string) error {

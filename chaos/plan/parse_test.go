@@ -115,6 +115,7 @@ func TestVersionTwoMeansThis(t *testing.T) {
 	}
 	assert.Equal(t, strings.Fields(`
 		duration=30s live-within=1m0s core-clients=2 principals=1 grant-within=0s restart-after=1s voters=3 nonvoters=0 spares=0
+		old-voters=0 upgrade-at=10s
 		network=streams latency=1ms jitter=0s bandwidth=0 loss=0% mtu=1452
 		idle-timeout=4s handshake-timeout=3s stream-window=262144 max-streams=16384 segment=65536 sync-time=0s
 		delay-share=0% delay-most=0s heartbeat-timeout=750ms election=100 leader-lease=100
@@ -124,6 +125,6 @@ func TestVersionTwoMeansThis(t *testing.T) {
 		watch-events=65536 watch-bytes=33554432 watches-per-stream=1024 max-connections=16384
 		stop-timeout=10s sessions=100000 locks=2000000 requests-per-lock=131072
 		holdings-per-session=100000 waits-per-session=4096 due-per-entry=1024
-		freed-per-entry=1024 value-bytes=268435456 connections=1 dial-timeout=3s request-timeout=10s silence-timeout=1s
+		freed-per-entry=1024 moves-per-entry=0 value-bytes=268435456 connections=1 dial-timeout=3s request-timeout=10s silence-timeout=1s
 		backoff-min=20ms backoff-max=2s ttl=10s grace=default`), words)
 }
