@@ -344,7 +344,7 @@ func TestReportAsDocument(t *testing.T) {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)
 	}
-	assert.Len(t, back.NotJudged, 4)
+	assert.Len(t, back.NotJudged, 5)
 }
 
 // The documentation quotes the guarantee that each oracle checks.

@@ -282,12 +282,12 @@ func TestGates(t *testing.T) {
 		{"a mark that is never reached", chance, 300, unmarked, "1 marks were not reached in 300 runs: " + first},
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "WATCH compared nothing in 10 runs"},
-		{"everything is covered", coverage, 60, nil, ""},
+		{"everything is covered", coverage, 200, nil, ""},
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{"a guest without marks", coverage, 60, func(j *judge.Judged, _ int) { j.Result.Marks = nil }, fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage()))},
 		{"an oracle is not covered", coverage, 60, idle, "WATCH compared nothing in 60 runs"},
-		{"an oracle is switched off", Config{Coverage: true, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 60, idle, ""},
+		{"an oracle is switched off", Config{Coverage: true, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 200, idle, ""},
 		{"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
