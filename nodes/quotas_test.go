@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -48,6 +49,29 @@ func TestRequestsInASecondAreBounded(t *testing.T) {
 		sleep(c, wait+100*time.Millisecond) // the release was one request more
 		assert.Nil(t, g.ops.Must(list).GetProblem())
 		assert.NotNil(t, g.ops.Must(list).GetProblem())
+	})
+}
+
+// Each log entry costs every node a sync, and the commands of others wait behind it.
+func TestWhoHasUsedUpItsQuotaCausesFewEntries(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 20})
+		g := newGuest(t, c, "hasty", c.Leader())
+		clock := clockwork.NewRealClock() // virtual, in the bubble
+		twoReleases := func(before func()) time.Duration {
+			first, second := g.acquire("/x"), g.acquire("/y")
+			before()
+			g.release(first)
+			began := clock.Now()
+			g.release(second)
+			return clock.Since(began)
+		}
+		assert.Less(t, twoReleases(func() {}), 10*time.Millisecond)
+		assert.Greater(t, twoReleases(func() {
+			for n := 0; g.ops.Must(listLocks(nil, "/", "", 0)).GetProblem() == nil; n++ {
+				require.Less(t, n, 40)
+			}
+		}), 15*time.Millisecond)
 	})
 }
 

@@ -62,6 +62,11 @@ func (m *meters) take(principal string, quota uint32, weight int, least float64,
 	return 0
 }
 
+// exhausted reports whether a principal has left less than a tenth of its quota.
+func (m *meters) exhausted(principal string, quota uint32, now time.Time) bool {
+	return quota > 0 && m.take(principal, quota, 0, float64(quota)/10, now) > 0
+}
+
 // dropIdle makes room for another meter. After a second without requests, a bucket is full again.
 func (m *meters) dropIdle(now time.Time) {
 	if m.of == nil {

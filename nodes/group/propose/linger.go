@@ -48,7 +48,7 @@ func awaited(batch []pending, took time.Duration) (n int) {
 	}
 	for i := range batch {
 		w := &batch[i]
-		if w.Principal != "" && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds())) {
+		if w.Principal != "" && !w.Exhausted && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds())) {
 			n++
 		}
 	}

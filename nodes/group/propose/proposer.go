@@ -63,7 +63,14 @@ type Caller struct {
 	Relay string
 	// Quota is how many requests the principal may send in a second, or 0 if there is no bound.
 	Quota uint32
+	// Exhausted is set if the principal has all but used up its quota. The command then waits for the entry of somebody else,
+	// until 20 ms after the previous entry at most.
+	Exhausted bool
 }
+
+// patience is how long after an entry the next one follows if all its commands are of principals that have exhausted their
+// quotas. An earlier entry could not make them faster. It would cost each node a sync, and others would wait behind it.
+const patience = 20 * time.Millisecond
 
 // Tracker is the leadership that a Proposer belongs to.
 type Tracker interface {
@@ -119,9 +126,11 @@ type Proposer struct {
 	// waiting counts the commands in queue by principal.
 	waiting map[string]int
 	closed  bool
+	urgent  bool          // the queue need not wait for patience
+	last    time.Time     // when the previous entry was closed; only run uses it
 	wanted  int           // queue length that linger waits for; 0 if it does not wait
 	enough  chan struct{} // holds one signal: the queue has reached wanted
-	arrived chan struct{} // holds one signal: the queue is not empty
+	arrived chan struct{} // holds one signal: the queue has got its first command, or has become urgent
 	ended   chan struct{}
 	stats   Stats
 	clock   clockwork.Clock
@@ -170,7 +179,9 @@ func (p *Proposer) submit(w pending, most int64) error {
 	}
 	p.queue = append(p.queue, w)
 	p.waiting[w.Principal]++
-	first := len(p.queue) == 1
+	urgent := !w.Exhausted || len(p.queue) >= p.cfg.BatchCommands
+	first := len(p.queue) == 1 || urgent && !p.urgent
+	p.urgent = p.urgent || urgent
 	enough := p.wanted > 0 && len(p.queue) >= p.wanted
 	p.mu.Unlock()
 	if first {
@@ -253,9 +264,7 @@ func (p *Proposer) take() ([]pending, bool) {
 		if batch := p.grab(); batch != nil {
 			return batch, true
 		}
-		select {
-		case <-p.arrived:
-		case <-p.ended:
+		if !p.await() {
 			for _, w := range p.drain() {
 				probe.Reached(probe.ProposeOverInTheQueue)
 				w.done.Failed(ErrOver)
@@ -263,6 +272,29 @@ func (p *Proposer) take() ([]pending, bool) {
 			return nil, false
 		}
 	}
+}
+
+// await waits until there may be a batch. It returns false if the proposer has ended.
+func (p *Proposer) await() bool {
+	p.mu.Lock()
+	queued := len(p.queue) > 0
+	p.mu.Unlock()
+	var due <-chan time.Time
+	if queued {
+		timer := p.clock.NewTimer(patience - p.clock.Since(p.last))
+		defer timer.Stop()
+		due = timer.Chan()
+	}
+	select {
+	case <-p.arrived:
+	case <-due:
+		p.mu.Lock()
+		p.urgent = true
+		p.mu.Unlock()
+	case <-p.ended:
+		return false
+	}
+	return true
 }
 
 // grab removes up to one entry's worth of commands from the queue, and fails those whose caller is
@@ -288,17 +320,17 @@ func (p *Proposer) grab() []pending {
 }
 
 // cut removes up to one entry's worth of commands from the queue. It returns nil if the queue is
-// empty.
+// empty, or waits for patience.
 func (p *Proposer) cut() []pending {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.queue) == 0 || p.closed {
+	if len(p.queue) == 0 || p.closed || !p.urgent {
 		return nil
 	}
 	n := fitting(p.queue, p.cfg.BatchCommands)
 	if n == len(p.queue) {
 		batch := p.queue
-		p.queue, p.spare = p.spare[:0], nil
+		p.queue, p.spare, p.urgent = p.spare[:0], nil, false
 		clear(p.waiting)
 		return batch
 	}
@@ -320,7 +352,7 @@ func (p *Proposer) cut() []pending {
 func (p *Proposer) giveBack(batch []pending) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.queue = append(append([]pending(nil), batch...), p.queue...)
+	p.queue, p.urgent = append(append([]pending(nil), batch...), p.queue...), true
 	for i := range batch {
 		p.waiting[batch[i].Principal]++
 	}
@@ -343,6 +375,7 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 		return nil
 	}
 	arrived, closed := batch[0].arrived, p.clock.Now()
+	p.last = closed
 	lastRequest := p.tracker.LastRequest()
 	commands := (*buffer)[:0]
 	for _, w := range batch {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -447,6 +448,39 @@ func TestEntryDoesNotWaitForThoseWhomTheirQuotaHoldsBack(t *testing.T) {
 			t.Fatal("the command of another principal waits for ten commands, of which the quota allows one")
 		}
 	}
+}
+
+func TestExhaustedPrincipalsWaitForTheEntryOfAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := clockwork.NewRealClock()
+		cfg := propose.DefaultConfig()
+		cfg.BatchCommands = 8
+		p, l, _ := setUpOn(t, cfg, clock)
+		exhausted := func(n int) {
+			for range n {
+				from := propose.Caller{Principal: "eager", Quota: 1000, Exhausted: true}
+				require.NoError(t, p.Submit(t.Context(), from, &engine.Tick{}, make(waiter, 1)))
+			}
+			synctest.Wait()
+		}
+		next := func(commands int, after time.Duration, why string) {
+			began := clock.Now()
+			e := <-l.entries
+			assert.Len(t, e.Commands, commands, why)
+			assert.Equal(t, after, clock.Since(began), why)
+			l.commit(e, term)
+			synctest.Wait()
+		}
+		exhausted(1)
+		next(1, 0, "the log has been idle")
+		exhausted(3)
+		next(3, 20*time.Millisecond, "nobody else needs an entry")
+		exhausted(3)
+		submit(t, p, 1)
+		next(4, 0, "another principal does not wait, and takes them along")
+		exhausted(8)
+		next(8, 0, "a full entry gains nothing by waiting")
+	})
 }
 
 // Short holds make the service add a Tick to many entries. Nobody answers to that.
