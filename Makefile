@@ -394,13 +394,13 @@ tidy-check: ## fail when `make tidy` would change a go.mod
 	@for module in $(MODULES); do (cd "$$module" && $(GO) mod tidy -diff) || { echo "!!! $$module is not tidy: run make tidy"; exit 1; }; done
 
 .PHONY: generate
-generate: ## regenerate the protobuf code with the pinned tools, and the types of histories from it
+generate: ## regenerate the protobuf code with the pinned tools, and what repeats its nouns (internal/generate)
 	$(TOOL) buf generate
-	$(GO) run ./linearizability/history/generate
+	$(GO) run ./internal/generate
 
 .PHONY: generate-check
 generate-check: generate ## fail when the generated code differs from what is committed
-	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api)" ] || { echo 'generated code is stale: commit what make generate wrote'; exit 1; }
+	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || { echo 'generated code is stale: commit what make generate wrote'; exit 1; }
 
 # In the order of what is likely to fail soon.
 CI_PARTS := test package lint alerts probes generate-check cover plans sim-ci mutants-ci tla tla-trace chaos-ci race

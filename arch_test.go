@@ -36,7 +36,7 @@ var rules = []rule{
 	{"client/clienttest", []string{"client/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
 	{"client", []string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"}, "a client sees the service through its protocol only"},
 	{"linearizability", []string{"linearizability/..."}, "an oracle that shares code with what it checks proves nothing"},
-	{"linearizability/history/generate", []string{"api/..."}, "it turns the protocol's messages into types, which hold no logic"},
+	{"internal/generate", []string{"api/..."}, "it reads the packages for which it writes as text, so it runs while they do not compile"},
 	{"internal/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 	{"internal/launch", []string{"internal/pki", "internal/configfile", "transport/..."}, "it lays out a cluster, and starts nothing"},
 	{"internal/procgroup", []string{}, "it starts any program"},

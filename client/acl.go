@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -134,27 +135,7 @@ func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*Access, error
 	if l == nil {
 		return nil, unexpected("read rights", "", f)
 	}
-	out := &Access{Version: l.GetVersion(), Principal: l.GetPrincipal(), Operator: l.GetOperator(), Read: readInfo(l.GetInfo())}
-	for _, u := range l.GetUsage() {
-		out.Usage = append(out.Usage, usageOf(u))
-	}
-	for _, r := range l.GetRules() {
-		out.Rules = append(out.Rules, AccessRule{Principal: r.GetPrincipal(), Path: r.GetPath(), Rights: Rights(r.GetRights())})
-	}
-	for _, q := range l.GetQuotas() {
-		out.Quotas = append(out.Quotas, Quota{
-			Principal: q.GetPrincipal(), Namespace: q.GetNamespace(), Sessions: q.GetSessions(), Locks: q.GetLocks(), Waiters: q.GetWaiters(),
-			Watches: q.GetWatches(), Requests: q.GetRequests(), PriorityBelow: q.GetPriorityBelow(),
-		})
-	}
-	for _, r := range l.GetRevoked() {
-		revoked := RevokedCertificate{Principal: r.GetPrincipal(), Serial: r.GetSerial()}
-		if r.GetBefore() != 0 {
-			revoked.Before = time.Unix(r.GetBefore(), 0).UTC()
-		}
-		out.Revoked = append(out.Revoked, revoked)
-	}
-	return out, nil
+	return access(l), nil
 }
 
 // SetACL replaces the access control list. version is that of the list that the caller has changed; if
@@ -170,35 +151,28 @@ func (a *Admin) SetACL(ctx context.Context, list ACL, version uint64, sure bool)
 	if err != nil {
 		return err
 	}
+	if wrong := list.wrongText(); wrong != "" {
+		return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
+	}
 	w := newWrite(s, "set rights", "")
-	msg := &lockstepv1.ACL{}
-	for _, r := range list.Rules {
-		if wrong := wrongText("the principal and the path", r.Principal+r.Path); wrong != "" {
-			return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
-		}
-		msg.Rules = append(msg.Rules, &lockstepv1.AccessRule{Principal: r.Principal, Path: r.Path, Rights: uint32(r.Rights)})
-	}
-	for _, q := range list.Quotas {
-		if wrong := wrongText("the principal and the namespace", q.Principal+q.Namespace); wrong != "" {
-			return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
-		}
-		msg.Quotas = append(msg.Quotas, &lockstepv1.Quota{
-			Principal: q.Principal, Namespace: q.Namespace, Sessions: q.Sessions, Locks: q.Locks, Waiters: q.Waiters, Watches: q.Watches, Requests: q.Requests,
-			PriorityBelow: q.PriorityBelow,
-		})
-	}
-	for _, r := range list.Revoked {
-		if wrong := wrongText("the principal and the serial number", r.Principal+r.Serial); wrong != "" {
-			return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
-		}
-		revoked := &lockstepv1.RevokedCertificate{Principal: r.Principal, Serial: r.Serial}
-		if !r.Before.IsZero() {
-			revoked.Before = r.Before.Unix()
-		}
-		msg.Revoked = append(msg.Revoked, revoked)
-	}
-	w.frame.Body = &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: &w.header, Acl: msg, Version: version, Sure: sure}}
+	w.frame.Body = &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
+		Header: &w.header, Acl: wireACL(&list), Version: version, Sure: sure,
+	}}
 	return w.run(ctx)
+}
+
+// wrongText says why the first text of the list cannot be sent, or returns "".
+func (l *ACL) wrongText() (wrong string) {
+	for _, r := range l.Rules {
+		wrong = cmp.Or(wrong, wrongText("the principal and the path", r.Principal+r.Path))
+	}
+	for _, q := range l.Quotas {
+		wrong = cmp.Or(wrong, wrongText("the principal and the namespace", q.Principal+q.Namespace))
+	}
+	for _, r := range l.Revoked {
+		wrong = cmp.Or(wrong, wrongText("the principal and the serial number", r.Principal+r.Serial))
+	}
+	return wrong
 }
 
 // forbidden returns the error of a request that was waiting when its principal lost the right.

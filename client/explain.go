@@ -69,32 +69,5 @@ func (c *Client) Explain(ctx context.Context, path string, most int, opts ...Rea
 	if x == nil {
 		return nil, unexpected("explain", path, f)
 	}
-	out := &Explanation{Lock: lockInfo(x.GetLock()), Rules: rulesInfo(x.GetRules()), Read: readInfo(x.GetInfo())}
-	for _, w := range x.GetWaiters() {
-		e := ExplainedWaiter{WaiterInfo: waiterInfo(w.GetWaiter()), More: w.GetMore(), Hidden: w.GetHidden()}
-		for _, o := range w.GetInTheWay() {
-			e.Blockers = append(e.Blockers, blocker(o))
-		}
-		out.Waiters = append(out.Waiters, e)
-	}
-	for _, s := range x.GetSessions() {
-		out.Sessions = append(out.Sessions, sessionInfo(s))
-	}
-	return out, nil
-}
-
-func blocker(o *lockstepv1.InTheWay) Blocker {
-	out := Blocker{Path: o.GetPath(), Mode: Mode(o.GetMode()), WaitsFor: o.GetWaitsFor(), TakeoverWait: LogTime(o.GetTakeoverWaitNs())}
-	switch {
-	case o.GetHolder() != nil:
-		g := grantInfo(o.GetHolder())
-		out.Holder = &g
-	case o.GetLockDelay() != nil:
-		c := lockDelayInfo(o.GetLockDelay())
-		out.LockDelay = &c
-	case o.GetAhead() != nil:
-		w := waiterInfo(o.GetAhead())
-		out.Ahead = &w
-	}
-	return out
+	return explanation(x), nil
 }

@@ -151,14 +151,7 @@ func (h *History) add(page *lockstepv1.History) error {
 	}
 	var missing []HistoryGap
 	for _, gap := range page.GetMissing() {
-		g := HistoryGap{FromStart: gap.GetAfter() == nil, Of: gap.GetOf(), Principal: gap.GetPrincipal(), Lost: gap.GetLost()}
-		if gap.GetUntilNs() != 0 {
-			g.Until = time.Unix(0, gap.GetUntilNs()).UTC()
-		}
-		if gap.GetSinceNs() != 0 {
-			g.Since = time.Unix(0, gap.GetSinceNs()).UTC()
-		}
-		if !h.extend(g) {
+		if g := historyGap(gap); !h.extend(g) {
 			missing = append(missing, g)
 		}
 	}

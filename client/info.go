@@ -262,6 +262,8 @@ func (r *ReadInfo) Passed(from, to LogTime) time.Duration {
 }
 
 // EndReason is why a grant or a wait ended. The numbers are those of lockstep.v1.EndReason.
+//
+//lockstep:words End
 type EndReason uint8
 
 // Reasons why a grant or a wait ended.
@@ -286,13 +288,6 @@ const (
 	EndForbidden EndReason = 12
 )
 
-var endReasonNames = [...]string{
-	EndReleased: "released", EndSessionExpired: "session expired", EndSessionEnded: "session ended",
-	EndHoldEnded: "hold ended", EndWaitTimedOut: "wait timed out", EndCancelled: "cancelled",
-	EndGrantGone: "grant gone", EndRevoked: "revoked", EndBroken: "broken", EndDeadlock: "deadlock",
-	EndWounded: "wounded", EndForbidden: "forbidden",
-}
-
 // String returns the reason in words.
 func (r EndReason) String() string {
 	if int(r) < len(endReasonNames) {
@@ -305,86 +300,18 @@ func (r EndReason) String() string {
 func (r EndReason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // EventKind is the kind of a change. The numbers are those of lockstep.v1.EventKind.
+//
+//lockstep:enum Event
 type EventKind uint8
 
-// Event kinds. Each one lists the fields of Event that it sets besides Position, Kind and Time.
-const (
-	// EventLeadershipBegan: Node, Term.
-	EventLeadershipBegan EventKind = 1
-	// EventSessionOpened: Session, Incarnation, Principal.
-	EventSessionOpened EventKind = 2
-	// EventSessionTakenOver: Session, Incarnation.
-	EventSessionTakenOver EventKind = 3
-	// EventSessionLeft: Session, Incarnation.
-	EventSessionLeft EventKind = 4
-	// EventSessionJeopardy: Session.
-	EventSessionJeopardy EventKind = 5
-	// EventSessionAlive: Session.
-	EventSessionAlive EventKind = 6
-	// EventSessionExpired: Session.
-	EventSessionExpired EventKind = 7
-	// EventSessionEnded: Session.
-	EventSessionEnded EventKind = 8
-	// EventSessionGone: Session.
-	EventSessionGone EventKind = 9
-	// EventQueued: Path, Session, Owner, Mode, And, Waiter, Sequence, Until.
-	EventQueued EventKind = 10
-	// EventGranted: Path, Session, Owner, Mode, Token, Floor, Count, Until; after a
-	// wait also Waiter and Sequence.
-	EventGranted EventKind = 11
-	// EventReentered: Path, Session, Owner, Mode, Token, Count.
-	EventReentered EventKind = 12
-	// EventLeftOnce: Path, Session, Owner, Mode, Token, Count.
-	EventLeftOnce EventKind = 13
-	// EventGrantEnded: Path, Session, Owner, Mode, Token, Reason.
-	EventGrantEnded EventKind = 14
-	// EventWaitEnded: Path, Session, Owner, Mode, Waiter, Sequence, Reason.
-	EventWaitEnded EventKind = 15
-	// EventClosed: Path, Mode, Token, Until.
-	EventClosed EventKind = 16
-	// EventReopened: Path, Mode, Token.
-	EventReopened EventKind = 17
-	// EventConverted: Path, Session, Owner, Mode (the new one), Token, Previous (the
-	// token until then), Floor, Count, Until; after a wait also Waiter and Sequence.
-	EventConverted EventKind = 18
-	// EventValueSet: Path, Session (the writer's), Token (of the grant that the value was written
-	// for; 0: none), Value.
-	EventValueSet EventKind = 19
-	// EventValueCleared: Path, Session, Token; also Reason if the value was cleared because the
-	// grant with Token ended.
-	EventValueCleared EventKind = 20
-	// EventRulesSet: Path; see Admin.SetRules.
-	EventRulesSet EventKind = 25
-	// EventACLSet: Path ("/"), Session, Principal; see Admin.SetACL.
-	EventACLSet EventKind = 26
-	// EventRevoking: Path, Session, Owner, Mode, Token, Revocation, Reason. The holder is asked to
-	// release the grant.
-	EventRevoking EventKind = 21
-	// EventLeftBehind: Path, Session, Owner, Mode, Token, Reason. The session of a persistent grant
-	// is over, and the grant has no owner any more.
-	EventLeftBehind EventKind = 22
-	// EventTTLChanged: Session, TTL.
-	EventTTLChanged EventKind = 23
-	// EventListing: Locks. It is not an event of the log: a watch with WatchListing begins with it.
-	EventListing EventKind = 255
-)
-
-var eventKindNames = [...]string{
-	EventLeadershipBegan: "leadership began", EventSessionOpened: "session opened",
-	EventSessionTakenOver: "session taken over", EventSessionLeft: "session left",
-	EventSessionJeopardy: "session jeopardy", EventSessionAlive: "session alive",
-	EventSessionExpired: "session expired", EventSessionEnded: "session ended",
-	EventSessionGone: "session gone", EventQueued: "queued", EventGranted: "granted",
-	EventReentered: "reentered", EventLeftOnce: "left once", EventGrantEnded: "grant ended",
-	EventWaitEnded: "wait ended", EventClosed: "closed", EventReopened: "reopened",
-	EventConverted: "converted", EventValueSet: "value set", EventValueCleared: "value cleared",
-	EventRevoking: "revoking", EventLeftBehind: "left behind", EventTTLChanged: "ttl changed", EventRulesSet: "rules set",
-	EventACLSet:  "rights set",
-	EventListing: "listing",
-}
+// EventListing: Locks. It is not an event of the log: a watch with WatchListing begins with it.
+const EventListing EventKind = 255
 
 // String returns the kind in words.
 func (k EventKind) String() string {
+	if k == EventListing {
+		return "listing"
+	}
 	if int(k) < len(eventKindNames) && eventKindNames[k] != "" {
 		return eventKindNames[k]
 	}

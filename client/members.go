@@ -127,10 +127,7 @@ func (a *Admin) askMembers(ctx context.Context, q *query, frame *lockstepv1.Clie
 	}
 	var all []MemberInfo
 	for _, m := range list.GetMembers() {
-		all = append(all, MemberInfo{
-			Member: member(m.GetMember()), Leader: m.GetLeading(), Connected: m.GetConnected(), Joining: m.GetJoining(),
-			Disk: m.GetDisk(), Replaces: m.GetReplaces(),
-		})
+		all = append(all, memberInfo(m))
 	}
 	return all, nil
 }

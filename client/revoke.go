@@ -38,13 +38,6 @@ func (r Revoker) String() string {
 	return s
 }
 
-func revoker(m *lockstepv1.Revoker) *Revoker {
-	if m == nil {
-		return nil
-	}
-	return &Revoker{Principal: m.GetPrincipal(), Label: m.GetLabel(), Reason: m.GetReason()}
-}
-
 // Revoker returns the operator who revoked the grant. It returns nil if no operator did, or if this client
 // does not know who it was, as after an interrupted connection.
 func (g *Grant) Revoker() *Revoker {

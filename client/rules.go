@@ -30,7 +30,7 @@ const (
 var policyNames = []string{PolicyFIFO: "fifo", PolicyPriority: "priority", PolicyHybrid: "hybrid", PolicyDeadline: "deadline", PolicyRandom: "random"}
 
 // String returns the policy's name.
-func (p Policy) String() string { return nameOf(policyNames, uint8(p)) }
+func (p Policy) String() string { return nameOf(policyNames, "unknown", uint8(p)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (p Policy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
@@ -64,7 +64,7 @@ var deadlocksNames = []string{
 }
 
 // String returns the scheme's name.
-func (d Deadlocks) String() string { return nameOf(deadlocksNames, uint8(d)) }
+func (d Deadlocks) String() string { return nameOf(deadlocksNames, "unknown", uint8(d)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (d Deadlocks) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
@@ -75,11 +75,12 @@ func ParseDeadlocks(s string) (Deadlocks, error) {
 	return Deadlocks(n), err
 }
 
-func nameOf(names []string, n uint8) string {
+// nameOf returns the name of a number. One without a name follows the word other.
+func nameOf(names []string, other string, n uint8) string {
 	if int(n) < len(names) && names[n] != "" {
 		return names[n]
 	}
-	return fmt.Sprintf("unknown(%d)", n)
+	return fmt.Sprintf("%s(%d)", other, n)
 }
 
 func numberOf(names []string, what, s string) (uint8, error) {
@@ -208,14 +209,4 @@ func (c *Client) ListDeadlocks(ctx context.Context, opts ...ReadOption) *List[De
 			return page[*lockstepv1.Deadlock]{items: l.GetDeadlocks(), read: l.GetInfo()}, err
 		}
 	})
-}
-
-func deadlock(d *lockstepv1.Deadlock) Deadlock {
-	broken := Deadlock{Position: position(d.GetPosition()), Time: LogTime(d.GetTimeNs()), Length: d.GetLength()}
-	for _, l := range d.GetLinks() {
-		broken.Links = append(broken.Links, DeadlockLink{
-			Session: SessionID(l.GetSession()), Owner: OwnerID(l.GetOwner()), Path: l.GetPath(), Mode: Mode(l.GetMode()), Token: Token(l.GetToken()),
-		})
-	}
-	return broken
 }

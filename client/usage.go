@@ -26,14 +26,6 @@ type Usage struct {
 	Busiest string `json:"busiest,omitempty"`
 }
 
-func usageOf(u *lockstepv1.Usage) Usage {
-	return Usage{
-		Principal: u.GetPrincipal(), Sessions: u.GetSessions(), Locks: u.GetLocks(), Waiters: u.GetWaiters(), Left: u.GetLeft(),
-		Values: u.GetValues(), ValueBytes: u.GetValueBytes(), Rules: u.GetRules(), Memory: u.GetMemory(), Requests: u.GetRequestsPerSecond(),
-		Busiest: u.GetBusiest(),
-	}
-}
-
 // Left is something that outlives the session that made it.
 type Left struct {
 	Path string   `json:"path"`
@@ -61,7 +53,7 @@ const (
 var leftNames = []string{LeftLock: "lock", LeftLockDelay: "lock delay", LeftValue: "value", LeftRules: "rules"}
 
 // String returns the name of the kind.
-func (k LeftKind) String() string { return nameOf(leftNames, uint8(k)) }
+func (k LeftKind) String() string { return nameOf(leftNames, "unknown", uint8(k)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
@@ -71,10 +63,7 @@ func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil
 func (c *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...ReadOption) *List[Left] {
 	const op = "list what was left behind"
 	options := readOptionsOf(opts)
-	convert := func(l *lockstepv1.Left) Left {
-		return Left{Path: l.GetPath(), Kind: LeftKind(l.GetKind()), Token: Token(l.GetToken()), Principal: l.GetPrincipal()}
-	}
-	return list(convert, func() func() (page[*lockstepv1.Left], error) {
+	return list(leftInfo, func() func() (page[*lockstepv1.Left], error) {
 		var after *lockstepv1.Left
 		return func() (p page[*lockstepv1.Left], err error) {
 			f, err := c.read(ctx, op, prefix, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{

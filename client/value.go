@@ -73,13 +73,6 @@ func (v *Value) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-func value(v *lockstepv1.Value) *Value {
-	if v == nil {
-		return nil
-	}
-	return &Value{Data: v.GetData(), Version: Version(v.GetVersion()), Grant: Token(v.GetGrant())}
-}
-
 // Value reads the value of the lock at path, whether or not the lock is held. If the lock has no
 // value, it returns the zero Value. Errors are those of ListLocks.
 func (c *Client) Value(ctx context.Context, path string, opts ...ReadOption) (Value, error) {

@@ -113,25 +113,13 @@ const (
 	ModePermit Mode = 6
 )
 
-// String returns the mode's name.
-func (m Mode) String() string {
-	switch m {
-	case ModeIntentShared:
-		return "intent-shared"
-	case ModeIntentExclusive:
-		return "intent-exclusive"
-	case ModeShared:
-		return "shared"
-	case ModeSharedIntentExclusive:
-		return "shared-intent-exclusive"
-	case ModeExclusive:
-		return "exclusive"
-	case ModePermit:
-		return "permit"
-	default:
-		return fmt.Sprintf("mode(%d)", uint8(m))
-	}
+var modeNames = []string{
+	ModeIntentShared: "intent-shared", ModeIntentExclusive: "intent-exclusive", ModeShared: "shared",
+	ModeSharedIntentExclusive: "shared-intent-exclusive", ModeExclusive: "exclusive", ModePermit: "permit",
 }
+
+// String returns the mode's name.
+func (m Mode) String() string { return nameOf(modeNames, "mode", uint8(m)) }
 
 // rights returns what a mode permits as a bit set: to read or to change, some locks below or all.
 // An unknown mode permits nothing.
@@ -196,19 +184,10 @@ const (
 	StateExpired State = 3
 )
 
+var stateNames = []string{StateAlive: "ALIVE", StateJeopardy: "JEOPARDY", StateExpired: "EXPIRED"}
+
 // String returns the state in capitals.
-func (s State) String() string {
-	switch s {
-	case StateAlive:
-		return "ALIVE"
-	case StateJeopardy:
-		return "JEOPARDY"
-	case StateExpired:
-		return "EXPIRED"
-	default:
-		return fmt.Sprintf("STATE(%d)", uint8(s))
-	}
-}
+func (s State) String() string { return nameOf(stateNames, "STATE", uint8(s)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
@@ -227,21 +206,10 @@ const (
 	LockClosed LockState = 4
 )
 
+var lockStateNames = []string{LockFree: "FREE", LockHeld: "HELD", LockQueued: "QUEUED", LockClosed: "CLOSED"}
+
 // String returns the state in capitals.
-func (s LockState) String() string {
-	switch s {
-	case LockFree:
-		return "FREE"
-	case LockHeld:
-		return "HELD"
-	case LockQueued:
-		return "QUEUED"
-	case LockClosed:
-		return "CLOSED"
-	default:
-		return fmt.Sprintf("STATE(%d)", uint8(s))
-	}
-}
+func (s LockState) String() string { return nameOf(lockStateNames, "STATE", uint8(s)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (s LockState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }

@@ -9,7 +9,10 @@ import (
 )
 
 // SetACL replaces the access control list. Holders keep what they hold. Requests that wait for
-// locks which their principal may no longer acquire end with EndForbidden.
+// locks which their principal may no longer acquire end with EndForbidden. Nodes of earlier versions do not know the
+// command, so a leader proposes it only when all members do.
+//
+//lockstep:command 21
 type SetACL struct {
 	Request
 	List rights.List
@@ -19,9 +22,6 @@ type SetACL struct {
 	// setting a list without rules.
 	Sure bool
 }
-
-// Kind returns KindSetACL.
-func (*SetACL) Kind() CommandKind { return KindSetACL }
 
 // acl is the access control list with its version. It is immutable.
 type acl struct {
@@ -63,7 +63,7 @@ func (st *state) HidesSession(owner, principal string) bool {
 }
 
 func (c *SetACL) check() string {
-	return firstOf(c.Request.check(), c.List.Check(checkPath, checkPrincipal))
+	return firstOf(c.checkHeader(), c.List.Check(checkPath, checkPrincipal))
 }
 
 func checkPrincipal(name string) string { return checkText("principal", name, MaxPrincipalBytes) }
@@ -134,7 +134,11 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 		verb, path = rights.Admin, c.Path
 	case *SetACL:
 		verb, path = rights.Admin, everything
-	case *Release, *Cancel, *RevocationSeen, *Shorten, *Leave, *EndSession:
+	case onLock:
+		if path, verb = c.lock(); verb == 0 {
+			return nil
+		}
+	case *Cancel, *RevocationSeen, *Shorten, *Leave, *EndSession:
 		return nil
 	default:
 		bug("command %T is no request", c)

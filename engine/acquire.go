@@ -129,11 +129,7 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	s.grantsChanged = e.emit(Event{
 		Kind: EventReentered, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Count: g.count,
 	})
-	var remaining time.Duration
-	if g.until != 0 {
-		remaining = g.until.Sub(e.time)
-	}
-	return &Granted{Grant: l.holder(g), HoldRemaining: remaining, Position: e.position()}
+	return e.present(l, g)
 }
 
 // unsuited refuses requests that the state of a lock or the rules of its namespace forbid, whether

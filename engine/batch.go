@@ -60,30 +60,6 @@ func DecodeBatch(data []byte) (Batch, error) {
 	return b, nil
 }
 
-var newCommand = [...]func() Command{
-	KindBecomeLeader:   func() Command { return new(BecomeLeader) },
-	KindTick:           func() Command { return new(Tick) },
-	KindOpenSession:    func() Command { return new(OpenSession) },
-	KindTakeOver:       func() Command { return new(TakeOver) },
-	KindLeave:          func() Command { return new(Leave) },
-	KindEndSession:     func() Command { return new(EndSession) },
-	KindSilent:         func() Command { return new(Silent) },
-	KindAlive:          func() Command { return new(Alive) },
-	KindExpireSession:  func() Command { return new(ExpireSession) },
-	KindAcquire:        func() Command { return new(Acquire) },
-	KindRelease:        func() Command { return new(Release) },
-	KindCancel:         func() Command { return new(Cancel) },
-	KindConvert:        func() Command { return new(Convert) },
-	KindSetValue:       func() Command { return new(SetValue) },
-	KindRevoke:         func() Command { return new(Revoke) },
-	KindRevocationSeen: func() Command { return new(RevocationSeen) },
-	KindLengthen:       func() Command { return new(Lengthen) },
-	KindShorten:        func() Command { return new(Shorten) },
-	KindSetRules:       func() Command { return new(SetRules) },
-	KindSetACL:         func() Command { return new(SetACL) },
-	KindRaiseLevel:     func() Command { return new(RaiseLevel) },
-}
-
 func (x codec) command(c Command) codec {
 	if r := c.header(); r != nil {
 		x = x.session(&r.Session).uint32(&r.Incarnation).uint(&r.Sequence).uint(&r.AckedThrough)
@@ -92,62 +68,8 @@ func (x codec) command(c Command) codec {
 	return x.body(c)
 }
 
-// body encodes a command without its request header. Two requests with the same sequence are the
-// same request if their bodies are equal.
-func (x codec) body(c Command) codec {
-	switch c := c.(type) {
-	case *BecomeLeader:
-		return x.uint(&c.Term).string(&c.Node)
-	case *Tick:
-		return x.uint(&c.Term)
-	case *OpenSession:
-		return x.hash(&c.SecretHash).lengthOf(c).duration(&c.Grace).string(&c.Principal).string(&c.Label).outersOf(c)
-	case *TakeOver:
-		return x.session(&c.Session).hash(&c.SecretHash).string(&c.Principal).uint(&c.Nonce)
-	case *Leave, *EndSession:
-		return x
-	case *Silent:
-		return x.uint(&c.Term).session(&c.Session).duration(&c.Observed)
-	case *Alive:
-		return x.uint(&c.Term).session(&c.Session)
-	case *ExpireSession:
-		return x.uint(&c.Term).session(&c.Session)
-	case *Acquire:
-		x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.Delay)
-		special := c.special()
-		if x = x.bool(&special); !special {
-			return x // most requests
-		}
-		x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.Of).uint32(&c.Priority).uint(&c.Age).requested(&c.And)
-		return x.must(c.special())
-	case *Release:
-		return x.owner(&c.Owner).string(&c.Path).token(&c.Token)
-	case *Convert:
-		return x.owner(&c.Owner).string(&c.Path).token(&c.Token).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait))
-	case *SetValue:
-		x = x.string(&c.Path).token(&c.Token).string(&c.Data)
-		return x.bool(&c.Checked).version(&c.Version).bool(&c.GoesWithGrant)
-	case *Cancel:
-		return x.uint(&c.Target)
-	case *Revoke:
-		return x.string(&c.Path).token(&c.Token).revokeHow(c)
-	case *RevocationSeen:
-		return x.uint(&c.Number)
-	case *Lengthen:
-		return x.uint(&c.Term).session(&c.Session).duration(&c.TTL).duration(&c.Grace)
-	case *Shorten:
-		return x.duration(&c.TTL).duration(&c.Grace).uint(&c.Version)
-	case *SetRules:
-		x = x.string(&c.Path).byte((*byte)(&c.Hierarchy)).byte((*byte)(&c.Policy)).byte((*byte)(&c.Scheme))
-		return x.duration(&c.Step).uint(&c.Seed)
-	case *SetACL:
-		return x.accessList(&c.List).uint(&c.Version).bool(&c.Sure)
-	case *RaiseLevel:
-		return x.uint(&c.Term).uint32((*uint32)(&c.Level))
-	default:
-		bug("command %T is not of the closed set", c)
-		return x
-	}
+func (x codec) openSession(c *OpenSession) codec {
+	return x.hash(&c.SecretHash).lengthOf(c).duration(&c.Grace).string(&c.Principal).string(&c.Label).outersOf(c)
 }
 
 // outersFollow is added to the TTL of a session if it runs inside of other owners, which earlier versions do not
@@ -178,8 +100,8 @@ func (x codec) outersOf(c *OpenSession) codec {
 	return x.outers(&c.Outers).must(len(c.Outers) > 0)
 }
 
-// revokeHow encodes how a grant is revoked: whether at once, and the reason if there is one.
-func (x codec) revokeHow(c *Revoke) codec {
+// revoke encodes the grant, whether it is revoked at once, and the reason if there is one.
+func (x codec) revoke(c *Revoke) codec {
 	const now, reason = 1, 2
 	flags := byte(0)
 	if c.Now {
@@ -188,7 +110,7 @@ func (x codec) revokeHow(c *Revoke) codec {
 	if c.Reason != "" {
 		flags |= reason
 	}
-	x = x.byte(&flags).must(flags <= now|reason)
+	x = x.string(&c.Path).token(&c.Token).byte(&flags).must(flags <= now|reason)
 	if !x.writes() {
 		c.Now = flags&now != 0
 	}
@@ -196,6 +118,16 @@ func (x codec) revokeHow(c *Revoke) codec {
 		return x
 	}
 	return x.string(&c.Reason).must(c.Reason != "")
+}
+
+func (x codec) acquire(c *Acquire) codec {
+	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.Delay)
+	special := c.special()
+	if x = x.bool(&special); !special {
+		return x // most requests
+	}
+	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.Of).uint32(&c.Priority).uint(&c.Age).requested(&c.And)
+	return x.must(c.special())
 }
 
 // special reports whether a request uses fields that most requests do not.

@@ -15,71 +15,55 @@ import (
 // Constants bound the fields of a command; Limits bound the state of a partition and are not used
 // here so far.
 func Check(cmd Command, _ Limits) *Refused {
-	what := ""
-	switch c := cmd.(type) {
-	case *BecomeLeader:
-		what = firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
-	case *Tick:
-		what = checkSome("term", c.Term > 0)
-	case *OpenSession:
-		what = c.check()
-	case *TakeOver:
-		what = firstOf(
-			checkSome("session", c.Session > 0), checkSome("nonce", c.Nonce > 0),
-			checkText("principal", c.Principal, MaxPrincipalBytes),
-		)
-	case *Leave:
-		what = c.check()
-	case *EndSession:
-		what = c.check()
-	case *Silent:
-		what = firstOf(
-			checkSome("term", c.Term > 0), checkSome("session", c.Session > 0),
-			checkSpan("observed silence", c.Observed, 1, MaxTTL),
-		)
-	case *Alive:
-		what = firstOf(checkSome("term", c.Term > 0), checkSome("session", c.Session > 0))
-	case *ExpireSession:
-		what = firstOf(checkSome("term", c.Term > 0), checkSome("session", c.Session > 0))
-	case *Acquire:
-		what = c.check()
-	case *Release:
-		if what = c.check(); what == "" {
-			what = firstOf(checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path))
-		}
-	case *Convert:
-		what = c.check()
-	case *SetValue:
-		what = c.check()
-	case *SetRules:
-		what = c.check()
-	case *SetACL:
-		what = c.check()
-	case *Cancel:
-		if what = c.Request.check(); what == "" {
-			what = c.check()
-		}
-	case *Revoke:
-		if what = c.check(); what == "" {
-			what = firstOf(checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
-		}
-	case *RevocationSeen:
-		if what = c.check(); what == "" {
-			what = checkSome("number of a revocation", c.Number > 0)
-		}
-	case *Lengthen:
-		what = firstOf(checkSome("term", c.Term > 0), checkSome("session", c.Session > 0), checkTTL(c.TTL, c.Grace))
-	case *Shorten:
-		what = firstOf(c.check(), checkTTL(c.TTL, c.Grace))
-	case *RaiseLevel:
-		what = firstOf(checkSome("term", c.Term > 0), checkSome("level", c.Level > 0))
-	default:
-		bug("command %T is not of the closed set", c)
+	if what := cmd.check(); what != "" {
+		return &Refused{Reason: ReasonInvalid, Detail: what}
 	}
-	if what == "" {
-		return nil
-	}
-	return &Refused{Reason: ReasonInvalid, Detail: what}
+	return nil
+}
+
+func (c *BecomeLeader) check() string {
+	return firstOf(checkText("node", c.Node, MaxNodeBytes), checkSome("node", len(c.Node) > 0), checkSome("term", c.Term > 0))
+}
+
+func (c *TakeOver) check() string {
+	return firstOf(
+		checkSome("session", c.Session > 0), checkSome("nonce", c.Nonce > 0), checkText("principal", c.Principal, MaxPrincipalBytes),
+	)
+}
+
+func (c *Silent) check() string {
+	return firstOf(checkDecision(c.Term, c.Session), checkSpan("observed silence", c.Observed, 1, MaxTTL))
+}
+
+func (c *Release) check() string {
+	return firstOf(c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path))
+}
+
+func (c *Revoke) check() string {
+	return firstOf(c.checkHeader(), checkSome("token", c.Token > 0), checkPath(c.Path), checkText("reason", c.Reason, MaxReasonBytes))
+}
+
+func (c *RevocationSeen) check() string {
+	return firstOf(c.checkHeader(), checkSome("number of a revocation", c.Number > 0))
+}
+
+func (c *RaiseLevel) check() string {
+	return firstOf(checkSome("term", c.Term > 0), checkSome("level", c.Level > 0))
+}
+
+func (c *Tick) check() string          { return checkSome("term", c.Term > 0) }
+func (c *Leave) check() string         { return c.checkHeader() }
+func (c *EndSession) check() string    { return c.checkHeader() }
+func (c *Alive) check() string         { return checkDecision(c.Term, c.Session) }
+func (c *ExpireSession) check() string { return checkDecision(c.Term, c.Session) }
+func (c *Lengthen) check() string {
+	return firstOf(checkDecision(c.Term, c.Session), checkTTL(c.TTL, c.Grace))
+}
+func (c *Shorten) check() string { return firstOf(c.checkHeader(), checkTTL(c.TTL, c.Grace)) }
+
+// checkDecision checks a command of the service about a session.
+func checkDecision(term uint64, s SessionID) string {
+	return firstOf(checkSome("term", term > 0), checkSome("session", s > 0))
 }
 
 // firstOf returns the first complaint that is not empty.
@@ -124,7 +108,7 @@ func checkPath(path string) string {
 	return ""
 }
 
-func (r *Request) check() string {
+func (r *Request) checkHeader() string {
 	switch {
 	case r.Session == 0:
 		return "no session is given"
@@ -183,7 +167,7 @@ func (c *Acquire) check() string {
 	if what := checkSpan("delay", c.Delay, 0, MaxDelay); what != "" {
 		return what
 	}
-	return c.Request.check()
+	return c.checkHeader()
 }
 
 func (c *Acquire) checkLocks() string {
@@ -236,9 +220,9 @@ func (c *SetRules) check() string {
 		}
 	}
 	if c.Path == everything {
-		return c.Request.check()
+		return c.checkHeader()
 	}
-	return firstOf(c.Request.check(), checkPath(c.Path))
+	return firstOf(c.checkHeader(), checkPath(c.Path))
 }
 
 func checkWait(w Waiting) string {
@@ -257,11 +241,13 @@ func (c *Convert) check() string {
 	case c.Token == 0:
 		return "no token is given"
 	}
-	return firstOf(checkWait(c.Wait), c.Request.check(), checkPath(c.Path))
+	return firstOf(checkWait(c.Wait), c.checkHeader(), checkPath(c.Path))
 }
 
 func (c *Cancel) check() string {
-	switch {
+	switch what := c.checkHeader(); {
+	case what != "":
+		return what
 	case c.Target == 0 || c.Target > MaxSequence:
 		return fmt.Sprintf("the cancelled sequence is %d: want 1 to %d", c.Target, uint64(MaxSequence))
 	case c.Target == c.Sequence:

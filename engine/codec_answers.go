@@ -6,28 +6,6 @@ import "time"
 // kept.
 type keptKind uint8
 
-const (
-	keptDone      keptKind = 1
-	keptGranted   keptKind = 2
-	keptQueued    keptKind = 3
-	keptReleased  keptKind = 4
-	keptCancelled keptKind = 5
-	keptRefused   keptKind = 6
-	keptValueSet  keptKind = 7
-	keptRevoked   keptKind = 16
-)
-
-var newKept = [...]func() Result{
-	keptDone:      func() Result { return new(Done) },
-	keptGranted:   func() Result { return new(Granted) },
-	keptQueued:    func() Result { return new(Queued) },
-	keptReleased:  func() Result { return new(Released) },
-	keptCancelled: func() Result { return new(Cancelled) },
-	keptRefused:   func() Result { return new(Refused) },
-	keptValueSet:  func() Result { return new(ValueSet) },
-	keptRevoked:   func() Result { return new(Revoked) },
-}
-
 // answer encodes an answer that is kept for retries.
 func (x codec) answer(result *Result) codec {
 	var kind keptKind
@@ -42,32 +20,24 @@ func (x codec) answer(result *Result) codec {
 		}
 		*result = newKept[kind]()
 	}
-	switch a := (*result).(type) {
-	case *Done:
-		return x.position(&a.Position)
-	case *Granted:
-		return x.grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
-	case *Queued:
-		return x.waiter(&a.Waiter).uint32(&a.Ahead).position(&a.Position)
-	case *Released:
-		return x.uint32(&a.Remaining).position(&a.Position)
-	case *Cancelled:
-		return x.byte((*byte)(&a.Outcome)).grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
-	case *Refused:
-		x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).string(&a.Limit).span(&a.RetryAfter, time.Duration(MaxLogTime))
-		x = x.uint(&a.Age).links(&a.Links).position(&a.Position)
-		if !x.writes() {
-			a.Detail = detail(a.Reason, a.Limit)
-		}
-		return x
-	case *ValueSet:
-		return x.version(&a.Version).position(&a.Position)
-	case *Revoked:
-		return x.uint(&a.Number).position(&a.Position)
-	default:
-		bug("answer %T is never kept", a)
-		return x
+	return x.keptBody(*result)
+}
+
+func (x codec) granted(a *Granted) codec {
+	return x.grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+}
+
+func (x codec) cancelled(a *Cancelled) codec {
+	return x.byte((*byte)(&a.Outcome)).grants(&a.Grant, &a.And).span(&a.HoldRemaining, MaxHold).position(&a.Position)
+}
+
+func (x codec) refused(a *Refused) codec {
+	x = x.byte((*byte)(&a.Reason)).someGrant(&a.Holder).string(&a.Limit).span(&a.RetryAfter, time.Duration(MaxLogTime))
+	x = x.uint(&a.Age).links(&a.Links).position(&a.Position)
+	if !x.writes() {
+		a.Detail = detail(a.Reason, a.Limit)
 	}
+	return x
 }
 
 const minGrantBytes = 13

@@ -1,64 +1,34 @@
 package engine
 
-import "time"
+import (
+	"time"
+
+	"lockstep/engine/rights"
+)
 
 // CommandKind numbers the commands. The numbers are part of the log format.
 type CommandKind uint8
 
-// The kinds of commands. Commands that come from the service and not from a client carry the term
-// of the leader that decided them. The engine refuses them if their entry has another term.
-const (
-	// KindBecomeLeader begins a leadership.
-	KindBecomeLeader CommandKind = 1
-	// KindTick fires due deadlines and does a portion of the pending work.
-	KindTick CommandKind = 2
-	// KindOpenSession opens a session, or finds the one that the same secret opened.
-	KindOpenSession CommandKind = 3
-	// KindTakeOver raises a session's incarnation on behalf of a new process.
-	KindTakeOver CommandKind = 4
-	// KindLeave reports that an incarnation no longer considers any grant valid.
-	KindLeave CommandKind = 5
-	// KindEndSession ends a session gracefully.
-	KindEndSession CommandKind = 6
-	// KindSilent records that a session was silent.
-	KindSilent CommandKind = 7
-	// KindAlive clears the recorded silence of a session.
-	KindAlive CommandKind = 8
-	// KindExpireSession ends a session that was silent for its TTL.
-	KindExpireSession CommandKind = 9
-	// KindAcquire asks for a lock.
-	KindAcquire CommandKind = 10
-	// KindRelease releases one acquisition of a grant.
-	KindRelease CommandKind = 11
-	// KindCancel cancels a pending request.
-	KindCancel CommandKind = 12
-	// KindConvert changes the mode of a grant.
-	KindConvert CommandKind = 13
-	// KindSetValue writes the value of a lock.
-	KindSetValue CommandKind = 14
-	// KindRevoke takes a grant from its holder.
-	KindRevoke CommandKind = 16
-	// KindRevocationSeen reports that the holder no longer considers a revoked grant valid.
-	KindRevocationSeen CommandKind = 17
-	// KindLengthen lengthens a session's TTL at the request of the service.
-	KindLengthen CommandKind = 18
-	// KindShorten shortens a session's TTL after its client has applied the shorter one.
-	KindShorten CommandKind = 19
-	// KindSetRules changes the rules of a namespace.
-	KindSetRules CommandKind = 20
-	// KindSetACL replaces the access control list. Nodes of earlier versions do not know it, so a
-	// leader proposes it only when all members do.
-	KindSetACL CommandKind = 21
-	// KindRaiseLevel raises the level; see Level.
-	KindRaiseLevel CommandKind = 22
-	// LastKind is the highest kind. Nodes tell each other with it which commands they know.
-	LastKind = CommandKind(len(newCommand) - 1)
-)
+// LastKind is the highest kind. Nodes tell each other with it which commands they know.
+const LastKind = CommandKind(len(newCommand) - 1)
 
-// Command is one of the structs below; the set is closed.
+// Command is one of the structs that are marked as commands, with their kind; the set is closed. A new command gets the
+// next number. "make generate" writes its kind, its encoding, and the call of the method of Engine that takes it. The log
+// has the fields in their order, unless the codec has a method with the command's name.
+//
+// Commands that come from the service and not from a client carry the term of the leader that decided them. The engine
+// refuses them if their entry has another term.
 type Command interface {
 	Kind() CommandKind
 	header() *Request
+	// check returns what is wrong with the command in every state, or "".
+	check() string
+}
+
+// onLock is a request that concerns one lock. Its weight and the right that it needs follow from that.
+type onLock interface {
+	// lock returns the path of the lock, and the right that the request needs there, or 0.
+	lock() (path string, needs rights.Verbs)
 }
 
 // Request identifies a mutating request of a session, for exactly-once execution. Every client
@@ -80,15 +50,6 @@ func RequestOf(c Command) *Request { return c.header() }
 
 func (r *Request) header() *Request { return r }
 
-func (*BecomeLeader) header() *Request  { return nil }
-func (*Tick) header() *Request          { return nil }
-func (*OpenSession) header() *Request   { return nil }
-func (*TakeOver) header() *Request      { return nil }
-func (*Silent) header() *Request        { return nil }
-func (*Alive) header() *Request         { return nil }
-func (*ExpireSession) header() *Request { return nil }
-func (*Lengthen) header() *Request      { return nil }
-
 // Waiting is how long an acquire may wait, in log time.
 type Waiting time.Duration
 
@@ -101,16 +62,22 @@ const (
 
 // BecomeLeader is proposed by a newly elected node. Its leadership begins if the entry's term
 // equals Term.
+//
+//lockstep:command 1
 type BecomeLeader struct {
-	Node string
 	Term uint64
+	Node string
 }
 
 // Tick fires due deadlines and continues pending work.
+//
+//lockstep:command 2
 type Tick struct{ Term uint64 }
 
 // OpenSession opens a session. If a live session with the same secret hash and principal exists,
 // the engine returns that session, so the command is safe to retry.
+//
+//lockstep:command 3
 type OpenSession struct {
 	SecretHash [32]byte
 	TTL        time.Duration
@@ -123,6 +90,8 @@ type OpenSession struct {
 }
 
 // TakeOver raises the session's incarnation. Retries with the same Nonce raise it only once.
+//
+//lockstep:command 4
 type TakeOver struct {
 	Session    SessionID
 	SecretHash [32]byte
@@ -131,12 +100,18 @@ type TakeOver struct {
 }
 
 // Leave reports that the incarnation's process no longer considers any grant valid.
+//
+//lockstep:command 5
 type Leave struct{ Request }
 
 // EndSession releases all grants and ends the session.
+//
+//lockstep:command 6
 type EndSession struct{ Request }
 
 // Silent adds Observed to the recorded silence of the session.
+//
+//lockstep:command 7
 type Silent struct {
 	Term     uint64
 	Session  SessionID
@@ -144,12 +119,16 @@ type Silent struct {
 }
 
 // Alive resets the recorded silence to zero.
+//
+//lockstep:command 8
 type Alive struct {
 	Term    uint64
 	Session SessionID
 }
 
 // ExpireSession ends the session and starts to free its grants.
+//
+//lockstep:command 9
 type ExpireSession struct {
 	Term    uint64
 	Session SessionID
@@ -157,6 +136,8 @@ type ExpireSession struct {
 
 // Acquire requests Path in Mode on behalf of an owner of the session, together with the locks in
 // And. The engine grants all of them or none.
+//
+//lockstep:command 10
 type Acquire struct {
 	Request
 	Owner OwnerID
@@ -186,6 +167,8 @@ type Acquire struct {
 
 // Release releases one acquisition of the grant with Token. Token may also be one that the grant
 // had before a conversion.
+//
+//lockstep:command 11
 type Release struct {
 	Request
 	Owner OwnerID
@@ -193,7 +176,11 @@ type Release struct {
 	Token Token
 }
 
+func (c *Release) lock() (string, rights.Verbs) { return c.Path, 0 }
+
 // Cancel cancels the request with sequence Target, whether or not it has arrived.
+//
+//lockstep:command 12
 type Cancel struct {
 	Request
 	Target uint64
@@ -201,6 +188,8 @@ type Cancel struct {
 
 // Convert changes the mode of the grant with Token to Mode. A weaker mode applies at once. A
 // stronger one may have to wait, ahead of all requests for new grants.
+//
+//lockstep:command 13
 type Convert struct {
 	Request
 	Owner OwnerID
@@ -210,10 +199,14 @@ type Convert struct {
 	Wait  Waiting
 }
 
+func (c *Convert) lock() (string, rights.Verbs) { return c.Path, rights.Acquire }
+
 // SetRules changes how the locks of a namespace are queued and granted. Zero fields leave their
 // rule unchanged. Path is the namespace (a first path segment), or "/" for all namespaces without
 // rules of their own, or a single lock in a namespace without hierarchy, which may have its own
 // policy.
+//
+//lockstep:command 20
 type SetRules struct {
 	Request
 	Path      string
@@ -240,6 +233,8 @@ const (
 // Revoke takes the grant with Token from its holder in two phases: the engine asks the holder's
 // client to release the grant, and the client stops considering the grant valid before it confirms.
 // With Now, the grant ends at once. Then only fencing protects against what the holder still does.
+//
+//lockstep:command 16
 type Revoke struct {
 	Request
 	Path  string
@@ -249,14 +244,20 @@ type Revoke struct {
 	Reason string
 }
 
+func (c *Revoke) lock() (string, rights.Verbs) { return c.Path, rights.Force }
+
 // RevocationSeen confirms the revocation with this Number after the client has stopped considering
 // the grant valid.
+//
+//lockstep:command 17
 type RevocationSeen struct {
 	Request
 	Number uint64
 }
 
 // Lengthen gives a session a longer TTL. The client learns of it after the command was applied.
+//
+//lockstep:command 18
 type Lengthen struct {
 	Term    uint64
 	Session SessionID
@@ -266,63 +267,11 @@ type Lengthen struct {
 
 // Shorten gives the session a shorter TTL. The client must have applied the shorter TTL before it
 // sends the request. Version is the version of the TTL that the client knew.
+//
+//lockstep:command 19
 type Shorten struct {
 	Request
 	TTL     time.Duration
 	Grace   time.Duration
 	Version uint64
 }
-
-// Kind returns KindBecomeLeader.
-func (*BecomeLeader) Kind() CommandKind { return KindBecomeLeader }
-
-// Kind returns KindTick.
-func (*Tick) Kind() CommandKind { return KindTick }
-
-// Kind returns KindOpenSession.
-func (*OpenSession) Kind() CommandKind { return KindOpenSession }
-
-// Kind returns KindTakeOver.
-func (*TakeOver) Kind() CommandKind { return KindTakeOver }
-
-// Kind returns KindLeave.
-func (*Leave) Kind() CommandKind { return KindLeave }
-
-// Kind returns KindEndSession.
-func (*EndSession) Kind() CommandKind { return KindEndSession }
-
-// Kind returns KindSilent.
-func (*Silent) Kind() CommandKind { return KindSilent }
-
-// Kind returns KindAlive.
-func (*Alive) Kind() CommandKind { return KindAlive }
-
-// Kind returns KindExpireSession.
-func (*ExpireSession) Kind() CommandKind { return KindExpireSession }
-
-// Kind returns KindAcquire.
-func (*Acquire) Kind() CommandKind { return KindAcquire }
-
-// Kind returns KindRelease.
-func (*Release) Kind() CommandKind { return KindRelease }
-
-// Kind returns KindCancel.
-func (*Cancel) Kind() CommandKind { return KindCancel }
-
-// Kind returns KindConvert.
-func (*Convert) Kind() CommandKind { return KindConvert }
-
-// Kind returns KindSetRules.
-func (*SetRules) Kind() CommandKind { return KindSetRules }
-
-// Kind returns KindRevoke.
-func (*Revoke) Kind() CommandKind { return KindRevoke }
-
-// Kind returns KindRevocationSeen.
-func (*RevocationSeen) Kind() CommandKind { return KindRevocationSeen }
-
-// Kind returns KindLengthen.
-func (*Lengthen) Kind() CommandKind { return KindLengthen }
-
-// Kind returns KindShorten.
-func (*Shorten) Kind() CommandKind { return KindShorten }

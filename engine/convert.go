@@ -31,7 +31,7 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 		return e.refuse(ReasonAlreadyWaiting)
 	}
 	if g.mode == c.Mode {
-		return e.converted(l, g)
+		return e.present(l, g)
 	}
 	if g.mode == mode.Permit {
 		return e.refuse(ReasonPermits)
@@ -77,8 +77,8 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 	return e.wait(s, w, at, c.Wait)
 }
 
-// converted returns the answer for the present state of the grant.
-func (e *Engine) converted(l *lock, g *grant) Result {
+// present returns the answer for the present state of the grant.
+func (e *Engine) present(l *lock, g *grant) Result {
 	answer := &Granted{Grant: l.holder(g), Position: e.position()}
 	if g.until != 0 {
 		answer.HoldRemaining = g.until.Sub(e.time)
@@ -150,7 +150,7 @@ func (e *Engine) swapNow(s *session, l *lock, t Token, m Mode) Result {
 	}
 	l, _ = e.findLock(path)
 	g, _ := l.holders.get(token)
-	return e.converted(l, g)
+	return e.present(l, g)
 }
 
 // swap changes the mode of the grant with token t and returns its new token. w is the conversion

@@ -3,7 +3,7 @@ package engine
 import "lockstep/internal/probe"
 
 // endGracefully ends a session at the request of its client.
-func (e *Engine) endGracefully(s *session) Result {
+func (e *Engine) endGracefully(s *session, _ *EndSession) Result {
 	if refusal := e.underTakeoverWait(s); refusal != nil {
 		return refusal
 	}

@@ -180,31 +180,10 @@ func (e *Engine) execute(c Command) Result {
 	if c, sets := c.(*SetRules); sets && c.Hierarchy == Unset && e.level < LevelShares {
 		return e.invalid("a member runs an earlier version, which cannot remove rules: upgrade it first")
 	}
-	switch c := c.(type) {
-	case *BecomeLeader:
-		return e.becomeLeader(c)
-	case *Tick:
-		return e.tick(c)
-	case *OpenSession:
-		return e.openSession(c)
-	case *TakeOver:
-		return e.takeOver(c)
-	case *Silent:
-		return e.silent(c)
-	case *Alive:
-		return e.alive(c)
-	case *ExpireSession:
-		return e.expireSession(c)
-	case *Lengthen:
-		return e.lengthen(c)
-	case *RaiseLevel:
-		return e.raiseLevel(c)
-	case *Leave, *EndSession, *Acquire, *Release, *Cancel, *Convert, *SetValue, *SetRules, *SetACL, *Revoke, *RevocationSeen, *Shorten:
-		return e.request(c)
-	default:
-		bug("command %T is not of the closed set", c)
-		return nil
+	if c.header() == nil {
+		return e.decide(c)
 	}
+	return e.request(c)
 }
 
 // emit records an event at the next position of the entry.

@@ -15,15 +15,12 @@ const (
 )
 
 // RaiseLevel raises the level, unless it is as high already.
+//
+//lockstep:command 22
 type RaiseLevel struct {
 	Term  uint64
 	Level Level
 }
-
-// Kind returns KindRaiseLevel.
-func (*RaiseLevel) Kind() CommandKind { return KindRaiseLevel }
-
-func (*RaiseLevel) header() *Request { return nil }
 
 // Level returns the level of the state.
 func (st *state) Level() Level { return st.level }

@@ -400,6 +400,7 @@ func TestEntriesOutOfOrderAreABug(t *testing.T) {
 type foreign struct{ Request }
 
 func (*foreign) Kind() CommandKind { return 99 }
+func (*foreign) check() string     { return "" }
 
 // Who changes the rules again and again keeps nobody busy with long queues: requeueing goes on with log time.
 func TestRequeueingIsPaced(t *testing.T) {

@@ -15,79 +15,11 @@ func named(names []string, v uint8) string {
 	return "unknown " + strconv.Itoa(int(v))
 }
 
-var commandKindNames = []string{
-	KindBecomeLeader:  "become leader",
-	KindTick:          "tick",
-	KindOpenSession:   "open session",
-	KindTakeOver:      "take over",
-	KindLeave:         "leave",
-	KindEndSession:    "end session",
-	KindSilent:        "silent",
-	KindAlive:         "alive",
-	KindExpireSession: "expire session",
-	KindAcquire:       "acquire",
-	KindRelease:       "release",
-	KindCancel:        "cancel",
-	KindConvert:       "convert",
-	KindSetValue:      "set value",
-	KindSetRules:      "set rules",
-	KindSetACL:        "set acl",
-
-	KindRevoke:         "revoke",
-	KindRevocationSeen: "revocation seen",
-	KindLengthen:       "lengthen",
-	KindShorten:        "shorten",
-	KindRaiseLevel:     "raise level",
-}
-
 // String returns the name of the command.
 func (k CommandKind) String() string { return named(commandKindNames, uint8(k)) }
 
-var eventKindNames = []string{
-	EventLeadershipBegan:  "leadership began",
-	EventSessionOpened:    "session opened",
-	EventSessionTakenOver: "session taken over",
-	EventSessionLeft:      "session left",
-	EventSessionJeopardy:  "session jeopardy",
-	EventSessionAlive:     "session alive",
-	EventSessionExpired:   "session expired",
-	EventSessionEnded:     "session ended",
-	EventSessionGone:      "session gone",
-	EventQueued:           "queued",
-	EventGranted:          "granted",
-	EventReentered:        "reentered",
-	EventLeftOnce:         "left once",
-	EventGrantEnded:       "grant ended",
-	EventWaitEnded:        "wait ended",
-	EventClosed:           "closed",
-	EventReopened:         "reopened",
-	EventConverted:        "converted",
-	EventValueSet:         "value set",
-	EventValueCleared:     "value cleared",
-	EventRulesSet:         "rules set",
-	EventACLSet:           "rights set",
-	EventRevoking:         "revoking",
-	EventLeftBehind:       "left behind",
-	EventTTLChanged:       "ttl changed",
-}
-
 // String returns the name of the event.
 func (k EventKind) String() string { return named(eventKindNames, uint8(k)) }
-
-var endReasonNames = []string{
-	EndReleased:       "released",
-	EndSessionExpired: "session expired",
-	EndSessionEnded:   "session ended",
-	EndHoldEnded:      "hold ended",
-	EndWaitTimedOut:   "wait timed out",
-	EndCancelled:      "cancelled",
-	EndGrantGone:      "grant gone",
-	EndDeadlock:       "deadlock",
-	EndRevoked:        "revoked",
-	EndBroken:         "broken",
-	EndWounded:        "wounded",
-	EndForbidden:      "forbidden",
-}
 
 // String returns the name of the reason.
 func (r EndReason) String() string { return named(endReasonNames, uint8(r)) }
@@ -138,40 +70,6 @@ var cancelOutcomeNames = []string{
 
 // String returns the name of the outcome.
 func (o CancelOutcome) String() string { return named(cancelOutcomeNames, uint8(o)) }
-
-var reasonNames = []string{
-	ReasonSessionUnknown:       "session unknown",
-	ReasonSessionExpired:       "session expired",
-	ReasonSessionSuperseded:    "session superseded",
-	ReasonNotYours:             "not yours",
-	ReasonSequenceAcknowledged: "sequence acknowledged",
-	ReasonSequenceWindow:       "sequence window",
-	ReasonSequenceReused:       "sequence reused",
-	ReasonCancelled:            "cancelled",
-	ReasonHeld:                 "held",
-	ReasonNotHolder:            "not holder",
-	ReasonConversion:           "conversion",
-	ReasonAlreadyWaiting:       "already waiting",
-	ReasonResourceExhausted:    "resource exhausted",
-	ReasonInvalid:              "invalid",
-	ReasonTakeoverWait:         "take-over wait",
-	ReasonStaleTerm:            "stale term",
-	ReasonUpgradeConflict:      "upgrade conflict",
-	ReasonVersion:              "version",
-	ReasonNotExclusive:         "not exclusive",
-	ReasonDeadlock:             "deadlock",
-	ReasonDied:                 "died",
-	ReasonOrder:                "order",
-	ReasonPermits:              "permits",
-	ReasonNamespaceInUse:       "namespace in use",
-	ReasonNamespaceRules:       "namespace rules",
-	ReasonForbidden:            "forbidden",
-	ReasonLockout:              "lockout",
-	ReasonQuota:                "quota",
-	ReasonRevoked:              "revoked",
-	ReasonNoGrant:              "no grant",
-	ReasonTTLChanged:           "ttl changed",
-}
 
 // String returns the name of the reason.
 func (r Reason) String() string { return named(reasonNames, uint8(r)) }

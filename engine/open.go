@@ -177,7 +177,7 @@ func (e *Engine) underTakeoverWait(s *session) Result {
 }
 
 // leave records that the incarnation's process considers no grant valid any more.
-func (e *Engine) leave(s *session) Result {
+func (e *Engine) leave(s *session, _ *Leave) Result {
 	s.left = true
 	e.emit(Event{Kind: EventSessionLeft, Session: s.id, Incarnation: s.incarnation})
 	return &Done{Position: e.position()}

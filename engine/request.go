@@ -8,7 +8,7 @@ import (
 // request executes a client's command exactly once. The answer for a sequence is kept until the
 // client acknowledges it, and returned to every retry. Refusals because of the sequence or the
 // session are not kept: they have no effect, and a retry gets the same refusal as long as its
-// reason persists.
+// reason persists. Two requests with the same sequence are the same request if their bodies are equal.
 func (e *Engine) request(c Command) Result {
 	header := c.header()
 	e.scratch = writer(e.scratch[:0]).body(c).data
@@ -42,39 +42,6 @@ func (e *Engine) performApart(s *session, c Command) Result {
 	}
 	e.looks = common
 	return result
-}
-
-// perform executes a request that its principal may make.
-func (e *Engine) perform(s *session, c Command) Result {
-	switch c := c.(type) {
-	case *Acquire:
-		return e.acquire(s, c)
-	case *Release:
-		return e.release(s, c)
-	case *Convert:
-		return e.convert(s, c)
-	case *SetValue:
-		return e.setValue(s, c)
-	case *Cancel:
-		return e.cancel(s, c)
-	case *SetRules:
-		return e.setRules(s, c)
-	case *SetACL:
-		return e.setACL(s, c)
-	case *Revoke:
-		return e.revoke(s, c)
-	case *RevocationSeen:
-		return e.revocationSeen(s, c)
-	case *Shorten:
-		return e.shorten(s, c)
-	case *Leave:
-		return e.leave(s)
-	case *EndSession:
-		return e.endGracefully(s)
-	default:
-		bug("command %T is no request", c)
-		return nil
-	}
 }
 
 // admit returns the touched session of a request that must be executed, or otherwise the answer.

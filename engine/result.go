@@ -2,8 +2,9 @@ package engine
 
 import "time"
 
-// Result is the answer to one command: one of the structs below; the set is closed. A refusal is a
-// Result like any other.
+// Result is the answer to one command: one of the structs that are marked as answers; the set is closed. A refusal is a
+// Result like any other. Snapshots have the answers that are kept for retries, with the numbers of their marks, and encode
+// them as the log encodes a Command.
 type Result interface {
 	// kept returns the number of an answer's kind if the answer is kept for retries, and otherwise
 	// 0.
@@ -11,12 +12,16 @@ type Result interface {
 }
 
 // BecameLeader answers BecomeLeader: a leadership has begun.
+//
+//lockstep:answer 0
 type BecameLeader struct {
 	// Time is the log time at which the leadership began.
 	Time LogTime
 }
 
 // Opened answers OpenSession.
+//
+//lockstep:answer 0
 type Opened struct {
 	Session     SessionID
 	Incarnation uint32
@@ -27,6 +32,8 @@ type Opened struct {
 }
 
 // TakenOver answers TakeOver.
+//
+//lockstep:answer 0
 type TakenOver struct {
 	Incarnation uint32
 	TTL         time.Duration
@@ -41,9 +48,13 @@ type TakenOver struct {
 
 // Done answers Tick, Leave, EndSession, Silent, Alive, ExpireSession, Lengthen,
 // Shorten and RevocationSeen.
+//
+//lockstep:answer 1
 type Done struct{ Position Position }
 
 // Granted answers Acquire and Convert.
+//
+//lockstep:answer 2
 type Granted struct {
 	Grant Grant
 	// And holds the grants of the other requested locks, by path.
@@ -54,14 +65,18 @@ type Granted struct {
 }
 
 // Queued answers Acquire and Convert if the request has to wait.
+//
+//lockstep:answer 3
 type Queued struct {
-	Waiter   WaiterID
-	Position Position
+	Waiter WaiterID
 	// Ahead counts the requests before it in the queue.
-	Ahead uint32
+	Ahead    uint32
+	Position Position
 }
 
 // Released answers Release.
+//
+//lockstep:answer 4
 type Released struct {
 	// Remaining is the number of acquisitions that still have to be released.
 	Remaining uint32
@@ -69,6 +84,8 @@ type Released struct {
 }
 
 // Revoked answers Revoke.
+//
+//lockstep:answer 16
 type Revoked struct {
 	// Number is the number of the revocation that the holder has to confirm; 0 if the grant has
 	// ended.
@@ -94,6 +111,8 @@ const (
 )
 
 // Cancelled answers Cancel.
+//
+//lockstep:answer 5
 type Cancelled struct {
 	Outcome CancelOutcome
 	// Grant and HoldRemaining are set with WasGranted. And holds the other grants of the request
@@ -105,6 +124,8 @@ type Cancelled struct {
 }
 
 // Refused answers any command that the engine refuses. The command has no effect.
+//
+//lockstep:answer 6
 type Refused struct {
 	Reason Reason
 	// Detail is a sentence for people. It is the same on every replica.
@@ -128,50 +149,6 @@ type Refused struct {
 }
 
 // Reason numbers the reasons of refusals as lockstep.v1.Reason does.
+//
+//lockstep:enum Reason
 type Reason uint8
-
-// The reasons of refusals. The definition of lockstep.v1.Reason describes each of them.
-const (
-	ReasonSessionUnknown       Reason = 1
-	ReasonSessionExpired       Reason = 2
-	ReasonSessionSuperseded    Reason = 3
-	ReasonNotYours             Reason = 4
-	ReasonSequenceAcknowledged Reason = 5
-	ReasonSequenceWindow       Reason = 6
-	ReasonSequenceReused       Reason = 7
-	ReasonCancelled            Reason = 8
-	ReasonHeld                 Reason = 9
-	ReasonNotHolder            Reason = 10
-	ReasonConversion           Reason = 11
-	ReasonAlreadyWaiting       Reason = 12
-	ReasonResourceExhausted    Reason = 13
-	ReasonInvalid              Reason = 14
-	ReasonTakeoverWait         Reason = 15
-	ReasonStaleTerm            Reason = 16
-	ReasonUpgradeConflict      Reason = 17
-	ReasonVersion              Reason = 18
-	ReasonNotExclusive         Reason = 19
-	ReasonDeadlock             Reason = 24
-	ReasonDied                 Reason = 25
-	ReasonOrder                Reason = 26
-	ReasonPermits              Reason = 27
-	ReasonNamespaceInUse       Reason = 28
-	ReasonNamespaceRules       Reason = 29
-	ReasonForbidden            Reason = 30
-	ReasonLockout              Reason = 31
-	ReasonQuota                Reason = 32
-	ReasonRevoked              Reason = 20
-	ReasonNoGrant              Reason = 21
-	ReasonTTLChanged           Reason = 22
-)
-
-func (*BecameLeader) kept() keptKind { return 0 }
-func (*Opened) kept() keptKind       { return 0 }
-func (*TakenOver) kept() keptKind    { return 0 }
-func (*Done) kept() keptKind         { return keptDone }
-func (*Granted) kept() keptKind      { return keptGranted }
-func (*Queued) kept() keptKind       { return keptQueued }
-func (*Released) kept() keptKind     { return keptReleased }
-func (*Cancelled) kept() keptKind    { return keptCancelled }
-func (*Refused) kept() keptKind      { return keptRefused }
-func (*Revoked) kept() keptKind      { return keptRevoked }

@@ -27,6 +27,8 @@ type Value struct {
 // lock guards, the value accepts a write because of its token, no matter who sends it, because a
 // holder may pass its token on. Other resources can only reject tokens below their floor. The
 // engine knows which grants exist.
+//
+//lockstep:command 14
 type SetValue struct {
 	Request
 	Path string
@@ -43,17 +45,14 @@ type SetValue struct {
 	GoesWithGrant bool
 }
 
-// Kind returns KindSetValue.
-func (*SetValue) Kind() CommandKind { return KindSetValue }
-
 // ValueSet answers SetValue.
+//
+//lockstep:answer 7
 type ValueSet struct {
 	// Version is the version of the new value; 0 if the lock has none now.
 	Version  Version
 	Position Position
 }
-
-func (*ValueSet) kept() keptKind { return keptValueSet }
 
 // version returns the version of a lock's value; 0 if it has none.
 func (l *lock) version() Version {

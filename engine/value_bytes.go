@@ -14,7 +14,7 @@ func (c *SetValue) check() string {
 	case c.Version != 0 && !c.Checked:
 		return "a version is given and not to be checked"
 	}
-	return firstOf(c.Request.check(), checkPath(c.Path))
+	return firstOf(c.checkHeader(), checkPath(c.Path))
 }
 
 // printedBytes is the number of bytes of a value that are printed.

@@ -35,14 +35,11 @@ func Weight(c Command) int {
 			previous = path
 		}
 		return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
-	case *Release:
-		return weightOf(depth(c.Path))
-	case *Convert:
-		return weightOf(depth(c.Path))
 	case *SetValue:
 		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
-	case *Revoke:
-		return weightOf(depth(c.Path))
+	case onLock:
+		path, _ := c.lock()
+		return weightOf(depth(path))
 	case *Cancel, *RevocationSeen:
 		return weightOfCancel
 	case *SetRules, *SetACL:

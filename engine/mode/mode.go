@@ -31,7 +31,7 @@ const Last = 6
 //   - package engine: the names in mode.go, and snapshotVersion, because the record of a lock has a
 //     token for each mode
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
-//   - the client: the constants, String, rights and ParseMode in client/values.go, intent and excludes in
+//   - the client: the constants, modeNames, rights and ParseMode in client/values.go, intent and excludes in
 //     client/nested.go, and the modes in the help of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
 //   - the simulated workload: Mode in chaos/plan, the workload that it draws, and modeOf in package

@@ -13,6 +13,18 @@ import (
 	"lockstep/nodes/wire"
 )
 
+// translate returns the request's command.
+func (q *request) translate() engine.Command {
+	c := wire.Command(q.frame)
+	switch c := c.(type) {
+	case *engine.OpenSession:
+		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.principal()
+	case *engine.TakeOver:
+		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.principal()
+	}
+	return c
+}
+
 // byEngine answers with the engine's result for the request's command. The engine recognises a repeated command by its
 // session and sequence, and returns the first result again.
 func byEngine(q *request) {

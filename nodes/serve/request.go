@@ -85,8 +85,8 @@ func (q *request) examine() (fine bool) {
 
 // parse takes from the frame what the columns of its row refer to. It returns what is wrong with the request, or "".
 func (q *request) parse() (wrong string) {
-	if q.row.command != nil {
-		q.command = q.row.command(q)
+	if q.row.fresh == inLog {
+		q.command = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
 			q.session, q.incarnation = header.Session, header.Incarnation
 		}

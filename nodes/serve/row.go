@@ -4,7 +4,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 )
 
 // row says how a node handles one kind of request. who, fresh, cost and answer are required.
@@ -18,8 +17,6 @@ type row struct {
 	// check returns what is wrong with the other fields of a request in every state, or "". It is nil if there are none,
 	// or if engine.Check sees them all.
 	check func(*lockstepv1.ClientFrame) string
-	// command translates the request for the engine. It is set if fresh is inLog.
-	command func(*request) engine.Command
 	// answer replies once, now or later. The node calls it when the other columns are satisfied.
 	answer func(*request)
 }
@@ -52,7 +49,8 @@ const (
 type recency uint8
 
 const (
-	// inLog is decided at its place in the log. The leader calls answer in the order of arrival, so answer must not block.
+	// inLog is a command of the engine, which is decided at its place in the log. The leader calls answer in the order of
+	// arrival, so answer must not block.
 	inLog recency = iota + 1
 	// byLeader is like inLog for a request that is no command. Its answer asks for a quorum check if it needs one.
 	byLeader

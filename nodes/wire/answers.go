@@ -2,6 +2,7 @@ package wire
 
 import (
 	"fmt"
+	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
@@ -10,69 +11,51 @@ import (
 // Answer translates the engine's result into a frame without an ID. It panics if the result
 // cannot answer a client's request, because that is a bug.
 func Answer(result engine.Result) *lockstepv1.NodeFrame {
-	frame := new(lockstepv1.NodeFrame)
-	switch r := result.(type) {
-	case *engine.Opened:
-		frame.Body = &lockstepv1.NodeFrame_SessionOpened{SessionOpened: &lockstepv1.SessionOpened{
-			Session: uint64(r.Session), Incarnation: r.Incarnation,
-			TtlNs: int64(r.TTL), GraceNs: int64(r.Grace), TtlVersion: r.TTLVersion, Position: Position(r.Position),
-		}}
-	case *engine.TakenOver:
-		frame.Body = &lockstepv1.NodeFrame_SessionTakenOver{SessionTakenOver: &lockstepv1.SessionTakenOver{
-			Incarnation: r.Incarnation, TtlNs: int64(r.TTL), GraceNs: int64(r.Grace), TtlVersion: r.TTLVersion,
-			Position: Position(r.Position), LastSequence: r.LastSequence, TakeoverWaitNs: int64(r.TakeoverWait),
-		}}
-	case *engine.Done:
-		frame.Body = &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: Position(r.Position)}}
-	case *engine.Granted:
-		frame.Body = &lockstepv1.NodeFrame_Granted{Granted: &lockstepv1.Granted{
-			Grant: Grant(&r.Grant), And: grants(r.And), HoldRemainingNs: int64(r.HoldRemaining), Position: Position(r.Position),
-		}}
-	case *engine.Queued:
-		frame.Body = &lockstepv1.NodeFrame_Queued{Queued: &lockstepv1.Queued{
-			Waiter: uint64(r.Waiter), Position: Position(r.Position), Ahead: r.Ahead,
-		}}
-	case *engine.Released:
-		frame.Body = &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{
-			Remaining: r.Remaining, Position: Position(r.Position),
-		}}
-	case *engine.ValueSet:
-		frame.Body = &lockstepv1.NodeFrame_ValueSet{ValueSet: &lockstepv1.ValueSet{
-			Version: uint64(r.Version), Position: Position(r.Position),
-		}}
-	case *engine.Revoked:
-		frame.Body = &lockstepv1.NodeFrame_Revoked{Revoked: &lockstepv1.Revoked{Number: r.Number, Position: Position(r.Position)}}
-	case *engine.Cancelled:
-		frame.Body = &lockstepv1.NodeFrame_Cancelled{Cancelled: cancelled(r)}
-	case *engine.Refused:
-		frame.Body = &lockstepv1.NodeFrame_Refusal{Refusal: Refusal(r)}
-	default:
+	frame := answer(result)
+	if frame == nil {
 		panic(fmt.Sprintf("wire: a %T answers no client", result))
 	}
 	return frame
 }
 
-func cancelled(r *engine.Cancelled) *lockstepv1.Cancelled {
-	answer := &lockstepv1.Cancelled{
-		Outcome: lockstepv1.Cancelled_Outcome(r.Outcome), Position: Position(r.Position),
-	}
+// A result becomes the message with the same name and the same fields. These are the exceptions.
+//
+//lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
+//lockstep:copy toTakenOver(*engine.TakenOver) *lockstepv1.SessionTakenOver
+//lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
+//lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal
+
+func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {
-		answer.Grant, answer.And, answer.HoldRemainingNs = Grant(&r.Grant), grants(r.And), int64(r.HoldRemaining)
+		m.Grant = Grant(&r.Grant)
 	}
-	return answer
 }
 
-// Refusal translates a refusal.
-func Refusal(r *engine.Refused) *lockstepv1.Refusal {
-	refusal := &lockstepv1.Refusal{
-		Reason: lockstepv1.Reason(r.Reason), Detail: r.Detail, Limit: r.Limit,
-		RetryAfterNs: int64(r.RetryAfter), Position: Position(r.Position), Age: r.Age,
-	}
+func finishToRefusal(m *lockstepv1.Refusal, r *engine.Refused) {
 	if len(r.Links) > 0 {
-		refusal.Detail = r.Detail + ": " + Circle(r.Links)
+		m.Detail += ": " + circle(r.Links)
 	}
-	if r.Holder != nil {
-		refusal.Holder = Grant(r.Holder)
+}
+
+// circle describes in words which owner waits for which.
+func circle(links []engine.Link) string {
+	var b strings.Builder
+	for i := range links {
+		l, next := &links[i], &links[(i+1)%len(links)]
+		if i > 0 {
+			b.WriteString(", ")
+		}
+		fmt.Fprintf(&b, "session %d waits for %s, ", l.Session, l.Path)
+		if l.Token != 0 {
+			// The next owner holds it, or runs inside of an owner that does.
+			while := fmt.Sprintf("session %d", next.Session)
+			if len(links) == 1 {
+				while = "it"
+			}
+			fmt.Fprintf(&b, "which stays locked (token %d) while %s waits", l.Token, while)
+		} else {
+			fmt.Fprintf(&b, "behind session %d", next.Session)
+		}
 	}
-	return refusal
+	return b.String()
 }

@@ -211,7 +211,8 @@ const (
 	EndReason_END_REASON_GRANT_GONE EndReason = 7
 	// A wait ended because it would have been part of a deadlock.
 	EndReason_END_REASON_DEADLOCK EndReason = 11
-	// The grant was revoked, and its holder released it or no longer existed.
+	// The grant was revoked, and its holder released it or no longer existed. It also ends the conversion
+	// of a grant that is being revoked.
 	EndReason_END_REASON_REVOKED EndReason = 8
 	// An operator ended the grant without asking its holder.
 	EndReason_END_REASON_BROKEN EndReason = 9
@@ -282,42 +283,66 @@ func (EndReason) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
+// Event kinds. Each one lists the fields of Event that it sets besides Position, Kind and Time.
 type EventKind int32
 
 const (
-	EventKind_EVENT_KIND_UNSPECIFIED        EventKind = 0
-	EventKind_EVENT_KIND_LEADERSHIP_BEGAN   EventKind = 1
-	EventKind_EVENT_KIND_SESSION_OPENED     EventKind = 2
-	EventKind_EVENT_KIND_SESSION_TAKEN_OVER EventKind = 3
-	EventKind_EVENT_KIND_SESSION_LEFT       EventKind = 4
-	EventKind_EVENT_KIND_SESSION_JEOPARDY   EventKind = 5
-	EventKind_EVENT_KIND_SESSION_ALIVE      EventKind = 6
-	EventKind_EVENT_KIND_SESSION_EXPIRED    EventKind = 7
-	EventKind_EVENT_KIND_SESSION_ENDED      EventKind = 8
-	EventKind_EVENT_KIND_SESSION_GONE       EventKind = 9
-	EventKind_EVENT_KIND_QUEUED             EventKind = 10
-	EventKind_EVENT_KIND_GRANTED            EventKind = 11
-	EventKind_EVENT_KIND_REENTERED          EventKind = 12
-	EventKind_EVENT_KIND_LEFT_ONCE          EventKind = 13
-	EventKind_EVENT_KIND_GRANT_ENDED        EventKind = 14
-	EventKind_EVENT_KIND_WAIT_ENDED         EventKind = 15
-	EventKind_EVENT_KIND_CLOSED             EventKind = 16
-	EventKind_EVENT_KIND_REOPENED           EventKind = 17
-	// The mode of a grant has changed.
-	EventKind_EVENT_KIND_CONVERTED EventKind = 18
-	// The rules of a namespace have changed.
-	EventKind_EVENT_KIND_RULES_SET EventKind = 25
-	// The access control list has changed.
-	EventKind_EVENT_KIND_ACL_SET EventKind = 26
-	// The session wrote a value. token is set if the write was fenced by a grant.
+	EventKind_EVENT_KIND_UNSPECIFIED EventKind = 0
+	// Node, Term.
+	EventKind_EVENT_KIND_LEADERSHIP_BEGAN EventKind = 1
+	// Session, Incarnation, Principal.
+	EventKind_EVENT_KIND_SESSION_OPENED EventKind = 2
+	// Session, Incarnation.
+	EventKind_EVENT_KIND_SESSION_TAKEN_OVER EventKind = 3 // Incarnation is the new one.
+	// Session, Incarnation.
+	EventKind_EVENT_KIND_SESSION_LEFT EventKind = 4
+	// Session.
+	EventKind_EVENT_KIND_SESSION_JEOPARDY EventKind = 5 // The log has recorded silence for the first time.
+	// Session.
+	EventKind_EVENT_KIND_SESSION_ALIVE EventKind = 6 // The session has recovered from jeopardy.
+	// Session.
+	EventKind_EVENT_KIND_SESSION_EXPIRED EventKind = 7 // The service begins to free its grants.
+	// Session.
+	EventKind_EVENT_KIND_SESSION_ENDED EventKind = 8 // The service begins to free its grants.
+	// Session.
+	EventKind_EVENT_KIND_SESSION_GONE EventKind = 9 // It holds nothing any more, and its record is deleted.
+	// Path, Session, Owner, Mode, And, Waiter, Sequence, Until.
+	EventKind_EVENT_KIND_QUEUED EventKind = 10 // Until is the deadline of the wait. A conversion also has the Token of its grant.
+	// Path, Session, Owner, Mode, Token, Floor, Count, Until; after a
+	// wait also Waiter and Sequence.
+	EventKind_EVENT_KIND_GRANTED EventKind = 11 // Until is the end of the hold.
+	// Path, Session, Owner, Mode, Token, Count.
+	EventKind_EVENT_KIND_REENTERED EventKind = 12
+	// Path, Session, Owner, Mode, Token, Count.
+	EventKind_EVENT_KIND_LEFT_ONCE EventKind = 13 // Count is the number of acquisitions that remain.
+	// Path, Session, Owner, Mode, Token, Reason.
+	EventKind_EVENT_KIND_GRANT_ENDED EventKind = 14
+	// Path, Session, Owner, Mode, Waiter, Sequence, Reason.
+	EventKind_EVENT_KIND_WAIT_ENDED EventKind = 15 // A wait that ends in a grant has no such event. A conversion also has Token.
+	// Path, Mode, Token, Until.
+	EventKind_EVENT_KIND_CLOSED EventKind = 16 // A lock delay has begun. Token is that of the ended grant.
+	// Path, Mode, Token.
+	EventKind_EVENT_KIND_REOPENED EventKind = 17 // A lock delay has ended.
+	// Path, Session, Owner, Mode (the new one), Token, Previous (the
+	// token until then), Floor, Count, Until; after a wait also Waiter and Sequence.
+	EventKind_EVENT_KIND_CONVERTED EventKind = 18 // The mode of a grant has changed.
+	// Path, Session (the writer's), Token (of the grant that the value was written
+	// for; 0: none), Value.
 	EventKind_EVENT_KIND_VALUE_SET EventKind = 19
-	// A value was cleared. If reason is set, the end of the grant with this token cleared it.
-	// Otherwise a write did.
+	// Path, Session, Token; also Reason if the value was cleared because the
+	// grant with Token ended.
 	EventKind_EVENT_KIND_VALUE_CLEARED EventKind = 20
-	// A grant is being revoked: its holder is asked to release it.
+	// Path; see Admin.SetRules.
+	EventKind_EVENT_KIND_RULES_SET EventKind = 25 // The rules of a namespace have changed.
+	// Path ("/"), Session, Principal; see Admin.SetACL.
+	EventKind_EVENT_KIND_ACL_SET EventKind = 26 // The access control list has changed.
+	// Path, Session, Owner, Mode, Token, Revocation, Reason. The holder is asked to
+	// release the grant.
 	EventKind_EVENT_KIND_REVOKING EventKind = 21
-	// The session of a persistent grant has ended, and the grant no longer has an owner.
+	// Path, Session, Owner, Mode, Token, Reason. The session of a persistent grant
+	// is over, and the grant has no owner any more.
 	EventKind_EVENT_KIND_LEFT_BEHIND EventKind = 22
+	// Session, TTL.
 	EventKind_EVENT_KIND_TTL_CHANGED EventKind = 23
 )
 
@@ -343,10 +368,10 @@ var (
 		16: "EVENT_KIND_CLOSED",
 		17: "EVENT_KIND_REOPENED",
 		18: "EVENT_KIND_CONVERTED",
-		25: "EVENT_KIND_RULES_SET",
-		26: "EVENT_KIND_ACL_SET",
 		19: "EVENT_KIND_VALUE_SET",
 		20: "EVENT_KIND_VALUE_CLEARED",
+		25: "EVENT_KIND_RULES_SET",
+		26: "EVENT_KIND_ACL_SET",
 		21: "EVENT_KIND_REVOKING",
 		22: "EVENT_KIND_LEFT_BEHIND",
 		23: "EVENT_KIND_TTL_CHANGED",
@@ -371,10 +396,10 @@ var (
 		"EVENT_KIND_CLOSED":             16,
 		"EVENT_KIND_REOPENED":           17,
 		"EVENT_KIND_CONVERTED":          18,
-		"EVENT_KIND_RULES_SET":          25,
-		"EVENT_KIND_ACL_SET":            26,
 		"EVENT_KIND_VALUE_SET":          19,
 		"EVENT_KIND_VALUE_CLEARED":      20,
+		"EVENT_KIND_RULES_SET":          25,
+		"EVENT_KIND_ACL_SET":            26,
 		"EVENT_KIND_REVOKING":           21,
 		"EVENT_KIND_LEFT_BEHIND":        22,
 		"EVENT_KIND_TTL_CHANGED":        23,
@@ -2780,10 +2805,10 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x11EVENT_KIND_CLOSED\x10\x10\x12\x17\n" +
 	"\x13EVENT_KIND_REOPENED\x10\x11\x12\x18\n" +
 	"\x14EVENT_KIND_CONVERTED\x10\x12\x12\x18\n" +
-	"\x14EVENT_KIND_RULES_SET\x10\x19\x12\x16\n" +
-	"\x12EVENT_KIND_ACL_SET\x10\x1a\x12\x18\n" +
 	"\x14EVENT_KIND_VALUE_SET\x10\x13\x12\x1c\n" +
-	"\x18EVENT_KIND_VALUE_CLEARED\x10\x14\x12\x17\n" +
+	"\x18EVENT_KIND_VALUE_CLEARED\x10\x14\x12\x18\n" +
+	"\x14EVENT_KIND_RULES_SET\x10\x19\x12\x16\n" +
+	"\x12EVENT_KIND_ACL_SET\x10\x1a\x12\x17\n" +
 	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x1a\n" +
 	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x1a\n" +
 	"\x16EVENT_KIND_TTL_CHANGED\x10\x17*\x81\x01\n" +

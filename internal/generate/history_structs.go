@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -56,13 +55,7 @@ func (g *generator) noun(n noun) {
 }
 
 func (g *generator) union(u union) {
-	frame := find[protoreflect.MessageDescriptor](u.frame)
-	var bodies []protoreflect.FieldDescriptor
-	for all, i := frame.Oneofs().ByName("body").Fields(), 0; i < all.Len(); i++ {
-		if u.has(all.Get(i)) {
-			bodies = append(bodies, all.Get(i))
-		}
-	}
+	bodies := slices.DeleteFunc(bodiesOf(u.frame), func(f protoreflect.FieldDescriptor) bool { return !u.has(f) })
 	for _, name := range u.last {
 		bodies = append(bodies, find[protoreflect.FieldDescriptor](u.frame+"."+string(name)))
 	}
@@ -78,7 +71,7 @@ func (g *generator) union(u union) {
 	}
 	g.observe.line("}\nreturn history.%s{}\n}\n", u.name)
 
-	g.history.line("// %s is %s.\n// It has the fields of the bodies of %s, whose comments describe them.", u.name, u.doc, frame.FullName())
+	g.history.line("// %s is %s.\n// It has the fields of the bodies of %s, whose comments describe them.", u.name, u.doc, protocol+u.frame)
 	g.history.line("// The kind determines which fields are set; all others are zero.")
 	g.structure(u.name, append(all, u.own...))
 	g.history.line("// %sKind is the kind of a %[1]s. Its numbers change with the protocol, and no file has them.", u.name)
@@ -93,7 +86,7 @@ func (g *generator) structure(name string, fields []field) {
 	for _, f := range fields {
 		if typ, declared := types[f.key]; declared {
 			if typ != f.typ {
-				g.err = cmp.Or(g.err, fmt.Errorf("%s.%s would be both %s and %s: rename one in tables.go", name, f.key, typ, f.typ))
+				g.fail("%s.%s would be both %s and %s: rename one in history_tables.go", name, f.key, typ, f.typ)
 			}
 			continue
 		}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -10,15 +11,25 @@ import (
 	_ "lockstep/api/lockstep/v1" // registers the descriptors
 )
 
-const protocol = "lockstep.v1."
+// protocol begins the full names of the protocol's parts, and api is the path of its package.
+const protocol, api = "lockstep.v1.", "lockstep/api/lockstep/v1"
 
 // find returns the message or enumeration of the protocol with that name. It panics if there is none.
 func find[D protoreflect.Descriptor](name string) D {
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(protocol + name))
 	if err != nil {
-		panic("tables.go names " + name + ", which the protocol does not have")
+		panic("the protocol has no " + name)
 	}
 	return d.(D)
+}
+
+// bodiesOf returns the fields of which a frame has one.
+func bodiesOf(frame string) (bodies []protoreflect.FieldDescriptor) {
+	all := find[protoreflect.OneofDescriptor](frame + ".body").Fields()
+	for i := range all.Len() {
+		bodies = append(bodies, all.Get(i))
+	}
+	return bodies
 }
 
 // fullName returns a name such as "Acquire.path".
@@ -54,3 +65,8 @@ func private(name string) string {
 	}
 	return strings.ToLower(name[:1]) + name[1:]
 }
+
+var wordBegins = regexp.MustCompile(`([a-z])([A-Z])`)
+
+// wordsOf turns the name of a type into words: SetACL becomes "set acl".
+func wordsOf(name string) string { return strings.ToLower(wordBegins.ReplaceAllString(name, "$1 $2")) }

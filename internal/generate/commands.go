@@ -1,0 +1,113 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"go/types"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// numbered is a command or a result of the engine.
+type numbered struct {
+	name   string
+	number int
+	fields []*types.Var
+	// request is set for a command that begins with a Request. fields does not have that.
+	request bool
+}
+
+// numbered returns the structs with a directive, in the order of their numbers.
+func (p *goPackage) numbered(verb string) (all []numbered) {
+	for _, d := range p.directives(verb) {
+		number, err := strconv.Atoi(d.text)
+		if err != nil || d.of == nil {
+			p.fail("%v: want a number, and a struct after the comment", p.positions.Position(d.at))
+			continue
+		}
+		n := numbered{name: d.of.Name(), number: number, fields: fieldsIn(d.of.Type())}
+		if n.request = n.fields[0].Name() == "Request"; n.request {
+			n.fields = n.fields[1:]
+		}
+		all = append(all, n)
+	}
+	slices.SortStableFunc(all, func(a, b numbered) int { return cmp.Compare(a.number, b.number) })
+	return all
+}
+
+// commands writes the kinds of the commands, their encodings, and the switches that lead to the methods which execute them.
+// Such a method of Engine returns a Result. It takes the command and, before that, the session of a request.
+func (p *goPackage) commands() {
+	var kinds, words, makers, bodies, own, requests source
+	methods := p.methodsOf("Engine")
+	for _, c := range p.numbered("command") {
+		kinds.line("Kind%s CommandKind = %d", c.name, c.number)
+		words.line("Kind%s: %q,", c.name, wordsOf(c.name))
+		makers.line("Kind%[1]s: func() Command { return new(%[1]s) },", c.name)
+		bodies.line("case *%s:\nreturn %s", c.name, p.encoding(c))
+		p.text.line("// Kind returns Kind%[1]s.\nfunc (*%[1]s) Kind() CommandKind { return Kind%[1]s }\n", c.name)
+		cases, signature, arguments := &requests, "*session *"+c.name+" Result", "s, v"
+		if !c.request {
+			cases, signature, arguments = &own, "*"+c.name+" Result", "v"
+			p.text.line("func (*%s) header() *Request { return nil }\n", c.name)
+		}
+		if len(methods[signature]) != 1 {
+			p.fail("one method of Engine must have the signature %s, but %v have it", signature, methods[signature])
+			continue
+		}
+		cases.line("case *%s:\nreturn e.%s(%s)", c.name, methods[signature][0], arguments)
+	}
+	p.text.line("// The kinds of commands. The struct of the same name describes each.\nconst (\n%s)\n", &kinds)
+	p.text.line("var commandKindNames = []string{\n%s}\n\nvar newCommand = [...]func() Command{\n%s}\n", &words, &makers)
+	p.closedSwitch("body encodes a command without its request header", "(x codec) body(v Command) codec", &bodies, "x")
+	p.closedSwitch("decide executes a command that has no Request", "(e *Engine) decide(v Command) Result", &own, "nil")
+	p.closedSwitch("perform executes a request that its principal may make", "(e *Engine) perform(s *session, v Command) Result", &requests, "nil")
+}
+
+// answers writes the kinds and encodings of the results that are kept for retries.
+func (p *goPackage) answers() {
+	var makers, bodies source
+	for _, r := range p.numbered("answer") {
+		p.text.line("func (*%s) kept() keptKind { return %d }\n", r.name, r.number)
+		if r.number != 0 {
+			makers.line("%d: func() Result { return new(%s) },", r.number, r.name)
+			bodies.line("case *%s:\nreturn %s", r.name, p.encoding(r))
+		}
+	}
+	p.text.line("var newKept = [...]func() Result{\n%s}\n", &makers)
+	p.closedSwitch("keptBody encodes an answer without its kind", "(x codec) keptBody(v Result) codec", &bodies, "x")
+}
+
+// closedSwitch writes a method that has one case for each type of its parameter v.
+func (p *goPackage) closedSwitch(doc, signature string, cases *source, otherwise string) {
+	p.text.line("// %s.\nfunc %s {\nswitch v := v.(type) {\n%sdefault:", doc, signature, cases)
+	p.text.line("bug(%q, v)\nreturn %s\n}\n}\n", "%T is not of the closed set", otherwise)
+}
+
+// encoding returns the expression with which the codec x encodes the struct v. That is the codec's method with the
+// struct's name, if there is one. Otherwise the fields follow each other in their order.
+func (p *goPackage) encoding(n numbered) string {
+	if slices.Contains(p.methodsOf("codec")["*"+n.name+" codec"], private(n.name)) {
+		return "x." + private(n.name) + "(v)"
+	}
+	var calls strings.Builder
+	for _, f := range n.fields {
+		typ := types.TypeString(f.Type(), func(*types.Package) string { return "" })
+		if method := encoders[typ]; method != "" {
+			fmt.Fprintf(&calls, ".%s(&v.%s)", method, f.Name())
+		} else if base := f.Type().Underlying().String(); encoders[base] != "" {
+			fmt.Fprintf(&calls, ".%s((*%s)(&v.%s))", encoders[base], base, f.Name())
+		} else {
+			p.fail("the codec has no method for %s.%s", n.name, f.Name())
+		}
+	}
+	return "x" + calls.String()
+}
+
+// encoders has the method of the codec for each type. Other types are encoded like their underlying type.
+var encoders = map[string]string{
+	"uint8": "byte", "uint32": "uint32", "uint64": "uint", "int64": "int", "bool": "bool", "string": "string", "[32]byte": "hash",
+	"SessionID": "session", "OwnerID": "owner", "WaiterID": "waiter", "Token": "token", "Version": "version",
+	"Duration": "duration", "LogTime": "logTime", "Position": "position", "List": "accessList",
+}

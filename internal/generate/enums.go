@@ -1,0 +1,54 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// phrases has the words of the values that are not printed as the protocol spells them.
+var phrases = map[string]string{"acl_set": "rights set", "takeover_wait": "take-over wait"}
+
+// enums writes the constants and words of the package's enumerations. A constant gets the comment above its value in
+// lock.proto and, withNotes, the one behind it.
+func (p *goPackage) enums(withNotes bool) {
+	proto, err := os.ReadFile(filepath.Join(p.root, "api/lockstep/v1/lock.proto"))
+	if err != nil {
+		p.fail("%w", err)
+		return
+	}
+	for _, verb := range []string{"enum", "words"} {
+		for _, d := range p.directives(verb) {
+			var constants, words source
+			typ := d.of.Name()
+			enum := find[protoreflect.EnumDescriptor](typ)
+			common := strings.TrimSuffix(string(enum.Values().ByNumber(0).Name()), "UNSPECIFIED")
+			for i := 1; i < enum.Values().Len(); i++ {
+				v := enum.Values().Get(i)
+				value := strings.ToLower(strings.TrimPrefix(string(v.Name()), common))
+				name := d.text + goName(value)
+				doc, note := commentsOf(proto, string(v.Name()))
+				if withNotes && note != "" {
+					doc += "// " + note + "\n"
+				}
+				constants.line("%s%s %s = %d", strings.Replace(doc, "//", "// "+name+":", 1), name, typ, v.Number())
+				words.line("%s: %q,", name, cmp.Or(phrases[value], strings.ReplaceAll(value, "_", " ")))
+			}
+			if verb == "enum" {
+				doc, _ := commentsOf(proto, "enum "+typ)
+				p.text.line("%sconst (\n%s)\n", doc, &constants)
+			}
+			p.text.line("var %sNames = []string{\n%s}\n", private(typ), &words)
+		}
+	}
+}
+
+// commentsOf returns the lines of the comment above a declaration in a proto file, and the text of the one behind it.
+func commentsOf(proto []byte, declaration string) (doc, note string) {
+	found := regexp.MustCompile(`(?m)((?:^ *//.*\n)*)^ *` + declaration + ` [^/\n]*(?:// (.*))?$`).FindSubmatch(proto)
+	return string(found[1]), string(found[2])
+}

@@ -1,0 +1,58 @@
+package wire
+
+import (
+	"math"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/rights"
+)
+
+// Command translates a request to the engine's command with the same name and the same fields. These are the exceptions.
+// The caller of Command knows the principal, and hashes the secret.
+//
+//lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
+//lockstep:copy fromTakeOver(*lockstepv1.TakeOverSession) *engine.TakeOver SecretHash=- Principal=-
+//lockstep:copy fromLeave(*lockstepv1.LeaveSession) *engine.Leave
+//lockstep:copy fromShorten(*lockstepv1.ShortenTTL) *engine.Shorten
+//lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-
+//lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Scheme=Deadlocks Hierarchy=-
+//lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL List=Acl
+//lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AcknowledgedThrough
+//lockstep:copy fromAccessRule(*lockstepv1.AccessRule) rights.Rule Verbs=verbs(Rights)
+
+func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) { c.Checked = m.IfVersion != nil }
+
+func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
+	if m.Hierarchy != nil {
+		c.Hierarchy = engine.Off
+		if m.GetHierarchy() {
+			c.Hierarchy = engine.On
+		}
+	}
+	if m.GetRemove() {
+		c.Hierarchy += engine.Unset // with a hierarchy, that is invalid
+	}
+}
+
+// finishFromSetACL brings the list into the order that the engine requires.
+func finishFromSetACL(c *engine.SetACL, _ *lockstepv1.SetACL) { c.List.Sort() }
+
+// verbs converts a set of rights. Numbers out of range must not turn into existing rights.
+func verbs(set uint32) rights.Verbs { return rights.Verbs(min(set, math.MaxUint8)) }
+
+// Small converts a number to uint8. Numbers out of range must not turn into valid ones.
+func Small[N ~int32](n N) uint8 {
+	if n < 0 || n > math.MaxUint8 {
+		return math.MaxUint8
+	}
+	return uint8(n)
+}
+
+// fromMode converts a lock mode. Numbers out of range must not turn into existing modes.
+func fromMode(m lockstepv1.Mode) engine.Mode {
+	if m < 0 || m > math.MaxUint8 {
+		return 0
+	}
+	return engine.Mode(m)
+}
