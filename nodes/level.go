@@ -25,14 +25,15 @@ type raiser struct {
 func (r *raiser) look() {
 	n := r.node
 	t, now := n.tracker.Current(), n.deps.Clocks.Mono.Now()
-	if t == nil || now.Before(r.next) || n.level() >= engine.LastLevel || n.knows.Load() < uint32(engine.KindRaiseLevel) {
+	if t == nil || now.Before(r.next) || n.level() >= engine.LastLevel || n.knows.Load() < uint32(engine.LastKind) {
 		return
 	}
 	r.next = now.Add(askAgain)
 	asking, cancel := n.timeout(understoodWithin)
 	defer cancel()
-	// A program that knows the command also knows LevelShares. A later level has to be told in AbilitiesReply.
-	if err := n.Understood(asking, engine.KindRaiseLevel); err != nil {
+	// A program that knows the last command also knows the last level. A level without a new command has to be told in
+	// AbilitiesReply.
+	if err := n.Understood(asking, engine.LastKind); err != nil {
 		if r.waits != err.Error() {
 			r.waits = err.Error()
 			n.deps.Logger.Info("new rules apply when all members have this version", "reason", err)

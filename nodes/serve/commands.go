@@ -28,9 +28,20 @@ func (q *request) translate() engine.Command {
 // byEngine answers with the engine's result for the request's command. The engine recognises a repeated command by its
 // session and sequence, and returns the first result again.
 func byEngine(q *request) {
-	if errors.Is(q.propose(), propose.ErrFull) {
+	if q.row.since != 0 && q.server.level() < q.row.since {
+		q.beside(func() {
+			if q.understood(q.command.Kind(), "") {
+				_ = q.propose()
+			}
+		})
+	} else if errors.Is(q.propose(), propose.ErrFull) {
 		q.pause = pauseAfterRefusal
 	}
+}
+
+func (s *Server) level() (level engine.Level) {
+	s.replica.Read(func(e *engine.Engine) { level = e.Level() })
+	return level
 }
 
 // propose submits the command to the leadership. It has reported the error to the caller.
@@ -89,7 +100,7 @@ func (q *request) takenOver(r *engine.TakenOver) {
 }
 
 func openSession(q *request) {
-	if c := q.command.(*engine.OpenSession); len(c.Outers) > 0 && q.server.replica.View().Level() < engine.LevelShares {
+	if c := q.command.(*engine.OpenSession); len(c.Outers) > 0 && q.server.level() < engine.LevelShares {
 		c.Outers = nil // a member may run a version that cannot read them
 	}
 	byEngine(q)
@@ -116,7 +127,7 @@ func setACL(q *request) {
 		kind, known := engine.KindSetACL, q.server.ACL() != nil
 		if slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 }) {
 			// Programs that know this kind also know bounds on priorities.
-			kind, known = engine.KindRaiseLevel, q.server.replica.View().Level() >= engine.LevelShares
+			kind, known = engine.KindRaiseLevel, q.server.level() >= engine.LevelShares
 		}
 		if !known && !q.understood(kind, "") {
 			return

@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 )
 
 // row says how a node handles one kind of request. who, fresh, cost and answer are required.
@@ -17,6 +18,9 @@ type row struct {
 	// check returns what is wrong with the other fields of a request in every state, or "". It is nil if there are none,
 	// or if engine.Check sees them all.
 	check func(*lockstepv1.ClientFrame) string
+	// since is the level from which on all members know the request's command, or 0 if all versions do. Below that level,
+	// byEngine asks the members first.
+	since engine.Level
 	// answer replies once, now or later. The node calls it when the other columns are satisfied.
 	answer func(*request)
 }
