@@ -98,7 +98,7 @@ func (c *Collector) enter(epoch uint64) {
 // actionOf returns what the audit log records for an event, or "" if it records nothing. Translator says more
 // precisely how a grant has ended.
 func actionOf(k engine.EventKind) Action {
-	switch k {
+	switch k { //nolint:exhaustive // TestEveryEventIsRecordedOrLeftOut lists the others
 	case engine.EventGranted:
 		return Granted
 	case engine.EventConverted:
@@ -125,10 +125,6 @@ func actionOf(k engine.EventKind) Action {
 		return SessionExpired
 	case engine.EventSessionEnded:
 		return SessionEnded
-	case engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
-		engine.EventSessionGone, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventWaitEnded,
-		engine.EventClosed, engine.EventReopened, engine.EventTTLChanged:
-		return ""
 	default:
 		return ""
 	}

@@ -154,7 +154,7 @@ func (r *receiver) interrupt(id engine.SessionID) {
 // it. Replies already contain the effects of a session's own requests, and sending them twice would
 // double the traffic of every acquire.
 func untold(ev *engine.Event) bool {
-	switch ev.Kind {
+	switch ev.Kind { //nolint:exhaustive // TestEveryEventIsSentOrToldOtherwise lists the others
 	case engine.EventGranted, engine.EventConverted:
 		return ev.Waiter != 0
 	case engine.EventGrantEnded:
@@ -165,10 +165,6 @@ func untold(ev *engine.Event) bool {
 		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
 		engine.EventRevoking, engine.EventLeftBehind:
 		return true
-	case engine.EventLeadershipBegan, engine.EventSessionOpened, engine.EventQueued, engine.EventReentered,
-		engine.EventLeftOnce, engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared,
-		engine.EventRulesSet, engine.EventACLSet, engine.EventTTLChanged: // heartbeat replies report the TTL
-		return false
 	default:
 		return false
 	}

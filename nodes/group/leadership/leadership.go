@@ -120,7 +120,7 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 	defer t.mu.Unlock()
 	for i := range events {
 		ev := &events[i]
-		switch ev.Kind {
+		switch ev.Kind { //nolint:exhaustive // the other events change no deadline of a session
 		case engine.EventSessionOpened:
 			if s, ok := e.Session(ev.Session); ok {
 				t.leases.Opened(s.ID, s.TTL, now)
@@ -135,11 +135,6 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 			}
 		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
 			t.leases.Gone(ev.Session)
-		case engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
-			engine.EventQueued, engine.EventGranted, engine.EventConverted, engine.EventReentered, engine.EventLeftOnce, engine.EventGrantEnded,
-			engine.EventWaitEnded, engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared,
-			engine.EventRevoking, engine.EventLeftBehind, engine.EventRulesSet, engine.EventACLSet:
-			// These events change no session deadline.
 		}
 	}
 	t.due, t.hasDue = e.NextDue()

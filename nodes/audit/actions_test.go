@@ -1,0 +1,24 @@
+package audit
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
+	// These do not change who holds a lock or has a session.
+	leftOut := []engine.EventKind{
+		0, engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
+		engine.EventSessionGone, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventWaitEnded,
+		engine.EventClosed, engine.EventReopened, engine.EventTTLChanged,
+	}
+	for number, name := range lockstepv1.EventKind_name {
+		kind := engine.EventKind(number)
+		assert.Equal(t, slices.Contains(leftOut, kind), actionOf(kind) == "", "decide whether the audit log records %s", name)
+	}
+}

@@ -1,0 +1,26 @@
+package serve
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
+	unsent := slices.Concat(
+		[]engine.EventKind{ // the answer to the session's request reports these
+			engine.EventSessionOpened, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventValueSet,
+			engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet,
+		},
+		[]engine.EventKind{engine.EventTTLChanged},                                                   // the answers to heartbeats report it
+		[]engine.EventKind{0, engine.EventLeadershipBegan, engine.EventClosed, engine.EventReopened}, // these concern no session
+	)
+	for number, name := range lockstepv1.EventKind_name {
+		kind := engine.EventKind(number)
+		assert.NotEqual(t, slices.Contains(unsent, kind), untold(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
+	}
+}
