@@ -23,44 +23,47 @@ func invalid(c *history.Command) bool {
 	case history.CommandAlive, history.CommandExpireSession:
 		return c.Term == 0 || c.Session == 0
 	case history.CommandOpenSession:
-		return !validTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
+		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
 	case history.CommandLengthen:
-		return c.Term == 0 || c.Session == 0 || !validTTL(c)
+		return c.Term == 0 || c.Session == 0 || invalidTTL(c)
 	case history.CommandTakeOver:
 		return c.Session == 0 || c.Nonce == 0 || len(c.Principal) > maxPrincipalBytes
 	}
 	if c.Session == 0 || c.Sequence < 1 || c.Sequence > maxSequence || c.Incarnation == 0 || c.AckedThrough >= c.Sequence {
 		return true
 	}
-	switch c.Kind { //nolint:exhaustive // the other kinds have no further fields
-	case history.CommandAcquire:
-		return c.Owner == 0 || !validLocks(c) || c.Priority > maxPriority || !validWait(c.Wait) ||
-			!within(c.Hold, minHold, maxHold) && c.Hold != 0 || !within(c.Delay, 0, maxDelay)
-	case history.CommandRelease:
-		return c.Owner == 0 || !validPath(c.Path) || c.Token == 0
-	case history.CommandConvert:
-		return c.Owner == 0 || !validPath(c.Path) || c.Token == 0 || !c.Mode.Valid() || c.Mode == history.Permit || !validWait(c.Wait)
-	case history.CommandSetValue:
-		return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.Version != 0 && !c.Checked ||
-			c.GoesWithGrant && (c.Token == 0 || c.Data == "")
-	case history.CommandSetRules:
-		others := c.Policy != 0 || c.Scheme != 0 || c.Step != 0 || c.Seed != 0
-		return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.Unset || c.Policy > history.Random ||
-			c.Scheme > history.Ordered || c.Step != 0 && !within(c.Step, minStep, maxStep) ||
-			c.Hierarchy == 0 && !others || c.Hierarchy == history.Unset && others
-	case history.CommandSetACL:
-		return !validACL(c.ACL)
-	case history.CommandRevoke:
-		return !validPath(c.Path) || c.Token == 0
-	case history.CommandRevocationSeen:
-		return c.Number == 0
-	case history.CommandShorten:
-		return !validTTL(c)
-	case history.CommandCancel:
-		return c.Target < 1 || c.Target > maxSequence || c.Target == c.Sequence
-	}
-	return false
+	return requests[c.Kind].invalid != nil && requests[c.Kind].invalid(c)
 }
+
+func invalidAcquire(c *history.Command) bool {
+	return c.Owner == 0 || !validLocks(c) || c.Priority > maxPriority || !validWait(c.Wait) ||
+		!within(c.Hold, minHold, maxHold) && c.Hold != 0 || !within(c.Delay, 0, maxDelay)
+}
+
+func invalidConvert(c *history.Command) bool {
+	return namesNoGrant(c) || !c.Mode.Valid() || c.Mode == history.Permit || !validWait(c.Wait)
+}
+
+func invalidValue(c *history.Command) bool {
+	return !validPath(c.Path) || len(c.Data) > maxValueBytes || c.Version != 0 && !c.Checked ||
+		c.GoesWithGrant && (c.Token == 0 || c.Data == "")
+}
+
+func invalidRules(c *history.Command) bool {
+	others := c.Policy != 0 || c.Scheme != 0 || c.Step != 0 || c.Seed != 0
+	return c.Path != everything && !validPath(c.Path) || c.Hierarchy > history.Unset || c.Policy > history.Random ||
+		c.Scheme > history.Ordered || c.Step != 0 && !within(c.Step, minStep, maxStep) ||
+		c.Hierarchy == 0 && !others || c.Hierarchy == history.Unset && others
+}
+
+func invalidCancel(c *history.Command) bool {
+	return c.Target < 1 || c.Target > maxSequence || c.Target == c.Sequence
+}
+
+func namesNoGrant(c *history.Command) bool  { return c.Owner == 0 || !validPath(c.Path) || c.Token == 0 }
+func invalidRevoke(c *history.Command) bool { return !validPath(c.Path) || c.Token == 0 }
+func invalidNumber(c *history.Command) bool { return c.Number == 0 }
+func invalidACL(c *history.Command) bool    { return !validACL(c.ACL) }
 
 // validLocks reports whether an acquire requests different locks, ordered by path, in valid modes.
 func validLocks(c *history.Command) bool {
@@ -79,8 +82,8 @@ func validLocks(c *history.Command) bool {
 	return len(requested) <= maxLocksAtOnce
 }
 
-func validTTL(c *history.Command) bool {
-	return within(c.TTL, minTTL, maxTTL) && c.Grace >= minGrace(c.TTL) && c.Grace < c.TTL
+func invalidTTL(c *history.Command) bool {
+	return !within(c.TTL, minTTL, maxTTL) || c.Grace < minGrace(c.TTL) || c.Grace >= c.TTL
 }
 
 func validWait(wait time.Duration) bool {

@@ -2,6 +2,28 @@ package model
 
 import "lockstep/linearizability/history"
 
+// requests has a row for each request of a session.
+var requests = map[history.CommandKind]struct {
+	perform func(*Service, *session, *history.Command) history.Result
+	// invalid reports whether the fields after the header are invalid in every state. It is nil if there are none.
+	invalid func(*history.Command) bool
+	// right is what the request needs at its path. Whoever only gives something back needs none.
+	right history.Rights
+}{
+	history.CommandLeave:          {perform: (*Service).leave},
+	history.CommandEndSession:     {perform: (*Service).endSession},
+	history.CommandShorten:        {perform: (*Service).shorten, invalid: invalidTTL},
+	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, right: history.Acquire},
+	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, right: history.Acquire},
+	history.CommandRelease:        {perform: (*Service).release, invalid: namesNoGrant},
+	history.CommandCancel:         {perform: (*Service).cancel, invalid: invalidCancel},
+	history.CommandSetValue:       {perform: (*Service).setValue, invalid: invalidValue, right: history.Write},
+	history.CommandSetRules:       {perform: (*Service).setRules, invalid: invalidRules, right: history.Admin},
+	history.CommandSetACL:         {perform: (*Service).setACL, invalid: invalidACL, right: history.Admin},
+	history.CommandRevoke:         {perform: (*Service).revoke, invalid: invalidRevoke, right: history.Force},
+	history.CommandRevocationSeen: {perform: (*Service).revocationSeen, invalid: invalidNumber},
+}
+
 // request executes each request of a session once. A retry with the same sequence gets the same
 // answer.
 func (s *Service) request(c *history.Command) history.Result {
@@ -35,7 +57,7 @@ func (s *Service) request(c *history.Command) history.Result {
 	if missing := s.missingRight(x, c); missing != "" {
 		result = s.refuseFor(history.ReasonForbidden, missing)
 	} else {
-		result = s.perform(x, c)
+		result = requests[c.Kind].perform(s, x, c)
 	}
 	if result.Kind == history.ResultRefused && result.Reason == history.ReasonInvalid {
 		return result
@@ -53,37 +75,18 @@ func body(c *history.Command) history.Command {
 	return b
 }
 
-func (s *Service) perform(x *session, c *history.Command) history.Result {
-	switch c.Kind { //nolint:exhaustive // only requests of sessions get here
-	case history.CommandLeave:
-		x.left = true
-		s.change(history.Change{Kind: history.ChangeSessionLeft, Session: x.id, Incarnation: x.incarnation})
-		return s.done()
-	case history.CommandEndSession:
-		if left := s.takeoverWait(x); left > 0 {
-			return s.mustWait(left)
-		}
-		s.end(x, history.EndSessionEnded)
-		return s.done()
-	case history.CommandAcquire:
-		return s.acquire(x, c)
-	case history.CommandConvert:
-		return s.convert(x, c)
-	case history.CommandRelease:
-		return s.release(x, c)
-	case history.CommandSetValue:
-		return s.setValue(x, c)
-	case history.CommandSetRules:
-		return s.setRules(x, c)
-	case history.CommandSetACL:
-		return s.setACL(x, c)
-	case history.CommandRevoke:
-		return s.revoke(c)
-	case history.CommandRevocationSeen:
-		return s.revocationSeen(x, c)
-	case history.CommandShorten:
-		return s.shorten(x, c)
-	default: // CommandCancel
-		return s.cancel(x, c)
+// leave records that the session's process no longer uses it.
+func (s *Service) leave(x *session, _ *history.Command) history.Result {
+	x.left = true
+	s.change(history.Change{Kind: history.ChangeSessionLeft, Session: x.id, Incarnation: x.incarnation})
+	return s.done()
+}
+
+// endSession ends a session at the request of its client.
+func (s *Service) endSession(x *session, _ *history.Command) history.Result {
+	if left := s.takeoverWait(x); left > 0 {
+		return s.mustWait(left)
 	}
+	s.end(x, history.EndSessionEnded)
+	return s.done()
 }

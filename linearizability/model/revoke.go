@@ -8,7 +8,7 @@ import (
 
 // revoke asks a holder to release its grant. It ends the grant at once if there is no client to
 // ask, or if the operator does not want to wait.
-func (s *Service) revoke(c *history.Command) history.Result {
+func (s *Service) revoke(_ *session, c *history.Command) history.Result {
 	l := s.locks[c.Path]
 	if l == nil {
 		return s.refuse(history.ReasonNoGrant)

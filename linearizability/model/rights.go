@@ -87,15 +87,14 @@ func (s *Service) mayWait(w *waiter) bool {
 	})
 }
 
-// missingRight returns the right that a request needs and its principal lacks, or "". Whoever only
-// gives something back needs no right.
+// missingRight returns the right that a request needs and its principal lacks, or "".
 func (s *Service) missingRight(x *session, c *history.Command) string {
 	below := s.acl.quota(x.principal, func(q history.Quota) uint32 { return q.PriorityBelow })
 	if c.Kind == history.CommandAcquire && below > 0 && int(c.Priority) >= below {
 		return fmt.Sprintf("to a priority of %d or more", below)
 	}
-	right, path := history.Acquire, c.Path
-	switch c.Kind { //nolint:exhaustive // the other requests need no right
+	right, path := requests[c.Kind].right, c.Path
+	switch c.Kind { //nolint:exhaustive // the row says all about the other requests
 	case history.CommandAcquire:
 		for _, r := range c.And.Items() {
 			if !s.acl.May(x.principal, right, r.Path) {
@@ -106,23 +105,16 @@ func (s *Service) missingRight(x *session, c *history.Command) string {
 		if g := s.grantNamed(x, c.Owner, c.Path, c.Token); g != nil && !history.Adds(c.Mode, g.mode) {
 			return ""
 		}
-	case history.CommandSetValue:
-		right = history.Write
 	case history.CommandRevoke:
-		right = history.Force
 		if l := s.locks[c.Path]; l != nil && slices.ContainsFunc(l.holders, func(g *grant) bool {
 			return g.token == c.Token && g.session == s.nobody && g.maker == x.principal
 		}) {
 			return "" // it left the lock behind
 		}
-	case history.CommandSetRules:
-		right = history.Admin
 	case history.CommandSetACL:
-		right, path = history.Admin, everything
-	default:
-		return ""
+		path = everything
 	}
-	if s.acl.May(x.principal, right, path) {
+	if right == 0 || s.acl.May(x.principal, right, path) {
 		return ""
 	}
 	return fmt.Sprintf("%v at %s", right, path)
