@@ -92,11 +92,12 @@ type requestKey struct {
 	call   uint64
 }
 
-// asking is when a request was first sent, and whether it asks for a session's state or for the rest of a hold.
+// asking is when a request was first sent, its kind, and whether it asks for the rest of a hold.
 type asking struct {
-	seq   uint64
-	at    time.Duration
-	state bool
+	seq     uint64
+	at      time.Duration
+	kind    history.CommandKind
+	forHold bool
 }
 
 // line processes one event.
@@ -116,7 +117,7 @@ func (k *keeping) line(l history.Line) {
 	case history.Request:
 		q := requestKey{e.Client, e.Call}
 		if _, again := k.asked[q]; !again {
-			k.asked[q] = asking{l.Seq, l.At, e.Command.Kind == history.CommandGetSession || e.Command.ForHold}
+			k.asked[q] = asking{l.Seq, l.At, e.Command.Kind, e.Command.ForHold}
 		}
 		switch e.Command.Kind { //nolint:exhaustive // the other events give nothing up
 		case history.CommandBindSession:
@@ -127,7 +128,7 @@ func (k *keeping) line(l history.Line) {
 			k.letGo(l.At, e.Command)
 		}
 	case history.Answer:
-		k.answered(e)
+		k.answered(l, e)
 	case history.Sent:
 		k.acknowledged(l, e)
 	case history.Entry:

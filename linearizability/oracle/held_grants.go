@@ -55,13 +55,13 @@ func wholeOf(worker string) string {
 }
 
 // answered records what a client was told about its remaining holds.
-func (k *keeping) answered(e history.Answer) {
+func (k *keeping) answered(l history.Line, e history.Answer) {
 	q := k.asked[requestKey{e.Client, e.Call}]
 	note := func(g history.Grant, remaining time.Duration) {
 		if g.Until == 0 {
 			return
 		}
-		v := validity{seq: q.seq, sent: q.at, length: time.Duration(float64(remaining) * k.share)}
+		v := validity{seq: q.seq, known: l.At, sent: q.at, length: time.Duration(float64(remaining) * k.share)}
 		holds := k.grant(g.Token).holds
 		holds[e.Client] = append(holds[e.Client], v)
 	}
@@ -73,7 +73,7 @@ func (k *keeping) answered(e history.Answer) {
 			note(g, e.Result.HoldRemaining)
 		}
 	}
-	if q.state {
+	if q.kind == history.CommandGetSession || q.forHold {
 		for i, g := range e.View.Grants {
 			note(g, e.View.Remaining[i])
 		}

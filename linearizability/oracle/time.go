@@ -144,7 +144,7 @@ func (t *times) noFasterThanTrue(l history.Line, e history.Entry) {
 }
 
 func (t *times) change(l history.Line, e history.Entry, c history.Change) {
-	switch c.Kind { //nolint:exhaustive // the other changes set and end nothing
+	switch c.Kind { //nolint:exhaustive // in the other changes, Until is the end of a hold
 	case history.ChangeSessionExpired:
 		h := t.alive[c.Session]
 		h.expired, h.at = l.Seq, l.At
@@ -155,10 +155,6 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 		if h := t.alive[c.Session]; h.ttl > c.TTL {
 			h.ttl = c.TTL
 			t.alive[c.Session] = h
-		}
-	case history.ChangeGranted, history.ChangeConverted:
-		if c.Until != 0 {
-			t.until[c.Token] = deadline{l.Seq, c.Until}
 		}
 	case history.ChangeQueued:
 		if c.Until != 0 {
@@ -176,6 +172,10 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 		}
 	case history.ChangeReopened:
 		t.due(l, e, "a lock delay of "+c.Path, t.lockDelays[c.Token])
+	default:
+		if c.Until != 0 {
+			t.until[c.Token] = deadline{l.Seq, c.Until}
+		}
 	}
 }
 

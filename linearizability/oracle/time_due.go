@@ -18,9 +18,9 @@ type delays struct {
 	byToken, byWaiter map[uint64]time.Duration
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
-	// pending holds the deadlines, including those that have been met or dropped since.
-	pending deadlines
-	gone    map[deadlineName]bool
+	// standing holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
+	standing map[deadlineName]time.Duration
+	pending  deadlines
 }
 
 // deadGrant is an ended grant that keeps its lock closed until a log time.
@@ -33,7 +33,7 @@ type deadGrant struct {
 func newDelays(v *Judgement) *delays {
 	return &delays{
 		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{},
-		closed: map[string][]deadGrant{}, gone: map[deadlineName]bool{},
+		closed: map[string][]deadGrant{}, standing: map[deadlineName]time.Duration{},
 	}
 }
 
@@ -60,7 +60,7 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 func (d *delays) epoch() {
 	for _, p := range d.pending {
 		if p.what == waits {
-			d.gone[p.deadlineName] = true
+			delete(d.standing, p.deadlineName)
 		}
 	}
 }
@@ -80,38 +80,38 @@ func (d *delays) asked(index uint64, c history.Command, r history.Result) {
 
 // change processes one change, and reports whether a deadline has fired.
 func (d *delays) change(l history.Line, c history.Change) (fired bool) {
-	switch c.Kind { //nolint:exhaustive // the other changes have no deadline
+	switch c.Kind { //nolint:exhaustive // in the other changes, Until is the end of a hold
 	case history.ChangeQueued:
 		d.expect(deadlineName{waits, c.Waiter}, c.Until, l.Seq)
 	case history.ChangeWaitEnded:
-		d.gone[deadlineName{waits, c.Waiter}] = true
+		delete(d.standing, deadlineName{waits, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut
 	case history.ChangeGranted:
 		if c.Waiter != 0 {
-			d.gone[deadlineName{waits, c.Waiter}] = true
+			delete(d.standing, deadlineName{waits, c.Waiter})
 			d.byToken[c.Token] = d.byWaiter[c.Waiter]
 		}
 		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
 		d.notIntoALockDelay(l, c)
 	case history.ChangeConverted:
 		if c.Waiter != 0 {
-			d.gone[deadlineName{waits, c.Waiter}] = true
+			delete(d.standing, deadlineName{waits, c.Waiter})
 		}
 		d.byToken[c.Token] = d.byToken[c.Previous]
-		if c.Until != 0 {
-			d.gone[deadlineName{holds, c.Previous}] = true
-		}
+		delete(d.standing, deadlineName{holds, c.Previous})
 		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
 		d.notIntoALockDelay(l, c)
 	case history.ChangeGrantEnded:
-		d.gone[deadlineName{holds, c.Token}] = true
+		delete(d.standing, deadlineName{holds, c.Token})
 		d.ended(l, c)
 		return c.Reason == history.EndHoldEnded
 	case history.ChangeClosed:
 		d.expect(deadlineName{closings, c.Token}, c.Until, l.Seq)
 	case history.ChangeReopened:
-		d.gone[deadlineName{closings, c.Token}] = true
+		delete(d.standing, deadlineName{closings, c.Token})
 		return true
+	default:
+		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
 	}
 	return false
 }
@@ -145,8 +145,7 @@ func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
 	if d.limit == 0 {
 		d.limit = int(model.DefaultLimits().DuePerEntry)
 	}
-	for len(d.pending) > 0 && d.gone[d.pending[0].deadlineName] {
-		delete(d.gone, d.pending[0].deadlineName)
+	for len(d.pending) > 0 && d.standing[d.pending[0].deadlineName] != d.pending[0].at {
 		heap.Pop(&d.pending)
 	}
 	if len(d.pending) == 0 {
@@ -162,6 +161,7 @@ func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
 
 func (d *delays) expect(name deadlineName, at time.Duration, seq uint64) {
 	if at != 0 {
+		d.standing[name] = at
 		heap.Push(&d.pending, pendingDeadline{name, at, seq})
 	}
 }
