@@ -51,7 +51,7 @@ func (in *Injection) aim(at string, among []string) (string, error) {
 	case aimLeader:
 		among = slices.DeleteFunc(among, func(name string) bool { return name != leader })
 	case aimFollower:
-		among = slices.DeleteFunc(among, func(name string) bool { return name == leader })
+		among = except(among, leader)
 	case aimAny:
 	default:
 		among = slices.DeleteFunc(among, func(name string) bool { return name != at })
@@ -69,4 +69,31 @@ func (in *Injection) some(names []string, n int) []string {
 	names = slices.Clone(names)
 	in.chance.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	return names[:min(n, len(names))]
+}
+
+// one applies do to one of the named processes.
+func (in *Injection) one(who string, among []string, do func(name string)) error {
+	name, err := in.aim(who, among)
+	if err != nil {
+		return err
+	}
+	do(name)
+	return nil
+}
+
+// each applies do to all named processes.
+func (in *Injection) each(names []string, do func(name string)) error {
+	if len(names) == 0 {
+		return errNobody
+	}
+	in.affects(names...)
+	for _, name := range names {
+		do(name)
+	}
+	return nil
+}
+
+// except removes one name from names.
+func except(names []string, one string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return name == one })
 }

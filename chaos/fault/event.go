@@ -82,45 +82,35 @@ var deposeKinds = []Kind{
 
 func deposeKind(how, does string, needs Capabilities) Kind {
 	return Kind{
-		Name: (&depose{how: how}).Kind(), Family: network, Needs: CanCut | needs, Least: 2 * thawLead, Lasts: SpanPastTTL,
+		Name: "depose how=" + how, Family: network, Needs: CanCut | needs, Least: 2 * thawLead, Lasts: SpanPastTTL,
 		Does:  does + ", with some nodes and one client on its side",
 		Heals: "the old leader runs and learns of its successor",
-		when:  severalVoters, new: func() Effect { return &depose{how: how} },
+		when:  severalVoters, takes: []parameter{with, anyClient},
+		begin: func(in *Injection, v values) error { return depose(in, v, how) },
 	}
 }
 
 // thawLead is how long before the end of the partition a frozen leader resumes. So it first hears only its own side.
 const thawLead = 100 * time.Millisecond
 
-type depose struct {
-	how string
-	// with is the number of other nodes on the leader's side. That side never has more than half of all nodes.
-	with   int
-	client string
-}
-
-func (f *depose) Kind() string { return "depose how=" + f.how }
-func (f *depose) Fields() []field.Field {
-	return []field.Field{field.Few("with", &f.with, 4, 2), clientAim("client", &f.client)}
-}
-
-func (f *depose) begin(in *Injection) error {
+// depose cuts the leader off, with at most v.with other nodes. Its side never has more than half of all nodes.
+func depose(in *Injection, v values, how string) error {
 	leader, err := in.aim(aimLeader, in.running())
 	if err != nil {
 		return err
 	}
 	// A node that has just been removed is no member, but may still be needed for a quorum.
 	far := in.some(in.where(func(n NodeState) bool { return n.Name != leader && (n.Member || n.Running) }), 1<<10)
-	with := min(f.with, max(len(far)-1, 0)/2)
+	with := min(v.with, max(len(far)-1, 0)/2)
 	near, far := append([]string{leader}, far[:with]...), far[with:]
 	in.detail("%s | %s", joined(near), joined(far))
 	clients := in.clients()
-	if one, err := in.aim(f.client, in.liveClients()); err == nil {
+	if one, err := in.aim(v.client, in.liveClients()); err == nil {
 		in.apart([]string{one}, far)
-		clients = slices.DeleteFunc(clients, func(name string) bool { return name == one })
+		clients = except(clients, one)
 	}
 	in.apart(near, slices.Concat(far, clients))
-	switch f.how {
+	switch how {
 	case "freeze":
 		in.pause(leader, PauseProcess)
 		in.after(in.lasts-thawLead, func() { in.resume(leader) })

@@ -83,7 +83,7 @@ type Stranger struct {
 var strangers = []string{"x1", "x2", "x3"}
 
 // Strangers returns the machines on which a fault may start strangers.
-func Strangers(e Effect) []string {
+func Strangers(e *Effect) []string {
 	if !KindOf(e).Needs.Has(CanIntrude) {
 		return nil
 	}

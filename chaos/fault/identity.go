@@ -5,8 +5,6 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"lockstep/chaos/field"
 )
 
 // Nodes with a false identity, and disks that have lost votes and acknowledgements. The cluster
@@ -16,49 +14,55 @@ var identityKinds = []Kind{
 		Name: "foreign-nodes", Family: membership, Needs: CanIntrude, Least: time.Second,
 		Does:  "new nodes are configured to form a cluster with members of the running one",
 		Heals: "the new nodes are removed",
-		new:   func() Effect { return new(foreignNodes) },
+		takes: []parameter{newNodes, knownMembers},
+		begin: foreignNodes,
 	},
 	{
 		Name: "rival-cluster", Family: membership, Needs: CanIntrude | CanAnnex, Least: 2 * time.Second,
 		Does:  "new nodes form a cluster of the same name and add a member of the running cluster to it",
 		Heals: "the new nodes are removed",
-		new:   func() Effect { return new(rivalCluster) },
+		takes: []parameter{newNodes},
+		begin: rivalCluster,
 	},
 	{
 		Name: "stolen-key", Family: membership, Needs: CanIntrude | CanLie, Least: time.Second,
 		Does:  "somebody with the key of a node that is no member claims to have the newest log, and asks for everything that nodes give each other",
 		Heals: "the key is not used any more",
-		new:   func() Effect { return new(stolenKey) },
+		begin: stolenKey,
 	},
 	{
 		Name: "cloned-disk", Family: disk, Needs: CanIntrude, Least: time.Second, when: severalVoters,
 		Does:  "a second process starts at another address with a copy of a node's disk, while no other fault affects a node",
 		Heals: "the second process is removed",
-		new:   func() Effect { return new(clonedDisk) },
+		takes: []parameter{anyNode},
+		begin: clonedDisk,
 	},
 	{
 		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, Least: 2 * time.Second, when: severalVoters,
 		Does:  "a node is started with an old copy of its disk, while no other fault affects a node",
 		Heals: "the node gets its own disk back",
-		new:   func() Effect { return new(rolledBackDisk) },
+		takes: []parameter{anyNode},
+		begin: rolledBackDisk,
 	},
 	{
 		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, Least: 4 * time.Second, when: threeVoters,
 		Does:  "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
 		Heals: "the node gets the new disk back",
-		new:   func() Effect { return new(replacedDisk) },
+		takes: []parameter{anyNode},
+		begin: replacedDisk,
 	},
 	{
 		Name: "wiped-minority", Family: disk, Needs: CanExchange, Least: time.Second, when: threeVoters,
 		Does:  "a minority of the voters lose all data and return with their configuration",
 		Heals: "the new disks replace the old ones if the cluster can be asked for that",
-		new:   func() Effect { return new(wipedMinority) },
+		takes: []parameter{disks, refused},
+		begin: wipedMinority,
 	},
 	{
 		Name: "wiped-majority", Family: disk, Needs: CanExchange, Least: time.Second, when: threeVoters,
 		Does:  "a majority of the voters return with empty disks, and the cluster stops serving",
 		Heals: "the nodes get their own disks back",
-		new:   func() Effect { return new(wipedMajority) },
+		begin: wipedMajority,
 	},
 }
 
@@ -112,42 +116,25 @@ func (in *Injection) calmlyFor(node string, do func()) {
 	})
 }
 
-type foreignNodes struct{ nodes, members int }
-
-func (*foreignNodes) Kind() string { return "foreign-nodes" }
-func (f *foreignNodes) Fields() []field.Field {
-	return []field.Field{
-		field.Count("nodes", &f.nodes, 1, len(strangers), 2),
-		field.Count("members", &f.members, 1, 9, 1),
-	}
-}
-
-func (f *foreignNodes) begin(in *Injection) error {
-	named := in.some(in.members(), f.members)
+func foreignNodes(in *Injection, v values) error {
+	named := in.some(in.members(), v.members)
 	if len(named) == 0 {
 		return errNobody
 	}
 	in.affects(named...)
-	_, err := in.intrude(f.nodes, func(name string, all []string) Stranger {
+	_, err := in.intrude(v.nodes, func(name string, all []string) Stranger {
 		return Stranger{Name: name, Members: slices.Concat(named, all)}
 	})
 	return err
 }
 
-type rivalCluster struct{ nodes int }
-
-func (*rivalCluster) Kind() string { return "rival-cluster" }
-func (f *rivalCluster) Fields() []field.Field {
-	return []field.Field{field.Count("nodes", &f.nodes, 1, len(strangers), 2)}
-}
-
 // Any cluster may add a node without data.
-func (f *rivalCluster) begin(in *Injection) error {
+func rivalCluster(in *Injection, v values) error {
 	one, err := in.aim(aimAny, in.sound())
 	if err != nil {
 		return err
 	}
-	rivals, err := in.intrude(f.nodes, func(name string, all []string) Stranger {
+	rivals, err := in.intrude(v.nodes, func(name string, all []string) Stranger {
 		return Stranger{Name: name, Members: all}
 	})
 	if err != nil {
@@ -174,26 +161,16 @@ func (f *rivalCluster) begin(in *Injection) error {
 	return nil
 }
 
-type stolenKey struct{}
-
-func (*stolenKey) Kind() string          { return "stolen-key" }
-func (*stolenKey) Fields() []field.Field { return nil }
-
-func (*stolenKey) begin(in *Injection) error {
+func stolenKey(in *Injection, _ values) error {
 	_, err := in.intrude(1, func(name string, _ []string) Stranger { return Stranger{Name: name, Lies: true} })
 	return err
 }
 
-type clonedDisk struct{ who string }
-
-func (*clonedDisk) Kind() string            { return "cloned-disk" }
-func (f *clonedDisk) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *clonedDisk) begin(in *Injection) error {
+func clonedDisk(in *Injection, v values) error {
 	if len(in.voters()) < 2 {
 		return errNobody // no other node remembers the disk
 	}
-	one, err := in.aim(f.who, in.alive())
+	one, err := in.aim(v.who, in.alive())
 	if err != nil {
 		return err
 	}
@@ -212,15 +189,10 @@ func (in *Injection) impersonate(s Stranger) {
 	}
 }
 
-type rolledBackDisk struct{ who string }
-
-func (*rolledBackDisk) Kind() string            { return "rolled-back-disk" }
-func (f *rolledBackDisk) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
 // The node starts once more between the copy and its return, so that the leader remembers a later
 // state of the disk than the copy holds.
-func (f *rolledBackDisk) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.sound())
+func rolledBackDisk(in *Injection, v values) error {
+	one, err := in.aim(v.who, in.sound())
 	if err != nil || len(in.voters()) < 2 {
 		return errNobody
 	}
@@ -231,13 +203,8 @@ func (f *rolledBackDisk) begin(in *Injection) error {
 	return nil
 }
 
-type replacedDisk struct{ who string }
-
-func (*replacedDisk) Kind() string            { return "replaced-disk" }
-func (f *replacedDisk) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *replacedDisk) begin(in *Injection) error {
-	one, err := in.aim(f.who, slices.DeleteFunc(in.sound(), func(name string) bool { return !in.ongoing.spareable(name, true /* losing */) }))
+func replacedDisk(in *Injection, v values) error {
+	one, err := in.aim(v.who, slices.DeleteFunc(in.sound(), func(name string) bool { return !in.ongoing.spareable(name, true /* losing */) }))
 	if err != nil {
 		return err
 	}
@@ -273,21 +240,10 @@ func (in *Injection) rollBack(one string) {
 	})
 }
 
-type wipedMinority struct {
-	disks int
-	// refused means that the cluster accepts no new disk in place of an old one.
-	refused bool
-}
-
-func (*wipedMinority) Kind() string { return "wiped-minority" }
-func (f *wipedMinority) Fields() []field.Field {
-	return []field.Field{field.Count("disks", &f.disks, 1, 4, 1), field.Yes("refused", &f.refused)}
-}
-
-func (f *wipedMinority) begin(in *Injection) error {
+func wipedMinority(in *Injection, v values) error {
 	var wiped []string
 	for _, one := range in.some(in.sound(), 1<<10) {
-		if len(wiped) < f.disks && in.ongoing.spareable(one, true /* losing */) {
+		if len(wiped) < v.disks && in.ongoing.spareable(one, true /* losing */) {
 			in.affects(one)
 			in.ongoing.wipe(in.id, one)
 			wiped = append(wiped, one)
@@ -296,7 +252,7 @@ func (f *wipedMinority) begin(in *Injection) error {
 	if len(wiped) == 0 {
 		return errNobody
 	}
-	if f.refused || !in.ongoing.can.Has(CanReplace) {
+	if v.refused || !in.ongoing.can.Has(CanReplace) {
 		return nil
 	}
 	in.healing = append(in.healing, func() {
@@ -318,14 +274,9 @@ func (in *Injection) returning(node string) func(context.Context) error {
 	}
 }
 
-type wipedMajority struct{}
-
-func (*wipedMajority) Kind() string          { return "wiped-majority" }
-func (*wipedMajority) Fields() []field.Field { return nil }
-
 // One of the founding members keeps its disk. If all of their disks were new, they would rightly
 // form another cluster.
-func (*wipedMajority) begin(in *Injection) error {
+func wipedMajority(in *Injection, _ values) error {
 	voters := in.some(in.sound(), 1<<10)
 	if len(voters) < max(3, len(in.voters())) {
 		return errNobody

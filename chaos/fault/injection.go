@@ -19,7 +19,7 @@ type Injection struct {
 	id int
 	// lasts is the time from the fault's beginning until it heals.
 	lasts   time.Duration
-	effect  Effect
+	effect  *Effect
 	ongoing *Ongoing
 	target  Target
 	// chance is the fault's own random stream.
@@ -105,7 +105,7 @@ func (in *Injection) impair(from, to string, q LinkQuality) {
 	in.takeBack(linkKey(w), func() { in.ongoing.repair(in.id, w) })
 }
 
-// impairAround degrades all links to and from a process, or all links of the system.
+// impairAround degrades all links to and from a process, or all links if name is empty.
 func (in *Injection) impairAround(name string, q LinkQuality) {
 	for _, a := range in.everybody() {
 		for _, b := range in.everybody() {
@@ -119,14 +119,20 @@ func (in *Injection) impairAround(name string, q LinkQuality) {
 	}
 }
 
+// impairAll degrades all links of the system.
+func (in *Injection) impairAll(q LinkQuality) error {
+	in.impairAround("", q)
+	return nil
+}
+
 // crash takes a process down until the heal, or until up is called.
 func (in *Injection) crash(name string, unsynced Unsynced, resume bool) {
 	in.ongoing.crash(in.id, name, unsynced, resume)
 	in.takeBack(downKey(name), func() { in.ongoing.up(in.id, name) })
 }
 
-func (in *Injection) stop(name string) {
-	in.ongoing.stop(in.id, name, true /* resume */)
+func (in *Injection) stop(name string, resume bool) {
+	in.ongoing.stop(in.id, name, resume)
 	in.takeBack(downKey(name), func() { in.ongoing.up(in.id, name) })
 }
 
@@ -187,6 +193,18 @@ func (in *Injection) every(d time.Duration, do func()) {
 		do()
 		in.every(d, do)
 	})
+}
+
+// repeat runs do now, and then as every does.
+func (in *Injection) repeat(d time.Duration, do func()) {
+	do()
+	in.every(d, do)
+}
+
+// alternate runs first now, and then second and first in turns.
+func (in *Injection) alternate(d time.Duration, first, second func()) {
+	first()
+	in.after(d, func() { in.alternate(d, second, first) })
 }
 
 // spawn and inTurn run do in the background, as the methods of background say.

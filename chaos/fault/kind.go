@@ -8,15 +8,21 @@ import (
 	"lockstep/chaos/field"
 )
 
-// Effect is what a fault does: a kind with its parameters. Kinds lists all kinds.
-type Effect interface {
-	// Kind names the kind, such as "crash" or "partition shape=ring".
-	Kind() string
-	// Fields returns the parameters.
-	Fields() []field.Field
-	// begin acts on the target through the injection, which reverts everything when the fault heals.
-	// It returns errNobody if no process can be affected; what begin did is then reverted at once.
-	begin(in *Injection) error
+// Effect is what a fault does: a kind with the values of its parameters. Kinds lists all kinds.
+type Effect struct {
+	kind   *Kind
+	values values
+}
+
+// Kind names the kind, such as "crash" or "partition shape=ring".
+func (e *Effect) Kind() string { return e.kind.Name }
+
+// Fields returns the parameters.
+func (e *Effect) Fields() (all []field.Field) {
+	for _, p := range e.kind.takes {
+		all = append(all, p(&e.values))
+	}
+	return all
 }
 
 // Kind is a kind of fault.
@@ -40,7 +46,11 @@ type Kind struct {
 
 	// when reports whether the fault can have an effect in a cluster; nil means always.
 	when func(Cluster) bool
-	new  func() Effect
+	// takes lists the parameters.
+	takes []parameter
+	// begin acts on the target through the injection, which reverts everything when the fault heals.
+	// It returns errNobody if no process can be affected; what begin did is then reverted at once.
+	begin func(in *Injection, v values) error
 }
 
 // Span is the length of time that a drawn fault lasts.
@@ -94,12 +104,15 @@ func named(all []Kind, name string) (Kind, bool) {
 }
 
 // New returns a new fault of a kind with default parameters, or nil if the kind is unknown.
-func New(kind string) Effect {
-	k, known := named(kinds, kind)
-	if !known {
+func New(kind string) *Effect {
+	i := slices.IndexFunc(kinds, func(k Kind) bool { return k.Name == kind })
+	if i < 0 {
 		return nil
 	}
-	e := k.new()
+	if on := kinds[i].On; on != 0 {
+		return New(strings.TrimPrefix(kind, on.Begins(""))) // the event is no part of the effect
+	}
+	e := &Effect{kind: &kinds[i]}
 	for _, f := range e.Fields() {
 		f.Reset()
 	}
@@ -107,18 +120,7 @@ func New(kind string) Effect {
 }
 
 // RateOf returns the clock rate that a fault gives a process, or 0 if it changes none.
-func RateOf(e Effect) Rate {
-	switch e := e.(type) {
-	case *nodeClockRate:
-		return e.rate
-	case *clientClockRate:
-		return e.rate
-	}
-	return 0
-}
+func RateOf(e *Effect) Rate { return e.values.rate }
 
 // KindOf returns the kind of a fault.
-func KindOf(e Effect) Kind {
-	k, _ := named(kinds, e.Kind()) // every effect is listed
-	return k
-}
+func KindOf(e *Effect) Kind { return *e.kind }

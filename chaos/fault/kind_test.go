@@ -19,7 +19,8 @@ func TestKindsAreWellKept(t *testing.T) {
 		assert.NotEmpty(t, k.Does, k.Name)
 		assert.NotEmpty(t, k.Heals, k.Name)
 		assert.NotZero(t, k.Needs, k.Name)
-		assert.Equal(t, k.Name, k.On.Begins(k.new().Kind()))
+		assert.Equal(t, k.Name, k.On.Begins(New(k.Name).Kind()))
+		assert.NotNil(t, k.begin, k.Name)
 		assert.Regexp(t, `^(on=[a-z-]+ )?[a-z-]+( [a-z]+=[a-z-]+)?$`, k.Name)
 	}
 	for _, family := range []string{"network", "process", "disk", "clock", "membership", "client"} {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"time"
-
-	"lockstep/chaos/field"
 )
 
 // Membership changes during the run.
@@ -14,45 +12,50 @@ var memberKinds = []Kind{
 		Name: "transfer", Family: membership, Needs: CanTransfer, Least: 0, when: severalVoters,
 		Does:  "the leadership is transferred to another voter",
 		Heals: "nothing changes: the fault is a single event",
-		new:   func() Effect { return new(transfer) },
+		takes: []parameter{follower},
+		begin: func(in *Injection, v values) error { return in.one(v.who, in.voters(), in.handOver) },
 	},
 	{
 		Name: "transfers", Family: membership, Needs: CanTransfer, Least: time.Second, when: severalVoters,
 		Does:  "the leadership is transferred repeatedly",
 		Heals: "the leadership stays where it is",
-		new:   func() Effect { return new(transfers) },
+		takes: []parameter{every(50*time.Millisecond, time.Second)},
+		begin: transfers,
 	},
 	{
 		Name: "snapshot", Family: membership, Needs: CanSnapshot, Least: 0,
 		Does:  "a node takes a snapshot, or all nodes do",
 		Heals: "nothing changes: the fault is a single event",
-		new:   func() Effect { return new(snapshot) },
+		takes: []parameter{anyNode, allNodes},
+		begin: snapshot,
 	},
 	{
 		Name: "add-nonvoter", Family: membership, Needs: CanChangeMembers, Least: 0, when: withSpares,
 		Does:  "a spare joins the cluster as a non-voter",
 		Heals: "nothing changes: the node stays a member",
-		new:   func() Effect { return new(addNonvoter) },
+		begin: addNonvoter,
 	},
 	{
 		Name: "promote", Family: membership, Needs: CanChangeMembers, Least: time.Second,
 		when:  func(c Cluster) bool { return len(c.Nonvoters)+len(c.Spares) > 0 },
 		Does:  "a non-voter or a spare becomes a voter",
 		Heals: "the node is removed and joins again as a non-voter",
-		new:   func() Effect { return new(promote) },
+		begin: promote,
 	},
 	{
 		Name: "remove", Family: membership, Needs: CanChangeMembers, Least: time.Second,
 		when:  threeVoters,
 		Does:  "a voter, possibly the leader, is removed from the cluster, and its process continues",
 		Heals: "the node becomes a voter again",
-		new:   func() Effect { return new(remove) },
+		takes: []parameter{anyNode},
+		begin: remove,
 	},
 	{
 		Name: "replace", Family: membership, Needs: CanChangeMembers | CanCrash, Least: time.Second, when: withSpares,
 		Does:  "a spare replaces a voter, which never returns",
 		Heals: "nothing changes: the voter stays replaced",
-		new:   func() Effect { return new(replace) },
+		takes: []parameter{anyNode},
+		begin: replace,
 	},
 }
 
@@ -157,72 +160,34 @@ func (in *Injection) replace(node string) bool {
 	return true
 }
 
-type transfer struct{ to string }
-
-func (*transfer) Kind() string            { return "transfer" }
-func (f *transfer) Fields() []field.Field { return []field.Field{nodeAim(&f.to, aimFollower)} }
-
-func (f *transfer) begin(in *Injection) error {
-	to, err := in.aim(f.to, in.voters())
-	if err != nil {
-		return err
-	}
-	in.handOver(to)
-	return nil
-}
-
 // handOver transfers the leadership and ignores a failure.
 func (in *Injection) handOver(to string) {
 	in.spawn(func(ctx context.Context) { _ = in.target.Transfer(ctx, to) })
 }
 
-type transfers struct{ every time.Duration }
-
-func (*transfers) Kind() string { return "transfers" }
-func (f *transfers) Fields() []field.Field {
-	return []field.Field{field.Duration("every", &f.every, 50*time.Millisecond, time.Minute, time.Second)}
-}
-
-func (f *transfers) begin(in *Injection) error {
+func transfers(in *Injection, v values) error {
 	if len(in.voters()) < 2 {
 		return errNobody
 	}
-	next := func() {
+	in.repeat(v.every, func() {
 		if to, err := in.aim(aimFollower, in.voters()); err == nil {
 			in.handOver(to)
 		}
-	}
-	next()
-	in.every(f.every, next)
+	})
 	return nil
 }
 
-type snapshot struct {
-	who string
-	all bool
-}
-
-func (*snapshot) Kind() string { return "snapshot" }
-func (f *snapshot) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.Yes("all", &f.all)}
-}
-
-func (f *snapshot) begin(in *Injection) error {
+func snapshot(in *Injection, v values) error {
 	take := func(node string) {
 		in.spawn(func(ctx context.Context) { _ = in.target.Snapshot(ctx, node) })
 	}
-	if f.all {
+	if v.all {
 		return in.each(in.alive(), take)
 	}
-	return in.one(f.who, in.alive(), take)
+	return in.one(v.who, in.alive(), take)
 }
 
-type addNonvoter struct{}
-
-func (*addNonvoter) Kind() string          { return "add-nonvoter" }
-func (*addNonvoter) Fields() []field.Field { return nil }
-
-func (*addNonvoter) begin(in *Injection) error {
+func addNonvoter(in *Injection, _ values) error {
 	spare := in.ongoing.spare()
 	if spare == "" {
 		return errNobody
@@ -232,12 +197,7 @@ func (*addNonvoter) begin(in *Injection) error {
 	return nil
 }
 
-type promote struct{}
-
-func (*promote) Kind() string          { return "promote" }
-func (*promote) Fields() []field.Field { return nil }
-
-func (*promote) begin(in *Injection) error {
+func promote(in *Injection, _ values) error {
 	without := in.where(func(n NodeState) bool { return n.Member && !n.Voter && !in.ongoing.Gone(n.Name) })
 	if len(without) == 0 {
 		if spare := in.ongoing.spare(); spare != "" {
@@ -253,13 +213,8 @@ func (*promote) begin(in *Injection) error {
 	return nil
 }
 
-type remove struct{ who string }
-
-func (*remove) Kind() string            { return "remove" }
-func (f *remove) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *remove) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.voters())
+func remove(in *Injection, v values) error {
+	one, err := in.aim(v.who, in.voters())
 	if err != nil {
 		return err
 	}
@@ -271,13 +226,8 @@ func (f *remove) begin(in *Injection) error {
 	return nil
 }
 
-type replace struct{ who string }
-
-func (*replace) Kind() string            { return "replace" }
-func (f *replace) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *replace) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.voters())
+func replace(in *Injection, v values) error {
+	one, err := in.aim(v.who, in.voters())
 	if err != nil {
 		return err
 	}

@@ -77,9 +77,9 @@ func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do f
 
 // Begin starts a fault that heals after lasts. It returns false if the fault finds no process to
 // affect. If leader is not empty, the fault takes that node for the leader.
-func (o *Ongoing) Begin(id int, lasts time.Duration, effect Effect, leader string, chance *rand.Rand) (*Injection, bool) {
+func (o *Ongoing) Begin(id int, lasts time.Duration, effect *Effect, leader string, chance *rand.Rand) (*Injection, bool) {
 	in := &Injection{id: id, lasts: lasts, effect: effect, ongoing: o, target: o.target, leader: leader, chance: chance, known: map[any]bool{}}
-	if err := effect.begin(in); errors.Is(err, errNobody) {
+	if err := effect.kind.begin(in, effect.values); errors.Is(err, errNobody) {
 		in.Heal() // what the fault did before it found no process
 		return nil, false
 	}

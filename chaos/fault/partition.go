@@ -2,120 +2,84 @@ package fault
 
 import (
 	"slices"
-	"strings"
 	"time"
 
-	"lockstep/chaos/field"
 	"lockstep/chaos/random"
 )
 
-// partition cuts links in one or both directions. Its shape says which.
-type partition struct {
-	shape *shape
-	who   string
-	sense sense
-	// clients means that the partition also separates clients from nodes. Otherwise they reach every node.
-	clients bool
-	pairs   int
-	every   time.Duration
-}
-
-// shape is the form of a partition.
-type shape struct {
-	name, does string
-	// takes lists the parameters of the shape.
-	takes string
-	// nodes is the size of the smallest cluster for which the shape is drawn.
-	nodes int
-	// least is the minimum duration, if it is longer than usual. every is the default of that parameter.
-	least, every time.Duration
-	// needs are the capabilities that a target must have besides CanCut.
-	needs Capabilities
-	begin func(f *partition, in *Injection) error
-}
-
-var shapes = []shape{
+// The shapes of partitions, which cut links in one or both directions. partitionKinds adds what they have in common.
+var shapes = []Kind{
 	{
-		name: "split", takes: "clients", nodes: 2, begin: (*partition).split,
-		does: "the nodes are divided into two halves that cannot reach each other",
+		Name: "split", when: severalNodes, takes: []parameter{withClients}, begin: split,
+		Does: "the nodes are divided into two halves that cannot reach each other",
 	},
 	{
-		name: "isolate", takes: "who clients", nodes: 2, begin: (*partition).isolate,
-		does: "a node and all other nodes cannot reach each other",
+		Name: "isolate", when: severalNodes, takes: []parameter{anyNode, withClients},
+		Does:  "a node and all other nodes cannot reach each other",
+		begin: func(in *Injection, v values) error { return in.isolate(v.who, v.clients) },
 	},
 	{
-		name: "isolate-leader", takes: "clients", nodes: 2, begin: (*partition).isolateLeader,
-		does: "the leader and all other nodes cannot reach each other, and clients may or may not reach the leader",
+		Name: "isolate-leader", when: severalNodes, takes: []parameter{withClients},
+		Does:  "the leader and all other nodes cannot reach each other, and clients may or may not reach the leader",
+		begin: func(in *Injection, v values) error { return in.isolate(aimLeader, v.clients) },
 	},
 	{
-		name: "one-way", takes: "who is clients", nodes: 2, begin: (*partition).oneWay,
-		does: "a node can receive from the other nodes but not send to them, or the reverse",
+		Name: "one-way", when: severalNodes, takes: []parameter{anyNode, is(mute), withClients},
+		Does: "a node can receive from the other nodes but not send to them, or the reverse",
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.members(), func(one string) { in.oneWay(one, in.far(v.clients), v.sense) })
+		},
 	},
 	{
-		name: "partial", takes: "pairs", nodes: 2, begin: (*partition).partial,
-		does: "random pairs of nodes cannot reach each other",
+		Name: "partial", when: severalNodes, takes: []parameter{pairs}, begin: partial,
+		Does: "random pairs of nodes cannot reach each other",
 	},
 	{
-		name: "bridge", takes: "clients", nodes: 2, begin: (*partition).bridge,
-		does: "two halves of the cluster reach each other only through one node that belongs to both",
+		Name: "bridge", when: severalNodes, takes: []parameter{withClients}, begin: bridge,
+		Does: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
 	{
-		name: "mute-catching-up", takes: "every", nodes: 2, begin: (*partition).muteCatchingUp,
-		least: 2 * time.Second, every: 100 * time.Millisecond, needs: CanReset,
-		does: "a node that was cut off receives the entries that it missed, but its answers are repeatedly lost",
+		Name: "mute-catching-up", Needs: CanReset, Least: 2 * time.Second, when: severalNodes,
+		Does:  "a node that was cut off receives the entries that it missed, but its answers are repeatedly lost",
+		takes: []parameter{every(5*time.Millisecond, 100*time.Millisecond)}, begin: muteCatchingUp,
 	},
 	{
-		name: "ring", nodes: 4, begin: (*partition).ring,
-		does: "each node reaches only its two neighbours in a ring",
+		Name: "ring", when: fourNodes, begin: ring,
+		Does: "each node reaches only its two neighbours in a ring",
 	},
 	{
-		name: "flap", takes: "who every", nodes: 2, begin: (*partition).flap,
-		least: 500 * time.Millisecond, every: 500 * time.Millisecond,
-		does: "the links between a node and all others are cut and restored repeatedly",
+		Name: "flap", Least: 500 * time.Millisecond, when: severalNodes,
+		takes: []parameter{anyNode, every(5*time.Millisecond, 500*time.Millisecond)},
+		Does:  "the links between a node and all others are cut and restored repeatedly",
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.members(), func(one string) { in.flap(one, v.every) })
+		},
 	},
 	{
-		name: "swizzle", nodes: 2, least: time.Second, begin: (*partition).swizzle,
-		does: "nodes are cut off one after the other and reconnected in another order",
+		Name: "swizzle", Least: time.Second, when: severalNodes, begin: swizzle,
+		Does: "nodes are cut off one after the other and reconnected in another order",
 	},
 	{
-		name: "blackout", begin: (*partition).blackout,
-		does: "no process can reach any other",
+		Name: "blackout", begin: blackout,
+		Does: "no process can reach any other",
 	},
 }
 
 // partitionKinds lists the partition once for each shape, so that each shape is drawn and counted by itself.
-func partitionKinds() []Kind {
-	var all []Kind
-	for _, s := range shapes {
-		all = append(all, Kind{
-			Name: (&partition{shape: &s}).Kind(), Family: network, Needs: CanCut | s.needs, Least: max(s.least, 200*time.Millisecond),
-			Does: s.does, Heals: "the links work again",
-			when: func(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) >= s.nodes },
-			new:  func() Effect { return &partition{shape: &s} },
-		})
+func partitionKinds() (all []Kind) {
+	for _, k := range shapes {
+		k.Name, k.Family, k.Heals = "partition shape="+k.Name, network, "the links work again"
+		k.Needs, k.Least = k.Needs|CanCut, max(k.Least, 200*time.Millisecond)
+		all = append(all, k)
 	}
 	return all
 }
-
-func (f *partition) Kind() string { return "partition shape=" + f.shape.name }
-
-func (f *partition) Fields() []field.Field {
-	takes := strings.Fields(f.shape.takes)
-	return slices.DeleteFunc([]field.Field{
-		nodeAim(&f.who, aimAny),
-		field.OneOf("is", &f.sense, senses, mute),
-		field.Yes("clients", &f.clients),
-		field.Count("pairs", &f.pairs, 1, 8, 1),
-		field.Duration("every", &f.every, 5*time.Millisecond, time.Minute, f.shape.every),
-	}, func(one field.Field) bool { return !slices.Contains(takes, one.Name) })
-}
-
-func (f *partition) begin(in *Injection) error { return f.shape.begin(f, in) }
 
 // network is the family of network faults.
 const network = "network"
 
 func severalNodes(c Cluster) bool { return len(c.Voters)+len(c.Nonvoters) > 1 }
+func fourNodes(c Cluster) bool    { return len(c.Voters)+len(c.Nonvoters) >= 4 }
 
 // apart cuts two groups of processes from each other.
 func (in *Injection) apart(some, others []string) {
@@ -127,9 +91,9 @@ func (in *Injection) apart(some, others []string) {
 }
 
 // divide cuts two groups of nodes from each other. If clients take part, each of them reaches only one of the groups.
-func (f *partition) divide(in *Injection, some, others []string) {
+func (in *Injection) divide(some, others []string, clients bool) {
 	in.apart(some, others)
-	if !f.clients {
+	if !clients {
 		return
 	}
 	for _, c := range in.clients() {
@@ -138,14 +102,14 @@ func (f *partition) divide(in *Injection, some, others []string) {
 }
 
 // far returns the processes from which a single node is cut off.
-func (f *partition) far(in *Injection) []string {
-	if f.clients {
+func (in *Injection) far(clients bool) []string {
+	if clients {
 		return in.everybody()
 	}
 	return in.members()
 }
 
-func (f *partition) split(in *Injection) error {
+func split(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 2 {
 		return errNobody
@@ -154,16 +118,13 @@ func (f *partition) split(in *Injection) error {
 	half = max(half, 1)
 	in.affects(all[:half]...)
 	in.detail("%s | %s", joined(all[:half]), joined(all[half:]))
-	f.divide(in, all[:half], all[half:])
+	in.divide(all[:half], all[half:], v.clients)
 	return nil
 }
 
-func (f *partition) isolate(in *Injection) error {
-	return in.one(f.who, in.members(), func(one string) { in.apart([]string{one}, f.far(in)) })
-}
-
-func (f *partition) isolateLeader(in *Injection) error {
-	return in.one(aimLeader, in.members(), func(one string) { in.apart([]string{one}, f.far(in)) })
+// isolate cuts one node off.
+func (in *Injection) isolate(who string, clients bool) error {
+	return in.one(who, in.members(), func(one string) { in.apart([]string{one}, in.far(clients)) })
 }
 
 // sense is the direction in which a node is cut off.
@@ -178,32 +139,31 @@ const (
 
 var senses = []string{mute: "mute", deaf: "deaf"}
 
-func (f *partition) oneWay(in *Injection) error {
-	return in.one(f.who, in.members(), func(one string) {
-		for _, other := range f.far(in) {
-			if f.sense == mute {
-				in.cut(one, other)
-			} else {
-				in.cut(other, one)
-			}
+// oneWay cuts one direction of the links between a process and others.
+func (in *Injection) oneWay(one string, others []string, is sense) {
+	for _, other := range others {
+		if is == mute {
+			in.cut(one, other)
+		} else {
+			in.cut(other, one)
 		}
-	})
+	}
 }
 
 // muteCatchingUp makes leaders resend entries that have arrived.
-func (f *partition) muteCatchingUp(in *Injection) error {
+func muteCatchingUp(in *Injection, v values) error {
 	one, err := in.aim(aimFollower, in.alive())
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(in.members(), func(name string) bool { return name == one })
+	others := except(in.members(), one)
 	in.apart([]string{one}, others)
 	in.after(in.lasts/2, func() {
 		for _, other := range others {
 			in.rejoin(one, other)
 		}
 		mute := false
-		in.every(f.every, func() {
+		in.every(v.every, func() {
 			mute = !mute
 			for _, other := range others {
 				if mute {
@@ -218,12 +178,12 @@ func (f *partition) muteCatchingUp(in *Injection) error {
 	return nil
 }
 
-func (f *partition) partial(in *Injection) error {
+func partial(in *Injection, v values) error {
 	all := in.members()
 	if len(all) < 2 {
 		return errNobody
 	}
-	for range f.pairs {
+	for range v.pairs {
 		two := in.some(all, 2)
 		in.affects(two...)
 		in.part(two[0], two[1])
@@ -231,7 +191,7 @@ func (f *partition) partial(in *Injection) error {
 	return nil
 }
 
-func (f *partition) bridge(in *Injection) error {
+func bridge(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 3 {
 		return errNobody
@@ -239,11 +199,11 @@ func (f *partition) bridge(in *Injection) error {
 	half := 1 + (len(all)-1)/2
 	in.affects(all[0])
 	in.detail("%s | %s | %s", joined(all[1:half]), all[0], joined(all[half:]))
-	f.divide(in, all[1:half], all[half:])
+	in.divide(all[1:half], all[half:], v.clients)
 	return nil
 }
 
-func (*partition) ring(in *Injection) error {
+func ring(in *Injection, _ values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 4 {
 		return errNobody
@@ -259,28 +219,16 @@ func (*partition) ring(in *Injection) error {
 	return nil
 }
 
-func (f *partition) flap(in *Injection) error {
-	return in.one(f.who, in.members(), func(one string) { in.flap(one, f.every) })
-}
-
 // flap cuts and restores the links between a process and all nodes repeatedly.
 func (in *Injection) flap(name string, every time.Duration) {
-	cut := false
-	turn := func() {
-		cut = !cut
+	in.alternate(every, func() { in.apart([]string{name}, in.members()) }, func() {
 		for _, node := range in.members() {
-			if cut {
-				in.part(name, node)
-			} else {
-				in.rejoin(name, node)
-			}
+			in.rejoin(name, node)
 		}
-	}
-	turn()
-	in.every(every, turn)
+	})
 }
 
-func (*partition) swizzle(in *Injection) error {
+func swizzle(in *Injection, _ values) error {
 	all := in.members()
 	if len(all) < 2 {
 		return errNobody
@@ -298,7 +246,7 @@ func (*partition) swizzle(in *Injection) error {
 	away := slices.Clone(going)
 	for i, one := range coming {
 		in.after(step*time.Duration(len(going)+1+i), func() {
-			away = slices.DeleteFunc(away, func(name string) bool { return name == one })
+			away = except(away, one)
 			for _, other := range in.everybody() {
 				if !slices.Contains(away, other) {
 					in.rejoin(one, other)
@@ -309,7 +257,7 @@ func (*partition) swizzle(in *Injection) error {
 	return nil
 }
 
-func (*partition) blackout(in *Injection) error {
+func blackout(in *Injection, _ values) error {
 	all := in.everybody()
 	if len(all) < 2 {
 		return errNobody

@@ -12,91 +12,120 @@ var processKinds = []Kind{
 		Name: "crash", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
 		Does:  "a node crashes",
 		Heals: "the node starts with the data on its disk",
-		new:   func() Effect { return new(crash) },
+		takes: []parameter{anyNode, unsynced},
+		begin: func(in *Injection, v values) error { return in.crashOne(v.who, v.unsynced) },
 	},
 	{
 		Name: "crash-leader", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
 		Does:  "the leader crashes",
 		Heals: "the node starts with the data on its disk",
-		new:   func() Effect { return new(crashLeader) },
+		takes: []parameter{unsynced},
+		begin: func(in *Injection, v values) error { return in.crashOne(aimLeader, v.unsynced) },
 	},
 	{
 		Name: "crash-majority", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond, when: severalNodes,
 		Does:  "a majority of the voters crash at once",
 		Heals: "the nodes start with the data on their disks",
-		new:   func() Effect { return new(crashMajority) },
+		takes: []parameter{unsynced},
+		begin: func(in *Injection, v values) error { return in.crashEach(in.majority(), v.unsynced) },
 	},
 	{
 		Name: "crash-all", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
 		Does:  "all nodes crash at once",
 		Heals: "the nodes start with the data on their disks",
-		new:   func() Effect { return new(crashAll) },
+		takes: []parameter{unsynced},
+		begin: func(in *Injection, v values) error { return in.crashEach(in.running(), v.unsynced) },
 	},
 	{
 		Name: "crash-loop", Family: process, Needs: CanCrash, Least: 500 * time.Millisecond,
 		Does:  "a node starts and crashes repeatedly",
 		Heals: "the node stays up",
-		new:   func() Effect { return new(crashLoop) },
+		takes: []parameter{anyNode, every(50*time.Millisecond, time.Second), unsynced},
+		begin: crashLoop,
 	},
 	{
 		Name: "crash-catching-up", Family: process, Needs: CanCrash, Least: 2 * time.Second, when: severalNodes,
 		Does:  "a node crashes, and crashes again while it catches up",
 		Heals: "the node starts again",
-		new:   func() Effect { return new(crashCatchingUp) },
+		takes: []parameter{soon},
+		begin: func(in *Injection, v values) error {
+			return in.whileCatchingUp(v.after, func(one string) { in.crash(one, UnsyncedKept, false) })
+		},
 	},
 	{
 		Name: "crash-helper", Family: process, Needs: CanCrash, Least: 2 * time.Second, when: severalNodes,
 		Does:  "the leader crashes while a restarted node catches up from it",
 		Heals: "the leader starts again",
-		new:   func() Effect { return new(crashHelper) },
+		takes: []parameter{soon},
+		begin: crashHelper,
 	},
 	{
 		Name: "rolling-restart", Family: process, Needs: CanCrash, Least: 2 * time.Second,
 		Does:  "all nodes restart one after the other, after a clean stop or a crash",
 		Heals: "the nodes that are still down start",
-		new:   func() Effect { return new(rollingRestart) },
+		takes: []parameter{how},
+		begin: rollingRestart,
 	},
 	{
 		Name: "stop", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
 		Does:  "a node is stopped cleanly, as for an upgrade",
 		Heals: "the node starts again",
-		new:   func() Effect { return new(stop) },
+		takes: []parameter{anyNode},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.alive(), func(one string) { in.stop(one, true /* resume */) })
+		},
 	},
 	{
 		Name: "pause", Family: process, Needs: CanPause, Least: 50 * time.Millisecond,
 		Does:  "a node is frozen, and messages to it wait",
 		Heals: "the node resumes and receives the waiting messages",
-		new:   func() Effect { return new(pause) },
+		takes: []parameter{anyNode},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.alive(), func(one string) { in.pause(one, PauseProcess) })
+		},
 	},
 	{
 		Name: "pause-leader", Family: process, Needs: CanPause, Least: 50 * time.Millisecond,
 		Does:  "the leader is frozen and does not notice that another leader is elected",
 		Heals: "the node resumes and still considers itself leader",
-		new:   func() Effect { return new(pauseLeader) },
+		begin: func(in *Injection, _ values) error {
+			return in.one(aimLeader, in.alive(), func(one string) { in.pause(one, PauseProcess) })
+		},
 	},
 	{
 		Name: "pause-majority", Family: process, Needs: CanPause, Least: 50 * time.Millisecond, when: severalNodes,
 		Does:  "a majority of the voters are frozen",
 		Heals: "the nodes resume",
-		new:   func() Effect { return new(pauseMajority) },
+		begin: func(in *Injection, _ values) error {
+			return in.each(in.majority(), func(node string) { in.pause(node, PauseProcess) })
+		},
 	},
 	{
 		Name: "stutter", Family: process, Needs: CanPause, Least: 500 * time.Millisecond,
 		Does:  "a node is frozen repeatedly for short times, as on an overloaded machine",
 		Heals: "the node runs without interruption",
-		new:   func() Effect { return new(stutter) },
+		takes: []parameter{anyNode, frozen, free},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.alive(), func(one string) { in.stutter(one, v.frozen, v.free) })
+		},
 	},
 	{
 		Name: "suspend", Family: process, Needs: CanPause | CanSuspend, Least: 50 * time.Millisecond,
 		Does:  "the machine of a node is suspended: its monotonic clock stops, and its other clocks continue",
 		Heals: "the machine resumes",
-		new:   func() Effect { return new(suspend) },
+		takes: []parameter{anyNode},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.alive(), func(one string) { in.pause(one, PauseMachine) })
+		},
 	},
 	{
 		Name: "slow-engine", Family: process, Needs: CanPreempt, Least: 500 * time.Millisecond,
 		Does:  "a node takes long to apply each entry, so its engine lags behind Raft",
 		Heals: "the engine catches up",
-		new:   func() Effect { return new(slowEngine) },
+		takes: []parameter{anyNode, by(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.alive(), func(one string) { in.preempt(one, Preemption{Apply: v.by}) })
+		},
 	},
 }
 
@@ -106,8 +135,6 @@ const process = "process"
 // unsynceds names what a crash does to unsynced writes.
 var unsynceds = []string{UnsyncedKept: "kept", UnsyncedLost: "lost", UnsyncedTorn: "torn"}
 
-func unsynced(at *Unsynced) field.Field { return field.OneOf("unsynced", at, unsynceds, UnsyncedKept) }
-
 // String returns what happens to unsynced writes.
 func (u Unsynced) String() string { return field.NameOf(u, unsynceds) }
 
@@ -116,154 +143,47 @@ var pausings = []string{PauseProcess: "process", PauseMachine: "machine"}
 // String returns what is paused.
 func (p Pausing) String() string { return field.NameOf(p, pausings) }
 
-type crash struct {
-	who      string
-	unsynced Unsynced
-}
-
-func (*crash) Kind() string { return "crash" }
-func (f *crash) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), unsynced(&f.unsynced)}
-}
-
-func (f *crash) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), func(one string) { in.crash(one, f.unsynced, false) })
-}
-
-type crashLeader struct{ unsynced Unsynced }
-
-func (*crashLeader) Kind() string            { return "crash-leader" }
-func (f *crashLeader) Fields() []field.Field { return []field.Field{unsynced(&f.unsynced)} }
-
-func (f *crashLeader) begin(in *Injection) error {
-	return in.one(aimLeader, in.alive(), func(one string) { in.crash(one, f.unsynced, false) })
-}
-
-type crashMajority struct{ unsynced Unsynced }
-
-func (*crashMajority) Kind() string            { return "crash-majority" }
-func (f *crashMajority) Fields() []field.Field { return []field.Field{unsynced(&f.unsynced)} }
-
-func (f *crashMajority) begin(in *Injection) error {
-	return in.each(in.majority(), func(node string) { in.crash(node, f.unsynced, false) })
-}
-
 // majority draws a majority of the voters and returns those that are alive.
 func (in *Injection) majority() []string {
 	voters := len(in.voters())
 	return in.some(in.where(func(n NodeState) bool { return n.Voter && n.Running && !n.Paused }), voters/2+1)
 }
 
-// one applies do to one of the named processes.
-func (in *Injection) one(who string, among []string, do func(name string)) error {
-	name, err := in.aim(who, among)
-	if err != nil {
-		return err
-	}
-	do(name)
-	return nil
+// crashOne crashes one live node, and crashEach all named ones.
+func (in *Injection) crashOne(who string, unsynced Unsynced) error {
+	return in.one(who, in.alive(), func(one string) { in.crash(one, unsynced, false) })
 }
 
-// each applies do to all named processes.
-func (in *Injection) each(names []string, do func(name string)) error {
-	if len(names) == 0 {
-		return errNobody
-	}
-	in.affects(names...)
-	for _, name := range names {
-		do(name)
-	}
-	return nil
+func (in *Injection) crashEach(nodes []string, unsynced Unsynced) error {
+	return in.each(nodes, func(one string) { in.crash(one, unsynced, false) })
 }
 
-type crashAll struct{ unsynced Unsynced }
-
-func (*crashAll) Kind() string            { return "crash-all" }
-func (f *crashAll) Fields() []field.Field { return []field.Field{unsynced(&f.unsynced)} }
-
-func (f *crashAll) begin(in *Injection) error {
-	return in.each(in.running(), func(node string) { in.crash(node, f.unsynced, false) })
+// whileCatchingUp crashes a follower, starts it halfway through the fault, and calls do after a further delay.
+func (in *Injection) whileCatchingUp(delay time.Duration, do func(follower string)) error {
+	return in.one(aimFollower, in.alive(), func(one string) {
+		in.crash(one, UnsyncedKept, false)
+		in.after(in.lasts/2, func() {
+			in.up(one)
+			in.after(delay, func() { do(one) })
+		})
+	})
 }
 
 // running returns the running nodes, including paused ones.
 func (in *Injection) running() []string { return in.where(func(n NodeState) bool { return n.Running }) }
 
-type crashLoop struct {
-	who      string
-	every    time.Duration
-	unsynced Unsynced
+func crashLoop(in *Injection, v values) error {
+	return in.one(v.who, in.alive(), func(one string) {
+		in.alternate(v.every, func() { in.crash(one, v.unsynced, false) }, func() { in.up(one) })
+	})
 }
 
-func (*crashLoop) Kind() string { return "crash-loop" }
-func (f *crashLoop) Fields() []field.Field {
-	return []field.Field{
-		nodeAim(&f.who, aimAny),
-		field.Duration("every", &f.every, 50*time.Millisecond, time.Minute, time.Second),
-		unsynced(&f.unsynced),
-	}
-}
-
-func (f *crashLoop) begin(in *Injection) error {
-	one, err := in.aim(f.who, in.alive())
-	if err != nil {
-		return err
-	}
-	down := false
-	turn := func() {
-		if down = !down; down {
-			in.crash(one, f.unsynced, false)
-		} else {
-			in.up(one)
+func crashHelper(in *Injection, v values) error {
+	return in.whileCatchingUp(v.after, func(string) {
+		if leader := in.target.Leader(); leader != "" {
+			in.crash(leader, UnsyncedKept, false)
 		}
-	}
-	turn()
-	in.every(f.every, turn)
-	return nil
-}
-
-type crashCatchingUp struct{ after time.Duration }
-
-func (*crashCatchingUp) Kind() string            { return "crash-catching-up" }
-func (f *crashCatchingUp) Fields() []field.Field { return []field.Field{soon(&f.after)} }
-
-// soon is the delay between a node's start and the fault.
-func soon(at *time.Duration) field.Field {
-	return field.Duration("after", at, time.Millisecond, 10*time.Second, 100*time.Millisecond)
-}
-
-func (f *crashCatchingUp) begin(in *Injection) error {
-	one, err := in.aim(aimFollower, in.alive())
-	if err != nil {
-		return err
-	}
-	in.crash(one, UnsyncedKept, false)
-	in.after(in.lasts/2, func() {
-		in.up(one)
-		in.after(f.after, func() { in.crash(one, UnsyncedKept, false) })
 	})
-	return nil
-}
-
-type crashHelper struct{ after time.Duration }
-
-func (*crashHelper) Kind() string            { return "crash-helper" }
-func (f *crashHelper) Fields() []field.Field { return []field.Field{soon(&f.after)} }
-
-func (f *crashHelper) begin(in *Injection) error {
-	one, err := in.aim(aimFollower, in.alive())
-	if err != nil {
-		return err
-	}
-	in.crash(one, UnsyncedKept, false)
-	in.after(in.lasts/2, func() {
-		in.up(one)
-		in.after(f.after, func() {
-			if leader := in.target.Leader(); leader != "" {
-				in.crash(leader, UnsyncedKept, false)
-			}
-		})
-	})
-	return nil
 }
 
 // ending is how a node ends.
@@ -276,14 +196,7 @@ const (
 
 var endings = []string{stopped: "stop", crashed: "crash"}
 
-type rollingRestart struct{ how ending }
-
-func (*rollingRestart) Kind() string { return "rolling-restart" }
-func (f *rollingRestart) Fields() []field.Field {
-	return []field.Field{field.OneOf("how", &f.how, endings, stopped)}
-}
-
-func (f *rollingRestart) begin(in *Injection) error {
+func rollingRestart(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) == 0 {
 		return errNobody
@@ -292,8 +205,8 @@ func (f *rollingRestart) begin(in *Injection) error {
 	slot := in.lasts / time.Duration(len(all))
 	for i, one := range all {
 		restart := func() {
-			if f.how == stopped {
-				in.stop(one)
+			if v.how == stopped {
+				in.stop(one, true /* resume */)
 			} else {
 				in.crash(one, UnsyncedKept, false)
 			}
@@ -308,60 +221,6 @@ func (f *rollingRestart) begin(in *Injection) error {
 	return nil
 }
 
-type stop struct{ who string }
-
-func (*stop) Kind() string            { return "stop" }
-func (f *stop) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *stop) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), in.stop)
-}
-
-type pause struct{ who string }
-
-func (*pause) Kind() string            { return "pause" }
-func (f *pause) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *pause) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), func(one string) { in.pause(one, PauseProcess) })
-}
-
-type pauseLeader struct{}
-
-func (*pauseLeader) Kind() string          { return "pause-leader" }
-func (*pauseLeader) Fields() []field.Field { return nil }
-
-func (*pauseLeader) begin(in *Injection) error {
-	return in.one(aimLeader, in.alive(), func(one string) { in.pause(one, PauseProcess) })
-}
-
-type pauseMajority struct{}
-
-func (*pauseMajority) Kind() string          { return "pause-majority" }
-func (*pauseMajority) Fields() []field.Field { return nil }
-
-func (*pauseMajority) begin(in *Injection) error {
-	return in.each(in.majority(), func(node string) { in.pause(node, PauseProcess) })
-}
-
-type stutter struct {
-	who          string
-	frozen, free time.Duration
-}
-
-func (*stutter) Kind() string { return "stutter" }
-func (f *stutter) Fields() []field.Field {
-	return []field.Field{
-		nodeAim(&f.who, aimAny),
-		field.Duration("frozen", &f.frozen, time.Millisecond, 10*time.Second, 200*time.Millisecond),
-		field.Duration("free", &f.free, time.Millisecond, 10*time.Second, 200*time.Millisecond),
-	}
-}
-
-func (f *stutter) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), func(one string) { in.stutter(one, f.frozen, f.free) })
-}
-
 // stutter freezes a process repeatedly.
 func (in *Injection) stutter(name string, frozen, free time.Duration) {
 	in.pause(name, PauseProcess)
@@ -369,27 +228,4 @@ func (in *Injection) stutter(name string, frozen, free time.Duration) {
 		in.resume(name)
 		in.after(free, func() { in.stutter(name, frozen, free) })
 	})
-}
-
-type suspend struct{ who string }
-
-func (*suspend) Kind() string            { return "suspend" }
-func (f *suspend) Fields() []field.Field { return []field.Field{nodeAim(&f.who, aimAny)} }
-
-func (f *suspend) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), func(one string) { in.pause(one, PauseMachine) })
-}
-
-type slowEngine struct {
-	who string
-	by  time.Duration
-}
-
-func (*slowEngine) Kind() string { return "slow-engine" }
-func (f *slowEngine) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.Duration("by", &f.by, time.Millisecond, 5*time.Second, 100*time.Millisecond)}
-}
-
-func (f *slowEngine) begin(in *Injection) error {
-	return in.one(f.who, in.alive(), func(one string) { in.preempt(one, Preemption{Apply: f.by}) })
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"lockstep/chaos/field"
 	"lockstep/chaos/random"
 )
 
@@ -12,34 +11,24 @@ var restoreKinds = []Kind{{
 	Name: "restore", Family: membership, Needs: CanRestore | CanExchange, Least: 2 * time.Second,
 	Does:  "all nodes stop, one of them begins a new epoch with the newest state of all disks, and the others copy it to empty disks",
 	Heals: "the new epoch goes on, and a node that was started with its old disk gets an empty one",
-	new:   func() Effect { return new(restore) },
+	takes: []parameter{anyNode, forgotten},
+	begin: restore,
 }, {
 	Name: "restore-twice", Family: membership, Needs: CanRestore | CanExchange | CanIntrude, Least: 4 * time.Second, when: severalVoters,
 	Does:  "the cluster is restored, and later the same backup once more, on another machine with the name of a member",
 	Heals: "the first of the two epochs goes on, and the other machine is removed",
-	new:   func() Effect { return new(restoreTwice) },
+	begin: restoreTwice,
 }}
 
-type restore struct {
-	who string
-	// forgotten means that the operator forgets to erase a disk.
-	forgotten bool
-}
-
-func (*restore) Kind() string { return "restore" }
-func (f *restore) Fields() []field.Field {
-	return []field.Field{nodeAim(&f.who, aimAny), field.Yes("forgotten", &f.forgotten)}
-}
-
-func (f *restore) begin(in *Injection) error {
-	one, err := in.aim(f.who, slices.DeleteFunc(in.sound(), in.ongoing.Busy))
+func restore(in *Injection, v values) error {
+	one, err := in.aim(v.who, slices.DeleteFunc(in.sound(), in.ongoing.Busy))
 	if err != nil {
 		return err
 	}
 	r := Restoration{Node: one}
 	// A single voter with its old disk would go on as the old cluster.
-	others := slices.DeleteFunc(in.sound(), func(name string) bool { return name == one })
-	if f.forgotten && len(others) >= 2 {
+	others := except(in.sound(), one)
+	if v.forgotten && len(others) >= 2 {
 		r.Forgotten, _ = in.aim(aimAny, others)
 	}
 	if !in.ongoing.restore(in.id, &r) {
@@ -54,13 +43,8 @@ func (f *restore) begin(in *Injection) error {
 	return nil
 }
 
-type restoreTwice struct{}
-
-func (*restoreTwice) Kind() string          { return "restore-twice" }
-func (*restoreTwice) Fields() []field.Field { return nil }
-
-func (*restoreTwice) begin(in *Injection) error {
-	if err := (&restore{who: aimAny}).begin(in); err != nil {
+func restoreTwice(in *Injection, _ values) error {
+	if err := restore(in, values{who: aimAny}); err != nil {
 		return err
 	}
 	var again func()

@@ -14,7 +14,18 @@ var rightsKinds = []Kind{{
 	Name: "rights", Family: clientFamily, Needs: CanGovern, Least: 200 * time.Millisecond,
 	Does:  "an operator sets an access control list: some clients lose rights, and quotas bound what each principal and each namespace may use",
 	Heals: "the operator removes the list",
-	new:   func() Effect { return new(rights) },
+	takes: []parameter{
+		func(v *values) field.Field { return field.OneOf("who", &v.rights.who, whoHas, 0) },
+		func(v *values) field.Field { return field.OneOf("may", &v.rights.may, rightsGiven, 2) },
+		rightsAt,
+		func(v *values) field.Field { return field.OneOf("all", &v.rights.all, rightsGiven, 1) },
+		func(v *values) field.Field { return field.OneOf("beside", &v.rights.beside, rightsGiven, 0) },
+		func(v *values) field.Field { return bound("sessions", &v.rights.sessions) },
+		func(v *values) field.Field { return bound("locks", &v.rights.locks) },
+		func(v *values) field.Field { return bound("waiters", &v.rights.waiters) },
+		func(v *values) field.Field { return bound("namespace", &v.rights.namespace) },
+	},
+	begin: giveRights,
 }}
 
 // Governance changes who may do what.
@@ -72,22 +83,11 @@ var (
 	neighbours = map[string]string{"/a": "/ab", "/ab": "/a", "/a/b": "/a/bc", "/b": "/b-1", "/z/0": "/z/00"}
 )
 
-func (*rights) Kind() string { return "rights" }
-func (f *rights) Fields() []field.Field {
-	return []field.Field{
-		field.OneOf("who", &f.who, whoHas, 0),
-		field.OneOf("may", &f.may, rightsGiven, 2),
-		field.Word{
-			At: &f.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
-			Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
-		}.Named("at"),
-		field.OneOf("all", &f.all, rightsGiven, 1),
-		field.OneOf("beside", &f.beside, rightsGiven, 0),
-		bound("sessions", &f.sessions),
-		bound("locks", &f.locks),
-		bound("waiters", &f.waiters),
-		bound("namespace", &f.namespace),
-	}
+func rightsAt(v *values) field.Field {
+	return field.Word{
+		At: &v.rights.at, Fallback: "/a", Valid: checkLock, Samples: []string{"/", "/a", "/b"},
+		Probable: []string{"/", "/a/b", "/ab", "/b", "/z/0", "/hot"},
+	}.Named("at")
 }
 
 // bound is a quota; 0 means none.
@@ -125,9 +125,9 @@ func (f *rights) list() AccessList {
 	return l
 }
 
-func (f *rights) begin(in *Injection) error {
+func giveRights(in *Injection, v values) error {
 	in.ongoing.governed = true
-	in.govern(f.list())
+	in.govern(v.rights.list())
 	in.healing = append(in.healing, func() { in.govern(AccessList{}) })
 	return nil
 }

@@ -1,10 +1,8 @@
 package fault
 
 import (
-	"slices"
 	"time"
 
-	"lockstep/chaos/field"
 	"lockstep/chaos/random"
 )
 
@@ -16,21 +14,24 @@ var successorKinds = []Kind{
 		when:  severalVoters,
 		Does:  "the leadership is transferred, but the old leader receives nothing from its successor, and messages from the other voters arrive late or never; non-voters stay with the old leader",
 		Heals: "the old leader learns of its successor",
-		new:   func() Effect { return new(unheardTransfer) },
+		takes: []parameter{slowness, never},
+		begin: unheardTransfer,
 	},
 	{
 		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, Least: 200 * time.Millisecond,
 		when:  severalVoters,
 		Does:  "messages from the voters to the leader are delayed more and more, and then all messages from the leader are lost, so it still receives answers while another leader is elected",
 		Heals: "the leader reaches the voters again",
-		new:   func() Effect { return new(lateAnswers) },
+		takes: []parameter{slowness},
+		begin: lateAnswers,
 	},
 	{
 		Name: "late-decisions", Family: membership, Needs: CanTransfer | CanPreempt, Least: 500 * time.Millisecond,
 		when:  severalVoters,
 		Does:  "threads of the leader are preempted, and the node loses the leadership and gets it back before they continue",
 		Heals: "the threads run without interruption",
-		new:   func() Effect { return new(lateDecisions) },
+		takes: []parameter{share(1_000_000, 300_000), slowness},
+		begin: lateDecisions,
 	},
 }
 
@@ -39,45 +40,33 @@ func (in *Injection) rivals() (leader string, others []string, err error) {
 	if leader, err = in.aim(aimLeader, in.voters()); err != nil {
 		return "", nil, err
 	}
-	others = slices.DeleteFunc(in.voters(), func(name string) bool { return name == leader })
+	others = except(in.voters(), leader)
 	if len(others) == 0 {
 		return "", nil, errNobody
 	}
 	return leader, others, nil
 }
 
-type unheardTransfer struct {
-	// by is the delay added to messages from voters to the old leader.
-	by time.Duration
-	// never drops these messages as soon as another node leads.
-	never bool
-}
-
-func (*unheardTransfer) Kind() string { return "unheard-transfer" }
-func (f *unheardTransfer) Fields() []field.Field {
-	return []field.Field{slowness(&f.by), field.Yes("never", &f.never)}
-}
-
 // A leader that receives nothing steps down by the time that others may elect a successor. After a
 // transfer it does not, because the successor's election did not wait for a timeout.
-func (f *unheardTransfer) begin(in *Injection) error {
+func unheardTransfer(in *Injection, v values) error {
 	old, others, err := in.rivals()
 	if err != nil {
 		return err
 	}
 	without := in.where(func(n NodeState) bool { return n.Member && !n.Voter })
 	for _, voter := range others {
-		in.impair(voter, old, LinkQuality{Latency: f.by})
+		in.impair(voter, old, LinkQuality{Latency: v.by})
 		for _, one := range without {
 			in.part(voter, one)
 		}
 	}
 	in.handOver(random.Pick(in.chance, others...))
 	// Messages that the successor has already sent are still in flight, and are lost as well.
-	in.every(max(f.by/8, time.Millisecond), func() {
+	in.every(max(v.by/8, time.Millisecond), func() {
 		switch leader := in.target.Leader(); {
 		case leader == "" || leader == old:
-		case f.never:
+		case v.never:
 			for _, voter := range others {
 				in.cut(voter, old)
 			}
@@ -88,12 +77,7 @@ func (f *unheardTransfer) begin(in *Injection) error {
 	return nil
 }
 
-type lateAnswers struct{ by time.Duration }
-
-func (*lateAnswers) Kind() string            { return "late-answers" }
-func (f *lateAnswers) Fields() []field.Field { return []field.Field{slowness(&f.by)} }
-
-func (f *lateAnswers) begin(in *Injection) error {
+func lateAnswers(in *Injection, v values) error {
 	leader, others, err := in.rivals()
 	if err != nil {
 		return err
@@ -101,13 +85,13 @@ func (f *lateAnswers) begin(in *Injection) error {
 	// A leader that receives nothing for a moment steps down, so the delay grows step by step.
 	const steps = 10
 	for i := range time.Duration(steps) {
-		in.after(f.by*i/steps, func() {
+		in.after(v.by*i/steps, func() {
 			for _, voter := range others {
-				in.impair(voter, leader, LinkQuality{Latency: f.by * (i + 1) / steps})
+				in.impair(voter, leader, LinkQuality{Latency: v.by * (i + 1) / steps})
 			}
 		})
 	}
-	in.after(f.by, func() {
+	in.after(v.by, func() {
 		for _, voter := range others {
 			in.cut(leader, voter)
 		}
@@ -115,22 +99,12 @@ func (f *lateAnswers) begin(in *Injection) error {
 	return nil
 }
 
-type lateDecisions struct {
-	share int
-	by    time.Duration
-}
-
-func (*lateDecisions) Kind() string { return "late-decisions" }
-func (f *lateDecisions) Fields() []field.Field {
-	return []field.Field{someShare(&f.share, 1_000_000, 300_000), slowness(&f.by)}
-}
-
-func (f *lateDecisions) begin(in *Injection) error {
+func lateDecisions(in *Injection, v values) error {
 	leader, others, err := in.rivals()
 	if err != nil {
 		return err
 	}
-	in.preempt(leader, Preemption{Share: f.share, Most: f.by})
+	in.preempt(leader, Preemption{Share: v.share, Most: v.by})
 	in.after(in.lasts/2, func() {
 		in.ongoing.relent(in.id, leader)
 		in.handOver(random.Pick(in.chance, others...))

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"lockstep/chaos/fault"
 	"lockstep/chaos/field"
 )
 
@@ -216,7 +215,7 @@ func (p Plan) Clone() Plan {
 	}
 	p.Faults = slices.Clone(p.Faults)
 	for i := range p.Faults {
-		p.Faults[i].What = cloneEffect(p.Faults[i].What)
+		p.Faults[i].What = new(*p.Faults[i].What)
 	}
 	return p
 }
@@ -224,12 +223,6 @@ func (p Plan) Clone() Plan {
 func cloneAction(a Action) Action {
 	fresh := newAction(a.Name())
 	copyFields(fresh.fields(), a.fields())
-	return fresh
-}
-
-func cloneEffect(s fault.Effect) fault.Effect {
-	fresh := fault.New(s.Kind())
-	copyFields(fresh.Fields(), s.Fields())
 	return fresh
 }
 

@@ -52,7 +52,7 @@ func TestParse(t *testing.T) {
 }
 
 // effect returns a fault of a kind with the given values.
-func effect(t *testing.T, kind string, values ...string) fault.Effect {
+func effect(t *testing.T, kind string, values ...string) *fault.Effect {
 	t.Helper()
 	e := fault.New(kind)
 	for _, v := range values {

@@ -65,7 +65,7 @@ type Fault struct {
 	// For is the duration, at least the minimum of the fault's kind.
 	For time.Duration
 	// What is the fault's effect.
-	What fault.Effect
+	What *fault.Effect
 }
 
 // Node is a node of the plan's cluster.
