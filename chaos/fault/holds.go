@@ -4,9 +4,7 @@ import "slices"
 
 // holds records which faults keep a key in which state. A key held by two faults is released when
 // both have healed.
-type holds[K comparable, V any] struct {
-	byKey map[K][]hold[V]
-}
+type holds[K comparable, V any] map[K][]hold[V]
 
 // hold is the state that one fault keeps.
 type hold[V any] struct {
@@ -14,55 +12,40 @@ type hold[V any] struct {
 	what  V
 }
 
-func newHolds[K comparable, V any]() holds[K, V] { return holds[K, V]{byKey: map[K][]hold[V]{}} }
-
 // set makes a fault hold key in a state. It replaces the fault's previous state for key and moves
 // it behind those of all other faults.
 func (h holds[K, V]) set(key K, fault int, what V) {
 	h.drop(key, fault)
-	h.byKey[key] = append(h.byKey[key], hold[V]{fault, what})
+	h[key] = append(h[key], hold[V]{fault, what})
 }
 
 // drop releases a fault's hold on key. It returns false if there was none.
 func (h holds[K, V]) drop(key K, fault int) bool {
-	before := len(h.byKey[key])
-	left := slices.DeleteFunc(h.byKey[key], func(one hold[V]) bool { return one.fault == fault })
+	before := len(h[key])
+	left := slices.DeleteFunc(h[key], func(one hold[V]) bool { return one.fault == fault })
 	if len(left) == 0 {
-		delete(h.byKey, key)
+		delete(h, key)
 	} else {
-		h.byKey[key] = left
+		h[key] = left
 	}
 	return len(left) < before
 }
 
-// clear releases all holds on key.
-func (h holds[K, V]) clear(key K) { delete(h.byKey, key) }
-
 // of returns the states in which faults hold key, oldest first.
 func (h holds[K, V]) of(key K) []V {
 	var states []V
-	for _, one := range h.byKey[key] {
+	for _, one := range h[key] {
 		states = append(states, one.what)
 	}
 	return states
 }
 
 // held reports whether any fault holds key.
-func (h holds[K, V]) held(key K) bool { return len(h.byKey[key]) > 0 }
-
-// keys returns all held keys in the given order.
-func (h holds[K, V]) keys(compare func(a, b K) int) []K {
-	keys := make([]K, 0, len(h.byKey))
-	for key := range h.byKey {
-		keys = append(keys, key)
-	}
-	slices.SortFunc(keys, compare)
-	return keys
-}
+func (h holds[K, V]) held(key K) bool { return len(h[key]) > 0 }
 
 // holder reports whether a fault holds any key.
 func (h holds[K, V]) holder(fault int) bool {
-	for _, all := range h.byKey {
+	for _, all := range h {
 		if slices.ContainsFunc(all, func(one hold[V]) bool { return one.fault == fault }) {
 			return true
 		}
@@ -72,10 +55,60 @@ func (h holds[K, V]) holder(fault int) bool {
 
 // any reports whether a held key satisfies such.
 func (h holds[K, V]) any(such func(key K) bool) bool {
-	for key := range h.byKey {
+	for key := range h {
 		if such(key) {
 			return true
 		}
 	}
 	return false
+}
+
+// property is a setting of the target that several faults may hold at once.
+type property[K comparable, V any] struct {
+	holds[K, V]
+	// apply gives the target the combination of the states that faults hold, oldest first.
+	apply func(key K, states []V) error
+}
+
+func newProperty[K comparable, V any](apply func(key K, states []V) error) *property[K, V] {
+	return &property[K, V]{holds[K, V]{}, apply}
+}
+
+// keep lets a fault hold key in a state until it heals or calls release. The state disturbs the named processes.
+func (p *property[K, V]) keep(in *Injection, key K, state V, disturbed ...string) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(disturbed) > 0 {
+		o.disturb(disturbed...)
+	}
+	p.set(key, in.id, state)
+	o.note(p.apply(key, p.of(key)))
+	in.takeBack(p, key, func() { p.release(in, key) })
+}
+
+// release drops a fault's hold on key, so that only those of the other faults apply.
+func (p *property[K, V]) release(in *Injection, key K) {
+	in.ongoing.mu.Lock()
+	defer in.ongoing.mu.Unlock()
+	if p.drop(key, in.id) {
+		in.ongoing.note(p.apply(key, p.of(key)))
+	}
+}
+
+// heal drops the holds of all faults on key. The caller holds the mutex of Ongoing.
+func (p *property[K, V]) heal(key K) error {
+	if !p.held(key) {
+		return nil
+	}
+	delete(p.holds, key)
+	return p.apply(key, nil)
+}
+
+// latest returns the newest state, or initial if there is none.
+func latest[V any](states []V, initial V) V {
+	if len(states) == 0 {
+		return initial
+	}
+	return states[len(states)-1]
 }

@@ -68,23 +68,37 @@ var identityKinds = []Kind{
 
 func threeVoters(c Cluster) bool { return len(c.Voters) >= 3 }
 
-// intrude starts strangers and ends them at the heal.
+// intrude starts strangers on free machines, returns their names, and ends them at the heal. of describes the stranger on
+// a machine, given the names of all of them.
 func (in *Injection) intrude(some int, of func(name string, all []string) Stranger) ([]string, error) {
-	names := in.ongoing.intrude(in.id, some, of)
-	if len(names) == 0 {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	names := slices.DeleteFunc(slices.Clone(strangers), o.strangers.held)
+	if len(names) < some {
 		return nil, errNobody
 	}
-	in.affects(names...)
-	for _, name := range names {
-		in.takeBack(strangerKey(name), func() { in.ongoing.expel(in.id, name) })
-	}
-	return names, nil
+	names = names[:some]
+	return names, in.each(names, func(name string) {
+		o.strangers.set(name, in.id, struct{}{})
+		o.note(o.target.Intrude(of(name, names)))
+		in.takeBack("stranger", name, func() { in.expel(name) })
+	})
+}
+
+// expel ends a stranger.
+func (in *Injection) expel(name string) {
+	in.ongoing.mu.Lock()
+	defer in.ongoing.mu.Unlock()
+	in.ongoing.expelLocked(in.id, name)
 }
 
 // exchange replaces the contents of a node's disk until the heal.
 func (in *Injection) exchange(node string, with Contents) {
-	in.ongoing.exchange(in.id, node, with)
-	in.takeBack(contentsKey(node), func() { in.ongoing.giveBack(in.id, node) })
+	in.ongoing.mu.Lock()
+	defer in.ongoing.mu.Unlock()
+	in.ongoing.exchangeLocked(in.id, node, with)
+	in.takeBack("contents", node, func() { in.ongoing.giveBack(in.id, node) })
 }
 
 // sound returns the voters that have their own disks.

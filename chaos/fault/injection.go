@@ -27,36 +27,22 @@ type Injection struct {
 	// leader is the node that led at the event at which the fault begins, or "". It counts only while the fault begins.
 	leader string
 	healed bool
-	// When the fault heals, Heal calls healing, undo and settling in this order. undo reverts the
+	// When the fault heals, Heal calls healing and then undo. undo reverts the
 	// fault's actions.
-	healing, undo, settling []func()
+	healing, undo []func()
 	// known holds the keys that undo already covers.
 	known    map[any]bool
 	injected []string
 	details  []string
 }
 
-// takeBack registers a function that reverts an action at the heal, once for each key.
-func (in *Injection) takeBack(key any, do func()) {
-	if !in.known[key] {
-		in.known[key] = true
+// takeBack registers a function that reverts an action at the heal, once for each state and key.
+func (in *Injection) takeBack(state, key any, do func()) {
+	if both := [2]any{state, key}; !in.known[both] {
+		in.known[both] = true
 		in.undo = append(in.undo, do)
 	}
 }
-
-// Keys of reverted actions.
-type (
-	cutKey      way
-	linkKey     way
-	downKey     string
-	pauseKey    string
-	diskKey     string
-	rateKey     string
-	threadKey   string
-	contentsKey string
-	strangerKey string
-	jumpedKey   struct{ n int }
-)
 
 // affects records the names of affected processes.
 func (in *Injection) affects(names ...string) {
@@ -77,12 +63,25 @@ func (in *Injection) cut(from, to string) {
 	if from == to {
 		return
 	}
-	w := way{from, to}
-	in.ongoing.cut(in.id, w)
-	in.takeBack(cutKey(w), func() { in.ongoing.join(in.id, w) })
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.disturb(from, to)
+	if !o.cuts.held(way{from, to}) {
+		o.note(o.target.Cut(from, to))
+	}
+	o.cuts.set(way{from, to}, in.id, struct{}{})
+	in.takeBack("cut", way{from, to}, func() { in.join(from, to) })
 }
 
-func (in *Injection) join(from, to string) { in.ongoing.join(in.id, way{from, to}) }
+func (in *Injection) join(from, to string) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if w := (way{from, to}); o.cuts.drop(w, in.id) && !o.cuts.held(w) {
+		o.note(o.target.Join(from, to))
+	}
+}
 
 // part cuts both directions; rejoin is its inverse.
 func (in *Injection) part(a, b string) {
@@ -97,12 +96,9 @@ func (in *Injection) rejoin(a, b string) {
 
 // impair degrades one direction of a link.
 func (in *Injection) impair(from, to string, q LinkQuality) {
-	if from == to {
-		return
+	if from != to {
+		in.ongoing.links.keep(in, way{from, to}, q, from, to)
 	}
-	w := way{from, to}
-	in.ongoing.impair(in.id, w, q)
-	in.takeBack(linkKey(w), func() { in.ongoing.repair(in.id, w) })
 }
 
 // impairAround degrades all links to and from a process, or all links if name is empty.
@@ -125,50 +121,96 @@ func (in *Injection) impairAll(q LinkQuality) error {
 	return nil
 }
 
-// crash takes a process down until the heal, or until up is called.
+// crash crashes a process, and keeps it down as down does.
 func (in *Injection) crash(name string, unsynced Unsynced, resume bool) {
-	in.ongoing.crash(in.id, name, unsynced, resume)
-	in.takeBack(downKey(name), func() { in.ongoing.up(in.id, name) })
+	if !in.ongoing.can.Has(CanLoseUnsynced) {
+		unsynced = UnsyncedKept
+	}
+	in.down(name, resume, func() error { return in.target.Crash(name, unsynced) })
 }
 
+// stop stops a process cleanly, and keeps it down as down does. A frozen process must be resumed first.
 func (in *Injection) stop(name string, resume bool) {
-	in.ongoing.stop(in.id, name, resume)
-	in.takeBack(downKey(name), func() { in.ongoing.up(in.id, name) })
+	in.down(name, resume, func() error {
+		if in.ongoing.pauses.held(name) {
+			in.ongoing.note(in.target.Resume(name))
+		}
+		return in.target.Stop(name)
+	})
 }
 
-func (in *Injection) up(name string) { in.ongoing.up(in.id, name) }
+// down ends a process, and keeps it down until the heal, or until up is called. resume says whether a client process
+// resumes its sessions later.
+func (in *Injection) down(name string, resume bool, end func() error) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.disturb(name)
+	if !o.downs.held(name) {
+		o.note(end())
+		delete(o.pauses, name)
+	}
+	o.downs.set(name, in.id, resume)
+	in.takeBack("down", name, func() { in.up(name) })
+}
+
+// up restarts a process if no other fault keeps it down.
+func (in *Injection) up(name string) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	resume := latest(o.downs.of(name), false)
+	if o.downs.drop(name, in.id) && !o.downs.held(name) {
+		o.startLocked(name, resume)
+	}
+}
 
 // pause freezes a process until the heal, or until resume is called.
 func (in *Injection) pause(name string, how Pausing) {
-	in.ongoing.pause(in.id, name, how)
-	in.takeBack(pauseKey(name), func() { in.ongoing.resume(in.id, name) })
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	in.takeBack("pause", name, func() { in.resume(name) })
+	o.disturb(name)
+	if o.downs.held(name) || !o.runs(name) {
+		return
+	}
+	if !o.pauses.held(name) {
+		o.note(o.target.Pause(name, how))
+	}
+	o.pauses.set(name, in.id, how)
 }
 
-func (in *Injection) resume(name string) { in.ongoing.resume(in.id, name) }
+func (in *Injection) resume(name string) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.pauses.drop(name, in.id) && !o.pauses.held(name) {
+		o.resumeLocked(name)
+	}
+}
 
 // disk degrades a disk. The supervisor restarts a node that halts because of it.
-func (in *Injection) disk(node string, q DiskQuality) {
-	in.ongoing.setDisk(in.id, node, q)
-	in.takeBack(diskKey(node), func() { in.ongoing.restoreDisk(in.id, node) })
-}
+func (in *Injection) disk(node string, q DiskQuality) { in.ongoing.disks.keep(in, node, q, node) }
 
-func (in *Injection) rate(name string, r Rate) {
-	in.ongoing.setRate(in.id, name, r)
-	in.takeBack(rateKey(name), func() { in.ongoing.restoreRate(in.id, name) })
-}
+func (in *Injection) rate(name string, r Rate) { in.ongoing.rates.keep(in, name, r) }
 
-func (in *Injection) preempt(node string, p Preemption) {
-	in.ongoing.preempt(in.id, node, p)
-	in.takeBack(threadKey(node), func() { in.ongoing.relent(in.id, node) })
-}
+func (in *Injection) preempt(node string, p Preemption) { in.ongoing.preempted.keep(in, node, p, node) }
 
 // jump moves a wall clock, and moves it back at the heal.
 func (in *Injection) jump(name string, d time.Duration) {
 	in.note(in.target.JumpWall(name, d))
-	in.takeBack(jumpedKey{len(in.known)}, func() { in.note(in.target.JumpWall(name, -d)) })
+	in.undo = append(in.undo, func() { in.note(in.target.JumpWall(name, -d)) })
 }
 
-func (in *Injection) reset(a, b string) { in.ongoing.reset(a, b) }
+// reset closes the connections between two processes.
+func (in *Injection) reset(a, b string) {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.disturb(a, b)
+	o.note(o.target.ResetConnections(a, b))
+}
 
 func (in *Injection) tell(client string, o Order) { in.note(in.target.Tell(client, o)) }
 
@@ -224,15 +266,22 @@ func (in *Injection) Parameters() string {
 func (in *Injection) Affected() []string { return slices.Clone(in.injected) }
 
 // Holds reports whether the fault still keeps anything in a state.
-func (in *Injection) Holds() bool { return in.ongoing.holds(in.id) }
+func (in *Injection) Holds() bool {
+	o := in.ongoing
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.cuts.holder(in.id) || o.links.holder(in.id) || o.downs.holder(in.id) ||
+		o.pauses.holder(in.id) || o.disks.holder(in.id) || o.rates.holder(in.id) || o.preempted.holder(in.id) ||
+		o.contents.holder(in.id) || o.strangers.holder(in.id)
+}
 
 // Heal reverts the fault.
 func (in *Injection) Heal() {
 	in.healed = true
-	for _, do := range slices.Concat(in.healing, in.undo, in.settling) {
+	for _, do := range slices.Concat(in.healing, in.undo) {
 		do()
 	}
-	in.healing, in.undo, in.settling = nil, nil, nil
+	in.healing, in.undo = nil, nil
 }
 
 // everybody returns all nodes that have been added, and all client processes.

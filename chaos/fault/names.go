@@ -15,10 +15,7 @@ func Numbered(s string, letter byte) bool {
 
 // CompareNames orders names by letter, then by number.
 func CompareNames(a, b string) int {
-	if c := cmp.Compare(a[:1], b[:1]); c != 0 {
-		return c
-	}
-	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
+	return cmp.Or(cmp.Compare(a[0], b[0]), cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }
 
 // IsClient reports whether a name is that of a client process.

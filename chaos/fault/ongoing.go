@@ -21,12 +21,12 @@ type Ongoing struct {
 
 	mu     sync.Mutex
 	cuts   holds[way, struct{}]
-	links  holds[way, LinkQuality]
+	links  *property[way, LinkQuality]
 	pauses holds[string, Pausing]
-	disks  holds[string, DiskQuality]
-	rates  holds[string, Rate]
+	disks  *property[string, DiskQuality]
+	rates  *property[string, Rate]
 	// preempted holds the nodes whose threads lose the processor.
-	preempted holds[string, Preemption]
+	preempted *property[string, Preemption]
 	// downs holds the processes that must not run. The state says whether a client process resumes
 	// its sessions when it is started again.
 	downs holds[string, bool]
@@ -64,10 +64,14 @@ func compareWays(a, b way) int {
 func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do func())) *Ongoing {
 	o := &Ongoing{
 		target: target, can: target.Capabilities(), cluster: cluster, later: later, background: newBackground(),
-		cuts: newHolds[way, struct{}](), links: newHolds[way, LinkQuality](), pauses: newHolds[string, Pausing](),
-		disks: newHolds[string, DiskQuality](), rates: newHolds[string, Rate](), preempted: newHolds[string, Preemption](), downs: newHolds[string, bool](),
-		lost: map[string]bool{}, retired: map[string]bool{}, unborn: map[string]bool{}, promised: map[string]bool{}, removed: map[string]bool{},
-		contents: newHolds[string, Contents](), wiped: map[string]bool{}, copies: map[string]bool{}, strangers: newHolds[string, struct{}](), fragiles: map[string]func(){},
+		cuts: holds[way, struct{}]{}, pauses: holds[string, Pausing]{}, downs: holds[string, bool]{},
+		contents: holds[string, Contents]{}, strangers: holds[string, struct{}]{},
+		links:     newProperty(func(w way, all []LinkQuality) error { return target.SetLink(w.from, w.to, worstLink(all)) }),
+		disks:     newProperty(func(node string, all []DiskQuality) error { return target.SetDisk(node, worstDisk(all)) }),
+		rates:     newProperty(func(name string, all []Rate) error { return target.SetRate(name, latest(all, cluster.Rates[name])) }),
+		preempted: newProperty(func(node string, all []Preemption) error { return target.Preempt(node, latest(all, Preemption{})) }),
+		lost:      map[string]bool{}, retired: map[string]bool{}, unborn: map[string]bool{}, promised: map[string]bool{}, removed: map[string]bool{},
+		wiped: map[string]bool{}, copies: map[string]bool{}, fragiles: map[string]func(){},
 	}
 	for _, spare := range cluster.Spares {
 		o.unborn[spare] = true
@@ -104,40 +108,6 @@ func (o *Ongoing) note(err error) {
 	}
 }
 
-func (o *Ongoing) cut(fault int, w way) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(w.from, w.to)
-	if !o.cuts.held(w) {
-		o.note(o.target.Cut(w.from, w.to))
-	}
-	o.cuts.set(w, fault, struct{}{})
-}
-
-func (o *Ongoing) join(fault int, w way) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.cuts.drop(w, fault) && !o.cuts.held(w) {
-		o.note(o.target.Join(w.from, w.to))
-	}
-}
-
-func (o *Ongoing) impair(fault int, w way, q LinkQuality) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(w.from, w.to)
-	o.links.set(w, fault, q)
-	o.note(o.target.SetLink(w.from, w.to, worstLink(o.links.of(w))))
-}
-
-func (o *Ongoing) repair(fault int, w way) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.links.drop(w, fault) {
-		o.note(o.target.SetLink(w.from, w.to, worstLink(o.links.of(w))))
-	}
-}
-
 // worstLink combines the worst value of each property.
 func worstLink(all []LinkQuality) LinkQuality {
 	var worst LinkQuality
@@ -155,48 +125,6 @@ func worstLink(all []LinkQuality) LinkQuality {
 		}
 	}
 	return worst
-}
-
-// crash crashes a process and keeps it down. resume says whether a client process resumes its
-// sessions later.
-func (o *Ongoing) crash(fault int, name string, unsynced Unsynced, resume bool) {
-	o.down(fault, name, resume, func() error {
-		if !o.can.Has(CanLoseUnsynced) {
-			unsynced = UnsyncedKept
-		}
-		return o.target.Crash(name, unsynced)
-	})
-}
-
-// stop stops a process cleanly and keeps it down. A frozen process must be resumed first.
-func (o *Ongoing) stop(fault int, name string, resume bool) {
-	o.down(fault, name, resume, func() error {
-		if o.pauses.held(name) {
-			o.note(o.target.Resume(name))
-		}
-		return o.target.Stop(name)
-	})
-}
-
-func (o *Ongoing) down(fault int, name string, resume bool, end func() error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(name)
-	if !o.downs.held(name) {
-		o.note(end())
-		o.pauses.clear(name)
-	}
-	o.downs.set(name, fault, resume)
-}
-
-// up restarts a process if no other fault keeps it down.
-func (o *Ongoing) up(fault int, name string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	resume := o.downs.of(name)
-	if o.downs.drop(name, fault) && !o.downs.held(name) {
-		o.startLocked(name, resume[len(resume)-1])
-	}
 }
 
 // startLocked starts a process that may run but does not.
@@ -218,48 +146,11 @@ func (o *Ongoing) Restart(name string) {
 	o.startLocked(name, true /* resume */)
 }
 
-func (o *Ongoing) pause(fault int, name string, how Pausing) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(name)
-	if o.downs.held(name) || !o.runs(name) {
-		return
-	}
-	if !o.pauses.held(name) {
-		o.note(o.target.Pause(name, how))
-	}
-	o.pauses.set(name, fault, how)
-}
-
-func (o *Ongoing) resume(fault int, name string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.pauses.drop(name, fault) && !o.pauses.held(name) {
-		o.resumeLocked(name)
-	}
-}
-
 func (o *Ongoing) resumeLocked(name string) {
 	if IsClient(name) && o.can.Has(CanTell) {
 		o.note(o.target.Tell(name, Order{Kind: OrderLook}))
 	}
 	o.note(o.target.Resume(name))
-}
-
-func (o *Ongoing) setDisk(fault int, node string, q DiskQuality) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(node)
-	o.disks.set(node, fault, q)
-	o.note(o.target.SetDisk(node, worstDisk(o.disks.of(node))))
-}
-
-func (o *Ongoing) restoreDisk(fault int, node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.disks.drop(node, fault) {
-		o.note(o.target.SetDisk(node, worstDisk(o.disks.of(node))))
-	}
 }
 
 // worstDisk combines the worst value of each property.
@@ -272,51 +163,6 @@ func worstDisk(all []DiskQuality) DiskQuality {
 		worst.Full = worst.Full || q.Full
 	}
 	return worst
-}
-
-func (o *Ongoing) setRate(fault int, name string, r Rate) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.rates.set(name, fault, r)
-	o.note(o.target.SetRate(name, r))
-}
-
-func (o *Ongoing) restoreRate(fault int, name string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.rates.drop(name, fault) {
-		o.note(o.target.SetRate(name, o.rateLocked(name)))
-	}
-}
-
-func (o *Ongoing) preempt(fault int, node string, p Preemption) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(node)
-	o.preempted.set(node, fault, p)
-	o.note(o.target.Preempt(node, p))
-}
-
-// relent drops a fault's preemption of a node, so that the latest other fault's applies again.
-func (o *Ongoing) relent(fault int, node string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if !o.preempted.drop(node, fault) {
-		return
-	}
-	var left Preemption
-	if wanted := o.preempted.of(node); len(wanted) > 0 {
-		left = wanted[len(wanted)-1]
-	}
-	o.note(o.target.Preempt(node, left))
-}
-
-// rateLocked returns the clock rate set by the latest fault, or else the initial one.
-func (o *Ongoing) rateLocked(name string) Rate {
-	if wanted := o.rates.of(name); len(wanted) > 0 {
-		return wanted[len(wanted)-1]
-	}
-	return o.cluster.Rates[name]
 }
 
 // spareable reports whether a majority of voters with their data remains if this node loses its
@@ -430,17 +276,8 @@ func (o *Ongoing) retire(node string) {
 	defer o.mu.Unlock()
 	o.disturb(node)
 	o.retired[node] = true
-	o.pauses.clear(node)
+	delete(o.pauses, node)
 	o.note(o.target.Crash(node, UnsyncedKept))
-}
-
-// holds reports whether a fault still holds anything.
-func (o *Ongoing) holds(fault int) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.cuts.holder(fault) || o.links.holder(fault) || o.downs.holder(fault) ||
-		o.pauses.holder(fault) || o.disks.holder(fault) || o.rates.holder(fault) || o.preempted.holder(fault) ||
-		o.contents.holder(fault) || o.strangers.holder(fault)
 }
 
 // runs reports whether a process is alive.

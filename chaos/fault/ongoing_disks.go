@@ -5,20 +5,13 @@ import (
 	"slices"
 )
 
-// exchange replaces the contents of a node's disk, and restarts the node unless a fault keeps it
-// down.
-func (o *Ongoing) exchange(fault int, node string, with Contents) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.exchangeLocked(fault, node, with)
-}
-
+// exchangeLocked replaces the contents of a node's disk, and restarts the node unless a fault keeps it down.
 func (o *Ongoing) exchangeLocked(fault int, node string, with Contents) {
 	o.disturb(node)
-	o.pauses.clear(node)
+	delete(o.pauses, node)
 	o.note(o.target.Crash(node, UnsyncedKept))
 	o.note(o.target.Exchange(node, with))
-	o.contents.clear(node)
+	delete(o.contents, node)
 	if with != ContentsOwn {
 		o.contents.set(node, fault, with)
 	}
@@ -66,7 +59,7 @@ func (o *Ongoing) whole(node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.wiped, node)
-	o.contents.clear(node)
+	delete(o.contents, node)
 }
 
 // ownDisk reports whether a node has its own disk with its data.
@@ -104,14 +97,6 @@ func (o *Ongoing) disturb(affected ...string) {
 	}
 }
 
-// reset closes the connections between two processes.
-func (o *Ongoing) reset(a, b string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.disturb(a, b)
-	o.note(o.target.ResetConnections(a, b))
-}
-
 // calm reports whether no fault affects a node, and all voters run with their own disks.
 func (o *Ongoing) calm() bool {
 	o.mu.Lock()
@@ -125,30 +110,6 @@ func (o *Ongoing) calm() bool {
 	return !slices.ContainsFunc(o.target.Nodes(), func(n NodeState) bool {
 		return n.Voter && (!n.Running || n.Paused || !o.soundLocked(n.Name))
 	})
-}
-
-// intrude starts strangers on free machines and returns their names, or none if too few machines
-// are free. of describes the stranger on a machine, given the names of all of them.
-func (o *Ongoing) intrude(fault, some int, of func(name string, all []string) Stranger) []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	free := slices.DeleteFunc(slices.Clone(strangers), o.strangers.held)
-	if len(free) < some {
-		return nil
-	}
-	free = free[:some]
-	for _, name := range free {
-		o.strangers.set(name, fault, struct{}{})
-		o.note(o.target.Intrude(of(name, free)))
-	}
-	return free
-}
-
-// expel ends a stranger.
-func (o *Ongoing) expel(fault int, name string) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.expelLocked(fault, name)
 }
 
 func (o *Ongoing) expelLocked(fault int, name string) {

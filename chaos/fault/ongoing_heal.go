@@ -1,6 +1,9 @@
 package fault
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Heal heals some nodes and client processes and the links between them, and starts those that do
 // not run. It also cuts off other nodes that are permanently slow.
@@ -10,16 +13,15 @@ func (o *Ongoing) Heal(nodes, clients []string) {
 	o.disturb()
 	names := slices.Concat(nodes, clients)
 	in := func(name string) bool { return slices.Contains(names, name) }
-	for _, w := range o.cuts.keys(compareWays) {
+	for _, w := range slices.SortedFunc(maps.Keys(o.cuts), compareWays) {
 		if in(w.from) && in(w.to) {
-			o.cuts.clear(w)
+			delete(o.cuts, w)
 			o.note(o.target.Join(w.from, w.to))
 		}
 	}
-	for _, w := range o.links.keys(compareWays) {
+	for _, w := range slices.SortedFunc(maps.Keys(o.links.holds), compareWays) {
 		if in(w.from) && in(w.to) {
-			o.links.clear(w)
-			o.note(o.target.SetLink(w.from, w.to, LinkQuality{}))
+			o.note(o.links.heal(w))
 		}
 	}
 	for _, name := range names {
@@ -35,7 +37,7 @@ func (o *Ongoing) Heal(nodes, clients []string) {
 // sickLocked reports whether a permanent fault makes a node slow: its disk, its processor or one of
 // its links.
 func (o *Ongoing) sickLocked(node string) bool {
-	return o.disks.held(node) || o.preempted.held(node) || slices.ContainsFunc(o.links.keys(compareWays), func(w way) bool { return w.from == node || w.to == node })
+	return o.disks.held(node) || o.preempted.held(node) || o.links.any(func(w way) bool { return w.from == node || w.to == node })
 }
 
 // isolateLocked cuts a node off from healed ones. A node that is permanently slow, but fast enough
@@ -52,23 +54,14 @@ func (o *Ongoing) isolateLocked(node string, healed []string) {
 }
 
 func (o *Ongoing) healLocked(name string) {
-	if o.disks.held(name) {
-		o.disks.clear(name)
-		o.note(o.target.SetDisk(name, DiskQuality{}))
-	}
-	if o.rates.held(name) {
-		o.rates.clear(name)
-		o.note(o.target.SetRate(name, o.rateLocked(name)))
-	}
-	if o.preempted.held(name) {
-		o.preempted.clear(name)
-		o.note(o.target.Preempt(name, Preemption{}))
-	}
+	o.note(o.disks.heal(name))
+	o.note(o.rates.heal(name))
+	o.note(o.preempted.heal(name))
 	if o.pauses.held(name) {
-		o.pauses.clear(name)
+		delete(o.pauses, name)
 		o.resumeLocked(name)
 	}
-	o.downs.clear(name)
+	delete(o.downs, name)
 	if o.contents.held(name) {
 		o.exchangeLocked(0, name, ContentsOwn)
 		return

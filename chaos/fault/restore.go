@@ -38,7 +38,7 @@ func restore(in *Injection, v values) error {
 	in.detail("%s begins the epoch", one)
 	if one := r.Forgotten; one != "" {
 		in.detail("%s has its old disk", one)
-		in.takeBack(contentsKey(one), func() { in.ongoing.giveBack(in.id, one) })
+		in.takeBack("contents", one, func() { in.ongoing.giveBack(in.id, one) })
 	}
 	return nil
 }
@@ -91,8 +91,8 @@ func (o *Ongoing) restore(fault int, r *Restoration) bool {
 	clear(o.copies)
 	o.note(o.target.Restore(*r))
 	for _, name := range r.Members {
-		o.pauses.clear(name)
-		o.contents.clear(name)
+		delete(o.pauses, name)
+		delete(o.contents, name)
 		delete(o.wiped, name)
 		if name == r.Forgotten {
 			o.contents.set(name, fault, ContentsOld)

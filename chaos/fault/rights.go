@@ -3,6 +3,7 @@ package fault
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -55,14 +56,11 @@ type AccessQuota struct {
 // PrincipalOf returns the principal of a client process if there are several principals. Processes with
 // the same one can take over each other's sessions.
 func PrincipalOf(client string, principals int) string {
-	number := 0
-	for _, digit := range client[1:] {
-		number = number*10 + int(digit-'0')
-	}
+	number, _ := strconv.Atoi(client[1:]) // the name is Numbered
 	if n := (number - 1) % principals; n > 0 {
-		return allClients[:len(allClients)-1] + string(rune('0'+n))
+		return "client" + strconv.Itoa(n)
 	}
-	return allClients[:len(allClients)-1]
+	return "client"
 }
 
 // allClients is a pattern that matches the principals of all client processes.

@@ -106,7 +106,7 @@ func lateDecisions(in *Injection, v values) error {
 	}
 	in.preempt(leader, Preemption{Share: v.share, Most: v.by})
 	in.after(in.lasts/2, func() {
-		in.ongoing.relent(in.id, leader)
+		in.ongoing.preempted.release(in, leader)
 		in.handOver(random.Pick(in.chance, others...))
 		in.every(10*time.Millisecond, func() {
 			if now := in.target.Leader(); now != "" && now != leader {
