@@ -70,8 +70,8 @@ func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do f
 		disks:     newProperty(func(node string, all []DiskQuality) error { return target.SetDisk(node, worstDisk(all)) }),
 		rates:     newProperty(func(name string, all []Rate) error { return target.SetRate(name, latest(all, cluster.Rates[name])) }),
 		preempted: newProperty(func(node string, all []Preemption) error { return target.Preempt(node, latest(all, Preemption{})) }),
-		lost:      map[string]bool{}, retired: map[string]bool{}, unborn: map[string]bool{}, promised: map[string]bool{}, removed: map[string]bool{},
-		wiped: map[string]bool{}, copies: map[string]bool{}, fragiles: map[string]func(){},
+		lost:      map[string]bool{}, retired: map[string]bool{}, unborn: map[string]bool{}, promised: map[string]bool{},
+		removed: map[string]bool{}, wiped: map[string]bool{}, copies: map[string]bool{}, fragiles: map[string]func(){},
 	}
 	for _, spare := range cluster.Spares {
 		o.unborn[spare] = true

@@ -24,8 +24,6 @@ type Value interface {
 	// Simpler returns texts of simpler values, the most different first. Repeated simplification
 	// terminates.
 	Simpler() []string
-	// Take copies the value of another field of the same type.
-	Take(from Value)
 	// Likely draws a value that has an effect: not too far from the default.
 	Likely(r *rand.Rand)
 	// Some returns the valid value that n selects. Every valid value is possible.

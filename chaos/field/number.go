@@ -42,25 +42,21 @@ func (v number[T]) Set(text string) error {
 }
 
 func (v number[T]) Check() error {
-	if *v.At == v.Fallback {
-		return nil
-	}
-	if *v.At < v.Least || *v.At > v.Most {
+	if !v.Silent() && (*v.At < v.Least || *v.At > v.Most) {
 		return fmt.Errorf("%s is not within %s to %s", v.Text(), v.Format(v.Least), v.Format(v.Most))
 	}
 	return nil
 }
 
-func (v number[T]) Silent() bool    { return *v.At == v.Fallback }
-func (v number[T]) Take(from Value) { *v.At = *from.(number[T]).At }
-func (v number[T]) Reset()          { *v.At = v.Fallback }
+func (v number[T]) Silent() bool { return *v.At == v.Fallback }
+func (v number[T]) Reset()       { *v.At = v.Fallback }
 
 func (v number[T]) Simpler() []string {
 	if v.Silent() {
 		return nil
 	}
 	texts := []string{v.Format(v.Fallback)}
-	far := distance(*v.At, v.Fallback)
+	far := max(*v.At, v.Fallback) - min(*v.At, v.Fallback)
 	// Half-way towards the default, then smaller steps, each rounded as far as possible.
 	for _, nearer := range []T{far / 2, far / 4 * 3, far - 1} {
 		nearer -= nearer % tens(nearer)
@@ -82,13 +78,6 @@ func tens[T ~int | ~int64 | ~uint64](n T) T {
 		power *= 10
 	}
 	return power
-}
-
-func distance[T ~int | ~int64 | ~uint64](a, b T) T {
-	if a < b {
-		return b - a
-	}
-	return a - b
 }
 
 func (v number[T]) Likely(r *rand.Rand) {
@@ -141,7 +130,7 @@ func Share(name string, at *int, least, most, fallback int) Field {
 	}.Named(name)
 }
 
-// percent formats a number of millionths.
+// Percent formats a number of millionths.
 func Percent(millionths int64) string {
 	const whole = 10_000
 	sign := ""
@@ -155,7 +144,7 @@ func Percent(millionths int64) string {
 	return sign + text + "%"
 }
 
-// parsePercent is the inverse of Percent. It also accepts a plus sign.
+// ParsePercent is the inverse of Percent. It also accepts a plus sign.
 func ParsePercent(s string) (int64, error) {
 	text, percent := strings.CutSuffix(s, "%")
 	digits := strings.TrimPrefix(strings.TrimPrefix(text, "+"), "-")

@@ -38,7 +38,6 @@ func (v word) Check() error {
 }
 
 func (v word) Silent() bool      { return *v.At == v.Fallback }
-func (v word) Take(from Value)   { *v.At = *from.(word).At }
 func (v word) Reset()            { *v.At = v.Fallback }
 func (v word) Simpler() []string { return nil }
 func (v word) Likely(r *rand.Rand) {

@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +79,7 @@ func (w *Worker) decisions(i int) []decision {
 		s := &w.Steps[j]
 		all = append(all, decision{
 			place: place{of: inSteps, i: i, j: j}, head: "step " + w.FullName(),
-			before: s.fields(), word: s.Do.Name(), after: s.Do.fields(),
+			before: s.fields(), word: nameOf(s.Do), after: s.Do.fields(),
 		})
 	}
 	return all
@@ -114,23 +116,11 @@ func (d decision) line() string {
 func (d decision) check() error {
 	for _, f := range d.fields() {
 		if err := f.Check(); err != nil {
-			return &fieldError{name: f.Name, err: err}
+			return fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
 	return nil
 }
-
-// fieldError names the field with an invalid value.
-type fieldError struct {
-	name string
-	err  error
-}
-
-// Error implements error.
-func (e *fieldError) Error() string { return e.name + ": " + e.err.Error() }
-
-// Unwrap implements errors.Unwrap.
-func (e *fieldError) Unwrap() error { return e.err }
 
 // Decisions returns the lines of the plan's text without its head. Each line is a decision that can
 // be removed from the plan.
@@ -159,27 +149,25 @@ func (p Plan) Without(drop func(i int) bool) Plan {
 			f.Reset()
 		}
 	}
-	for i, c := range p.Clocks {
-		if !dropped[place{of: inClocks, i: i}] {
-			less.Clocks = append(less.Clocks, c)
-		}
-	}
-	for i, t := range p.Namespaces {
-		if !dropped[place{of: inNamespaces, i: i}] {
-			less.Namespaces = append(less.Namespaces, t)
-		}
-	}
+	less.Clocks = kept(p.Clocks, inClocks, dropped)
+	less.Namespaces = kept(p.Namespaces, inNamespaces, dropped)
 	for i, w := range p.Workers {
-		if kept, some := w.without(i, dropped); some {
-			less.Workers = append(less.Workers, kept)
+		if left, some := w.without(i, dropped); some {
+			less.Workers = append(less.Workers, left)
 		}
 	}
-	for i, f := range p.Faults {
-		if !dropped[place{of: inFaults, i: i}] {
-			less.Faults = append(less.Faults, f)
-		}
-	}
+	less.Faults = kept(p.Faults, inFaults, dropped)
 	return less.Clone()
+}
+
+// kept returns the decisions of one part that are not dropped.
+func kept[T any](all []T, of part, dropped map[place]bool) (left []T) {
+	for i, one := range all {
+		if !dropped[place{of: of, i: i}] {
+			left = append(left, one)
+		}
+	}
+	return left
 }
 
 // without returns the worker without the dropped decisions, or false if nothing of it is left.
@@ -194,9 +182,7 @@ func (w Worker) without(i int, dropped map[place]bool) (Worker, bool) {
 	own := len(steps) == 0 || w.habits()
 	if dropped[place{of: inWorkers, i: i}] {
 		own = false
-		for _, f := range w.fields() {
-			f.Reset()
-		}
+		reset(w.fields())
 	}
 	return w, own || len(w.Steps) > 0
 }
@@ -221,14 +207,18 @@ func (p Plan) Clone() Plan {
 }
 
 func cloneAction(a Action) Action {
-	fresh := newAction(a.Name())
-	copyFields(fresh.fields(), a.fields())
-	return fresh
+	of := reflect.ValueOf(a).Elem()
+	clone := reflect.New(of.Type())
+	clone.Elem().Set(of)
+	if all, is := clone.Interface().(*AcquireAll); is {
+		all.Locks = slices.Clone(all.Locks)
+	}
+	return clone.Interface().(Action)
 }
 
-// copyFields copies values, including invalid ones.
-func copyFields(to, from []field.Field) {
-	for i, f := range from {
-		to[i].Take(f.Value)
+// reset restores the defaults.
+func reset(fields []field.Field) {
+	for _, f := range fields {
+		f.Reset()
 	}
 }

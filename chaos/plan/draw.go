@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -79,12 +80,7 @@ func ParseScene(text string) (Scene, error) {
 // Each seed leaves out most of what could be drawn (swarm testing), so that the remaining features
 // occur often enough to matter.
 func Draw(seed uint64, limits Limits) Plan {
-	if limits.Scene == 0 {
-		limits.Scene = SceneMixed
-	}
-	if limits.Can == 0 {
-		limits.Can = fault.EverythingCan
-	}
+	limits.Scene, limits.Can = cmp.Or(limits.Scene, SceneMixed), cmp.Or(limits.Can, fault.EverythingCan)
 	d := &drawing{seed: seed, limits: limits}
 	d.plan.Seed = random.Mix(seed) >> 1 // never the seed itself, to avoid confusing the two
 	d.plan.Settings = DefaultSettings()
@@ -140,15 +136,13 @@ func (d *drawing) idle() {
 	// An idle cluster does little besides Raft heartbeats.
 	d.plan.Settings.HeartbeatTimeout = 2 * time.Second
 	d.plan.Settings.CommitTimeout = 200 * time.Millisecond
-	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: newAction("open")}}}}
+	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: usual(new(OpenSession))}}}}
 }
 
 // depth sets the forced depth of the network. It draws the log's segments for all seeds with
 // datagrams, and for one in four of the others.
 func (d *drawing) depth() {
-	if d.limits.Network != 0 {
-		d.plan.Settings.Network = d.limits.Network
-	}
+	d.plan.Settings.Network = cmp.Or(d.limits.Network, d.plan.Settings.Network)
 	if d.limits.Scene == SceneMixed && (d.limits.Network == Datagrams || random.OneIn(random.New(d.seed, random.DrawCluster, 1), 4)) {
 		d.segments(random.New(d.seed, random.DrawCluster, 2))
 	}
@@ -183,15 +177,11 @@ func (d *drawing) catchUp(r *rand.Rand) {
 func (d *drawing) liveWithin() time.Duration {
 	s := d.plan.Settings
 	longest := s.TTL
-	for _, w := range d.plan.Workers {
-		for _, step := range w.Steps {
-			switch a := step.Do.(type) {
-			case *OpenSession:
-				longest = max(longest, a.TTL)
-			case *Acquire:
-				longest = max(longest, a.Hold+a.Delay)
-			}
-		}
+	for _, a := range Actions[*OpenSession](d.plan) {
+		longest = max(longest, a.TTL)
+	}
+	for _, a := range Actions[*Acquire](d.plan) {
+		longest = max(longest, a.Hold+a.Delay)
 	}
 	return (time.Minute + 4*longest + 20*s.ElectionTimeout() + 8*s.BackoffMax).Round(time.Second)
 }

@@ -33,42 +33,32 @@ func (d *drawing) directed(r *rand.Rand) {
 	if l.NoDirected || narrow || l.Scene != SceneMixed || !l.Can.Has(directedNeed) || !random.OneIn(r, directedOneIn) {
 		return
 	}
-	files, err := fs.ReadDir(directed, "directed")
-	if err != nil {
-		panic(fmt.Sprintf("plan: the directed plans: %v", err)) // the plans are embedded
-	}
+	files := must(directed.ReadDir("directed"))
 	// Each directed plan has a rank in each seed. A new plan takes its own share of the seeds and
 	// does not change the choice in the others.
 	rank := func(f fs.DirEntry) uint64 { return random.Mix(d.seed ^ hash(f.Name())) }
 	d.add(directedText(slices.MaxFunc(files, func(a, b fs.DirEntry) int { return cmp.Compare(rank(a), rank(b)) }).Name()))
 }
 
-func directedText(file string) string {
-	text, err := fs.ReadFile(directed, "directed/"+file)
+func directedText(file string) string { return string(must(directed.ReadFile("directed/" + file))) }
+
+// must panics on an error. The directed plans are embedded, so each error is a bug.
+func must[T any](value T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("plan: the directed plans: %v", err))
 	}
-	return string(text)
+	return value
 }
 
 // Directed returns the directed plan with that name as a separate plan. It panics if there is no
 // such plan.
-func Directed(name string) Plan {
-	p, err := Parse(directedText(name + ".plan"))
-	if err != nil {
-		panic(fmt.Sprintf("plan: the directed plan %s: %v", name, err))
-	}
-	return p
-}
+func Directed(name string) Plan { return must(Parse(directedText(name + ".plan"))) }
 
 // add merges a plan's text into the drawn plan. The text's settings win, except over forced ones.
 // Its workers and faults are added to the drawn ones, and the drawn duration applies.
 func (d *drawing) add(text string) {
 	before := d.plan
-	with, err := parseOnto(before.Settings, text)
-	if err != nil {
-		panic(fmt.Sprintf("plan: a directed plan: %v", err))
-	}
+	with := must(parseOnto(before.Settings, text))
 	s := &d.plan.Settings
 	*s = with.Settings
 	s.Duration = cmp.Or(d.limits.Duration, max(s.Duration, before.Settings.Duration))

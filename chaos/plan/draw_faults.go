@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -110,7 +111,7 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 		switch {
 		case !d.limits.Can.Has(k.Needs) || !k.Possible(cluster):
 		case len(d.limits.Kinds) > 0 && !forced:
-		case k.Needs.Has(fault.CanMangle) && d.network() != Datagrams: // streams have nothing to mangle
+		case k.Needs.Has(fault.CanMangle) && d.plan.Settings.Network != Datagrams: // streams have nothing to mangle
 		case forced || k.On == 0 && int(rank%100) < share || k.On != 0 && share == fewKinds && rank%100 < pairShare:
 			if rank /= 2; k.On == 0 && k.Needs.Has(fault.CanExchange) {
 				// A lost disk plus a crash can remove the quorum, so such kinds come last.
@@ -119,12 +120,7 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 			present = append(present, ranked{k, rank})
 		}
 	}
-	slices.SortFunc(present, func(a, b ranked) int {
-		if a.rank < b.rank {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(present, func(a, b ranked) int { return cmp.Compare(a.rank, b.rank) })
 	for _, p := range present {
 		if p.kind.On == 0 {
 			timed = append(timed, p.kind)
@@ -133,14 +129,6 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 		}
 	}
 	return timed, pairs
-}
-
-// network returns the network depth of the plan.
-func (d *drawing) network() NetworkDepth {
-	if d.limits.Network != 0 {
-		return d.limits.Network
-	}
-	return d.plan.Settings.Network
 }
 
 // hash returns the 64-bit FNV-1a hash of a name.

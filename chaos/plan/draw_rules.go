@@ -52,7 +52,7 @@ func (d *drawing) rules(r *rand.Rand) {
 		if !changes || !random.OneIn(r, 3) {
 			continue
 		}
-		a := newAction("rules").(*SetRules)
+		a := usual(new(SetRules))
 		a.Path, a.Waiting = random.Pick(r, namespaces...), drawWaiting(r)
 		if turns {
 			a.Hierarchy = random.Pick(r, On, Off)
@@ -90,7 +90,7 @@ func (d *drawing) oppose(r *rand.Rand) {
 		var steps []Step
 		r.Shuffle(len(locks), func(i, j int) { locks[i], locks[j] = locks[j], locks[i] })
 		for _, path := range locks[:random.Between(r, 2, min(3, len(locks)))] {
-			a := newAction("acquire").(*Acquire)
+			a := usual(new(Acquire))
 			// Only a single owner that both waits and holds makes the deadlock visible to the
 			// service.
 			a.Path, a.Owner, a.End = path, 100+i, EndKeep
@@ -100,7 +100,7 @@ func (d *drawing) oppose(r *rand.Rand) {
 			sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
 			steps = append(steps, Step{Do: a})
 		}
-		release := newAction("release").(*Release)
+		release := usual(new(Release))
 		release.All = true
 		at := r.IntN(len(w.Steps) + 1)
 		w.Steps = slices.Insert(w.Steps, at, append(steps, Step{Do: release})...)
@@ -120,12 +120,8 @@ func (d *drawing) meet(r *rand.Rand) {
 		}
 		*at = moved[*at]
 	}
-	for _, w := range d.plan.Workers {
-		for _, s := range w.Steps {
-			if a, is := s.Do.(*AcquireAll); is {
-				a.apart()
-			}
-		}
+	for _, a := range Actions[*AcquireAll](d.plan) {
+		a.apart()
 	}
 }
 
@@ -142,17 +138,15 @@ func (d *drawing) count(r *rand.Rand) {
 			*permits, *all = random.Between(r, 1, n), n
 		}
 	}
-	for _, w := range d.plan.Workers {
-		for _, s := range w.Steps {
-			switch a := s.Do.(type) {
-			case *Acquire:
-				some(a.Path, &a.Permits, &a.Of)
-			case *AcquireAll:
-				for i := range a.Locks {
-					l := &a.Locks[i]
-					if some(l.Path, &l.Permits, &l.Of); l.Permits > 0 {
-						l.Mode = Exclusive
-					}
+	for _, a := range Actions[Action](d.plan) {
+		switch a := a.(type) {
+		case *Acquire:
+			some(a.Path, &a.Permits, &a.Of)
+		case *AcquireAll:
+			for i := range a.Locks {
+				l := &a.Locks[i]
+				if some(l.Path, &l.Permits, &l.Of); l.Permits > 0 {
+					l.Mode = Exclusive
 				}
 			}
 		}
@@ -175,24 +169,22 @@ func (d *drawing) namespaces() []string {
 
 // paths returns pointers to all lock paths in the workload.
 func (d *drawing) paths() (all []*string) {
-	for _, w := range d.plan.Workers {
-		for _, s := range w.Steps {
-			switch a := s.Do.(type) {
-			case *Acquire:
-				all = append(all, &a.Path)
-			case *AcquireAll:
-				for i := range a.Locks {
-					all = append(all, &a.Locks[i].Path)
-				}
-			case *Burst:
-				all = append(all, &a.Path)
-			case *Write:
-				all = append(all, &a.Path)
-			case *Read:
-				all = append(all, &a.Path)
-			case *Revoke:
-				all = append(all, &a.Path)
+	for _, a := range Actions[Action](d.plan) {
+		switch a := a.(type) {
+		case *Acquire:
+			all = append(all, &a.Path)
+		case *AcquireAll:
+			for i := range a.Locks {
+				all = append(all, &a.Locks[i].Path)
 			}
+		case *Burst:
+			all = append(all, &a.Path)
+		case *Write:
+			all = append(all, &a.Path)
+		case *Read:
+			all = append(all, &a.Path)
+		case *Revoke:
+			all = append(all, &a.Path)
 		}
 	}
 	return all

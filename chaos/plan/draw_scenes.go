@@ -39,7 +39,7 @@ func (d *drawing) load() {
 		for j := range loadWorkers {
 			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
 			for range 8 {
-				a := newAction("acquire").(*Acquire)
+				a := usual(new(Acquire))
 				a.Path = fmt.Sprintf("/load/%d/%d", i, j)
 				if random.OneIn(r, 4) {
 					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
@@ -59,7 +59,7 @@ func (d *drawing) failover() {
 	s := &d.plan.Settings
 	s.Duration, s.GrantWithin = 2*time.Minute, grantWithin
 	for i := range most(d.limits.MostClients, failoverClients) {
-		a := newAction("acquire").(*Acquire)
+		a := usual(new(Acquire))
 		a.Path, a.Keep = fmt.Sprintf("/failover/%d", i), 100*time.Millisecond
 		d.plan.Workers = append(d.plan.Workers, Worker{Client: named("c", i+1), Name: "w1", Steps: []Step{{Do: a}}})
 	}
@@ -110,7 +110,7 @@ func (d *drawing) rates(rate fault.Rate) {
 			// A worker competes with the workers of the same number in the other processes.
 			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
 			for range 4 {
-				a := newAction("acquire").(*Acquire)
+				a := usual(new(Acquire))
 				a.Path = fmt.Sprintf("/rates/%d", j)
 				a.Hold = logTime(r, 200*time.Millisecond, time.Second)
 				a.Keep = 2 * a.Hold

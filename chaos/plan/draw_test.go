@@ -134,10 +134,10 @@ func TestSwarmCoversEverything(t *testing.T) {
 		}
 		for _, w := range p.Workers {
 			for _, s := range w.Steps {
-				steps[s.Do.Name()]++
+				steps[nameOf(s.Do)]++
 				if a, is := s.Do.(*Acquire); is {
-					steps["end "+a.End.String()]++
-					steps["through "+a.Through.String()]++
+					steps["end "+ends[a.End]]++
+					steps["through "+throughs[a.Through]]++
 				}
 			}
 		}

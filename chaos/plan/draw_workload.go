@@ -150,7 +150,7 @@ func (c *burst) think(r *rand.Rand, pace time.Duration) time.Duration {
 }
 
 func (c *burst) open(r *rand.Rand) Action {
-	a := newAction("open").(*OpenSession)
+	a := usual(new(OpenSession))
 	sometimes(r, 3, &a.TTL, logTime(r, 3*time.Second, 12*time.Second))
 	sometimes(r, 3, &a.Grace, drawGrace(r))
 	return a
@@ -158,7 +158,7 @@ func (c *burst) open(r *rand.Rand) Action {
 
 // acquire draws what most acquires have in common.
 func (c *burst) acquire(r *rand.Rand) *Acquire {
-	a := newAction("acquire").(*Acquire)
+	a := usual(new(Acquire))
 	a.Path = c.path(r)
 	a.Wait = draw(r, []weighted[time.Duration]{{4, Forever}, {5, logTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
 	a.Keep = draw(r, []weighted[time.Duration]{{3, 0}, {6, logTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logTime(r, 200*time.Millisecond, 2*time.Second)}})
@@ -222,7 +222,7 @@ func (c *burst) collect(r *rand.Rand) Action {
 	case 0, 1:
 		return c.release(r)
 	case 2:
-		return newAction("validate")
+		return usual(new(Validate))
 	case 3:
 		return c.several(r)
 	}
@@ -235,7 +235,7 @@ func (c *burst) collect(r *rand.Rand) Action {
 // are ancestors or descendants of each other.
 func (c *burst) several(r *rand.Rand) Action {
 	one := c.acquire(r)
-	a := newAction("acquire-all").(*AcquireAll)
+	a := usual(new(AcquireAll))
 	a.Wait, a.Keep, a.Act, a.Patience, a.Delay, a.Owner = one.Wait, one.Keep, one.Act, one.Patience, one.Delay, one.Owner
 	a.Locks = []LockRequest{{Path: one.Path, Mode: one.Mode}}
 	for range draw(r, []weighted[int]{{5, 1}, {3, 2}, {1, 4}}) {
@@ -255,7 +255,7 @@ func (c *burst) several(r *rand.Rand) Action {
 }
 
 func (c *burst) release(r *rand.Rand) Action {
-	a := newAction("release").(*Release)
+	a := usual(new(Release))
 	a.All = random.OneIn(r, 3)
 	sometimes(r, 4, &a.Patience, logTime(r, time.Millisecond, time.Second))
 	return a
@@ -272,9 +272,9 @@ func (c *burst) reenter(r *rand.Rand) Action {
 func (c *burst) quit(r *rand.Rand) Action {
 	switch r.IntN(6) {
 	case 0:
-		return newAction("end-session")
+		return usual(new(EndSession))
 	case 1:
-		return newAction("leave")
+		return usual(new(Leave))
 	case 2:
 		return c.open(r)
 	}
@@ -323,12 +323,12 @@ func (c *burst) write(r *rand.Rand) Action {
 	}
 	switch r.IntN(8) {
 	case 0, 1:
-		a := newAction("read").(*Read)
+		a := usual(new(Read))
 		a.Path = path
 		sometimes(r, 4, &a.Stale, logTime(r, 10*time.Millisecond, 5*time.Second))
 		return a
 	case 2, 3, 4:
-		a := newAction("write").(*Write)
+		a := usual(new(Write))
 		a.Path, a.Late, a.Checked, a.Clear = path, random.OneIn(r, 2), random.OneIn(r, 2), random.OneIn(r, 6)
 		sometimes(r, 4, &a.Patience, logTime(r, 5*time.Millisecond, 2*time.Second))
 		return a
@@ -342,13 +342,13 @@ func (c *burst) write(r *rand.Rand) Action {
 
 func (c *burst) list(r *rand.Rand) Action {
 	if random.OneIn(r, 8) {
-		a := newAction("status").(*AskStatus)
+		a := usual(new(AskStatus))
 		if random.OneIn(r, 2) {
 			a.Node = named("n", random.Between(r, 1, c.settings.Voters))
 		}
 		return a
 	}
-	a := newAction("list").(*List)
+	a := usual(new(List))
 	a.What = random.Pick(r, Locks, Locks, Sessions, Waiters)
 	sometimes(r, 3, &a.Prefix, c.path(r))
 	a.Stale = draw(r, []weighted[time.Duration]{{4, 0}, {1, Forever}, {3, logTime(r, 10*time.Millisecond, 5*time.Second)}})
@@ -358,14 +358,14 @@ func (c *burst) list(r *rand.Rand) Action {
 
 func (c *burst) watch(r *rand.Rand) Action {
 	if c.slots > 0 && random.OneIn(r, 4) {
-		a := newAction("unwatch").(*Unwatch)
+		a := usual(new(Unwatch))
 		a.Slot = r.IntN(c.slots)
 		return a
 	}
 	if c.slots > 0 && random.OneIn(r, 3) {
 		return c.work(r)
 	}
-	a := newAction("watch").(*Watch)
+	a := usual(new(Watch))
 	a.Slot = r.IntN(min(c.slots+1, 3))
 	c.slots = max(c.slots, a.Slot+1)
 	sometimes(r, 2, &a.Prefix, c.path(r))
@@ -378,7 +378,7 @@ func (c *burst) inherit(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
 		return c.acquire(r)
 	}
-	a := newAction("take-over").(*TakeOver)
+	a := usual(new(TakeOver))
 	a.From = random.Pick(r, c.workers...)
 	return a
 }
@@ -389,7 +389,7 @@ func (c *burst) gather(r *rand.Rand) Action {
 	if !random.OneIn(r, 3) {
 		return c.acquire(r)
 	}
-	a := newAction("burst").(*Burst)
+	a := usual(new(Burst))
 	a.Path = c.path(r)
 	a.Size = draw(r, []weighted[int]{{4, logInt(r, 2, 12)}, {1, logInt(r, 12, 150)}})
 	a.Wait = draw(r, []weighted[time.Duration]{{2, Forever}, {3, logTime(r, 20*time.Millisecond, 3*time.Second)}})
@@ -407,7 +407,7 @@ func (c *burst) gather(r *rand.Rand) Action {
 // revoke revokes other workers' locks, and lets others revoke its own.
 func (c *burst) revoke(r *rand.Rand) Action {
 	if random.OneIn(r, 3) {
-		a := newAction("revoke").(*Revoke)
+		a := usual(new(Revoke))
 		a.Path = c.path(r)
 		a.Now = random.OneIn(r, 6)
 		return a
@@ -422,7 +422,7 @@ func (c *burst) revoke(r *rand.Rand) Action {
 
 func (c *burst) sleep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
-		return newAction("idle")
+		return usual(new(Idle))
 	}
 	return c.acquire(r)
 }

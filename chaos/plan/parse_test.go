@@ -94,7 +94,7 @@ func TestParseErrorsSayWhereAndWhatWasMeant(t *testing.T) {
 		"a rate":              {"plan 2\nclock n1 rate=fast", `"fast" is not a rate such as +1% or -0.25%`},
 		"nothing":             {"", `the first line must be "plan 2"`},
 		"a line that is long": {"plan 2\n" + strings.Repeat("x", 5000), "after line 1"},
-		"a flag":              {"plan 2\nfault 1 partition shape=isolate clients=maybe", `"maybe" is neither yes nor no`},
+		"a flag":              {"plan 2\nfault 1 partition shape=isolate clients=maybe", `"maybe" is none of yes, no`},
 		"an aim":              {"plan 2\nfault 1 crash who=boss", `"boss" is none of leader, follower, any, nor a node such as n1`},
 	} {
 		t.Run(name, func(t *testing.T) {

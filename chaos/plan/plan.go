@@ -144,15 +144,21 @@ func (p Plan) Admits(k fault.Kind) bool {
 	return k.Possible(p.Cluster()) && (k.On == 0 || slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.On != 0 }))
 }
 
-// WorkersOf returns the workers of one client process, in the plan's order.
-func (p Plan) WorkersOf(client string) []Worker {
-	var workers []Worker
+// Actions returns the actions of type A in the steps of all workers, in the plan's order.
+func Actions[A Action](p Plan) (all []A) {
 	for _, w := range p.Workers {
-		if w.Client == client {
-			workers = append(workers, w)
+		for _, s := range w.Steps {
+			if a, is := s.Do.(A); is {
+				all = append(all, a)
+			}
 		}
 	}
-	return workers
+	return all
+}
+
+// WorkersOf returns the workers of one client process, in the plan's order.
+func (p Plan) WorkersOf(client string) []Worker {
+	return slices.DeleteFunc(slices.Clone(p.Workers), func(w Worker) bool { return w.Client != client })
 }
 
 // Clock returns the initial clocks of a process. They are exact if the plan does not list the
@@ -235,24 +241,20 @@ func (p Plan) Validate() error {
 			problems = append(problems, fmt.Errorf("%w: %s: %w", ErrInvalid, d.line(), err))
 		}
 	}
-	refuseTwice := func(what, name string, seen map[string]bool) {
+	seen := map[string]bool{}
+	refuseTwice := func(name string) {
 		if seen[name] {
-			problems = append(problems, fmt.Errorf("%w: %s %s stands in it twice", ErrInvalid, what, name))
+			problems = append(problems, fmt.Errorf("%w: %s stands in it twice", ErrInvalid, name))
 		}
 		seen[name] = true
 	}
-	clocks, namespaces, workers, faults := map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
-	for _, c := range p.Clocks {
-		refuseTwice("clock", c.Name, clocks)
-	}
-	for _, t := range p.Namespaces {
-		refuseTwice("namespace", t.Path, namespaces)
-	}
 	for _, w := range p.Workers {
-		refuseTwice("worker", w.FullName(), workers)
+		refuseTwice("worker " + w.FullName())
 	}
-	for _, f := range p.Faults {
-		refuseTwice("fault", strconv.Itoa(f.ID), faults)
+	for _, d := range p.decisions() {
+		if d.of == inClocks || d.of == inNamespaces || d.of == inFaults {
+			refuseTwice(d.head)
+		}
 	}
 	return errors.Join(problems...)
 }

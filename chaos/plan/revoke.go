@@ -9,9 +9,6 @@ type Revoke struct {
 	Now bool
 }
 
-// Name implements Action.
-func (*Revoke) Name() string { return "revoke" }
-
 func (a *Revoke) fields() []field.Field {
 	return []field.Field{path("path", &a.Path, "/a"), field.Yes("now", &a.Now)}
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,15 +77,6 @@ func (d Deadlocks) resolve() bool { return d >= detect && d <= woundWait }
 // mostPriority is the highest priority of a request.
 const mostPriority = 1000
 
-// String returns the switch's name in a plan.
-func (s Switch) String() string { return field.NameOf(s, switches) }
-
-// String returns the policy's name.
-func (q Queue) String() string { return field.NameOf(q, queues) }
-
-// String returns the policy's name.
-func (d Deadlocks) String() string { return field.NameOf(d, schemes) }
-
 func (t *Namespace) fields() []field.Field {
 	return append([]field.Field{field.OneOf("hierarchy", &t.Hierarchy, switches, AsItIs)}, t.Waiting.fields()...)
 }
@@ -97,9 +89,6 @@ func (o *Waiting) fields() []field.Field {
 		field.Count("seed", &o.Seed, 1, 1<<31-1, 0),
 	}
 }
-
-// Name implements Action.
-func (*SetRules) Name() string { return "rules" }
 
 func (a *SetRules) fields() []field.Field {
 	return append([]field.Field{path("path", &a.Path, "/a"), field.OneOf("hierarchy", &a.Hierarchy, switches, AsItIs)}, a.Waiting.fields()...)
@@ -136,21 +125,9 @@ func (p Plan) Resolves(path string) bool {
 			others = t.Waiting.Deadlocks
 		}
 	}
-	if own == 0 {
-		own = others
-	}
-	if !own.resolve() {
-		return false
-	}
-	for _, w := range p.Workers {
-		for _, s := range w.Steps {
-			a, is := s.Do.(*SetRules)
-			if is && (Namespace{Path: a.Path}).rules(path) && a.Waiting.Deadlocks != 0 && !a.Waiting.Deadlocks.resolve() {
-				return false
-			}
-		}
-	}
-	return true
+	return cmp.Or(own, others).resolve() && !slices.ContainsFunc(Actions[*SetRules](p), func(a *SetRules) bool {
+		return (Namespace{Path: a.Path}).rules(path) && a.Waiting.Deadlocks != 0 && !a.Waiting.Deadlocks.resolve()
+	})
 }
 
 // hierarchies returns all hierarchy settings that apply to path.
@@ -160,11 +137,9 @@ func (p Plan) hierarchies(path string) (all []Switch) {
 			all = append(all, t.Hierarchy)
 		}
 	}
-	for _, w := range p.Workers {
-		for _, s := range w.Steps {
-			if a, is := s.Do.(*SetRules); is && (Namespace{Path: a.Path}).rules(path) {
-				all = append(all, a.Hierarchy)
-			}
+	for _, a := range Actions[*SetRules](p) {
+		if (Namespace{Path: a.Path}).rules(path) {
+			all = append(all, a.Hierarchy)
 		}
 	}
 	return all

@@ -3,6 +3,7 @@ package plan
 import (
 	"time"
 
+	"lockstep/chaos/fault"
 	"lockstep/chaos/field"
 )
 
@@ -125,4 +126,21 @@ func (s Settings) LeaseTimeout() time.Duration { return percentOf(s.HeartbeatTim
 
 func percentOf(d time.Duration, percent int) time.Duration {
 	return d * time.Duration(percent) / 100
+}
+
+// Can returns the capabilities of a simulated world with a network of this depth: all, except those of the other depth.
+func (d NetworkDepth) Can() fault.Capabilities {
+	if d == Datagrams {
+		return fault.EverythingCan &^ (fault.CanResetStreams | fault.CanDelayBulk)
+	}
+	return fault.EverythingCan &^ fault.CanMangle
+}
+
+// Link returns the quality of a link that a fault makes worse than the settings.
+func (s Settings) Link(worse fault.LinkQuality) fault.LinkQuality {
+	worse.Latency, worse.Jitter, worse.Loss = worse.Latency+s.Latency, worse.Jitter+s.Jitter, worse.Loss+s.Loss
+	if worse.Bandwidth == 0 || s.Bandwidth > 0 && s.Bandwidth < worse.Bandwidth {
+		worse.Bandwidth = s.Bandwidth
+	}
+	return worse
 }

@@ -12,9 +12,7 @@ import (
 // DefaultSettings returns a cluster of three nodes with production settings on a local network.
 func DefaultSettings() Settings {
 	var s Settings
-	for _, f := range s.fields() {
-		f.Reset()
-	}
+	reset(s.fields())
 	return s
 }
 

@@ -39,9 +39,6 @@ type LockRequest struct {
 // mostAtOnce bounds the locks of one request.
 const mostAtOnce = 8
 
-// Name implements Action.
-func (*AcquireAll) Name() string { return "acquire-all" }
-
 func (a *AcquireAll) fields() []field.Field {
 	return []field.Field{
 		{Name: "locks", Value: requested{&a.Locks}},
@@ -94,11 +91,7 @@ func (s Step) Acquires() []Acquire {
 
 // AtOnce reports whether any worker requests several locks at once. Such a request queues at all of
 // its locks, and blocks the requests behind it at each while it waits for another.
-func (p Plan) AtOnce() bool {
-	return slices.ContainsFunc(p.Workers, func(w Worker) bool {
-		return slices.ContainsFunc(w.Steps, func(s Step) bool { _, is := s.Do.(*AcquireAll); return is })
-	})
-}
+func (p Plan) AtOnce() bool { return len(Actions[*AcquireAll](p)) > 0 }
 
 // String returns the path, followed by the mode or permits unless the lock is exclusive, such as
 // /a, /b:shared, /c:2of5.
@@ -135,7 +128,7 @@ func parseLockRequest(s string) (LockRequest, error) {
 	return w, nil
 }
 
-// wants is a value that lists locks.
+// requested is a value that lists locks.
 type requested struct{ at *[]LockRequest }
 
 // usualLocks returns the default where the text names no locks.
@@ -183,9 +176,8 @@ func (v requested) Check() error {
 	return nil
 }
 
-func (v requested) Silent() bool          { return slices.Equal(*v.at, usualLocks()) }
-func (v requested) Reset()                { *v.at = usualLocks() }
-func (v requested) Take(from field.Value) { *v.at = slices.Clone(*from.(requested).at) }
+func (v requested) Silent() bool { return slices.Equal(*v.at, usualLocks()) }
+func (v requested) Reset()       { *v.at = usualLocks() }
 
 // Simpler returns shorter lists first, then lists of plainer locks.
 func (v requested) Simpler() (texts []string) {

@@ -11,9 +11,6 @@ type Steal struct {
 	Node string
 }
 
-// Name implements Action.
-func (*Steal) Name() string { return "steal" }
-
 func (a *Steal) fields() []field.Field {
 	return []field.Field{
 		field.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("from"),

@@ -2,6 +2,8 @@ package plan
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,8 +23,6 @@ type Step struct {
 
 // Action is what a step does. The set of actions is closed, with one struct for each.
 type Action interface {
-	// Name returns the action's name in the text of plans.
-	Name() string
 	fields() []field.Field
 }
 
@@ -177,72 +177,30 @@ type Idle struct{}
 // to.
 type AskStatus struct{ Node string }
 
-// Name implements Action.
-func (*OpenSession) Name() string { return "open" }
-
-// Name implements Action.
-func (*Acquire) Name() string { return "acquire" }
-
-// Name implements Action.
-func (*Burst) Name() string { return "burst" }
-
-// Name implements Action.
-func (*Write) Name() string { return "write" }
-
-// Name implements Action.
-func (*Read) Name() string { return "read" }
-
-// Name implements Action.
-func (*Release) Name() string { return "release" }
-
-// Name implements Action.
-func (*Validate) Name() string { return "validate" }
-
-// Name implements Action.
-func (*List) Name() string { return "list" }
-
-// Name implements Action.
-func (*Watch) Name() string { return "watch" }
-
-// Name implements Action.
-func (*Unwatch) Name() string { return "unwatch" }
-
-// Name implements Action.
-func (*TakeOver) Name() string { return "take-over" }
-
-// Name implements Action.
-func (*Leave) Name() string { return "leave" }
-
-// Name implements Action.
-func (*EndSession) Name() string { return "end-session" }
-
-// Name implements Action.
-func (*Idle) Name() string { return "idle" }
-
-// Name implements Action.
-func (*AskStatus) Name() string { return "status" }
-
-// newActions create each action with its default values.
-var newActions = []func() Action{
-	func() Action { return new(OpenSession) },
-	func() Action { return new(Acquire) },
-	func() Action { return new(Burst) },
-	func() Action { return new(Release) },
-	func() Action { return new(Validate) },
-	func() Action { return new(List) },
-	func() Action { return new(Watch) },
-	func() Action { return new(Unwatch) },
-	func() Action { return new(TakeOver) },
-	func() Action { return new(Leave) },
-	func() Action { return new(EndSession) },
-	func() Action { return new(Idle) },
-	func() Action { return new(AskStatus) },
-	func() Action { return new(Write) },
-	func() Action { return new(Read) },
-	func() Action { return new(Revoke) },
-	func() Action { return new(SetRules) },
-	func() Action { return new(AcquireAll) },
-	func() Action { return new(Steal) },
+// actions has the name of each action in the text of plans.
+var actions = []struct {
+	name string
+	zero Action
+}{
+	{"open", new(OpenSession)},
+	{"acquire", new(Acquire)},
+	{"burst", new(Burst)},
+	{"release", new(Release)},
+	{"validate", new(Validate)},
+	{"list", new(List)},
+	{"watch", new(Watch)},
+	{"unwatch", new(Unwatch)},
+	{"take-over", new(TakeOver)},
+	{"leave", new(Leave)},
+	{"end-session", new(EndSession)},
+	{"idle", new(Idle)},
+	{"status", new(AskStatus)},
+	{"write", new(Write)},
+	{"read", new(Read)},
+	{"revoke", new(Revoke)},
+	{"rules", new(SetRules)},
+	{"acquire-all", new(AcquireAll)},
+	{"steal", new(Steal)},
 }
 
 // longest bounds every duration within a step or fault.
@@ -393,23 +351,32 @@ func checkNode(s string) error {
 	return nil
 }
 
+// usual gives an action its default values.
+func usual[A Action](a A) A {
+	reset(a.fields())
+	return a
+}
+
 // newAction returns a new action with default values, or nil if the name is unknown.
 func newAction(name string) Action {
-	for _, fresh := range newActions {
-		if a := fresh(); a.Name() == name {
-			for _, f := range a.fields() {
-				f.Reset()
-			}
-			return a
-		}
+	if i := slices.Index(actionNames(), name); i >= 0 {
+		return usual(cloneAction(actions[i].zero))
 	}
 	return nil
 }
 
-func actionNames() []string {
-	names := make([]string, len(newActions))
-	for i, fresh := range newActions {
-		names[i] = fresh().Name()
+func nameOf(a Action) string {
+	for _, one := range actions {
+		if reflect.TypeOf(one.zero) == reflect.TypeOf(a) {
+			return one.name
+		}
+	}
+	panic(fmt.Sprintf("plan: the action %T has no name", a))
+}
+
+func actionNames() (names []string) {
+	for _, a := range actions {
+		names = append(names, a.name)
 	}
 	return names
 }

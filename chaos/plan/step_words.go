@@ -98,15 +98,3 @@ var (
 
 // String returns the client's name of the mode.
 func (m Mode) String() string { return field.NameOf(m, becomes) }
-
-// String returns what happens to the value.
-func (w Writes) String() string { return field.NameOf(w, writes) }
-
-// String returns the name of the client's part.
-func (t Through) String() string { return field.NameOf(t, throughs) }
-
-// String returns the name of the end.
-func (e End) String() string { return field.NameOf(e, ends) }
-
-// String returns the subject's name.
-func (l Listing) String() string { return field.NameOf(l, listings) }

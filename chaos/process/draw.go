@@ -45,7 +45,7 @@ func Draw(seed uint64, duration time.Duration) plan.Plan {
 	}
 	for {
 		p := plan.Draw(seed, limits)
-		if p.Settings.Voters >= 3 && len(p.Clients()) > 1 && watches(p) {
+		if p.Settings.Voters >= 3 && len(p.Clients()) > 1 && len(plan.Actions[*plan.Watch](p)) > 0 {
 			return Fit(thinned(p))
 		}
 		seed = chance.Uint64() // the previous seed had too little to test here
@@ -80,14 +80,4 @@ func thinned(p plan.Plan) plan.Plan {
 		p.Faults = append(p.Faults, f)
 	}
 	return p
-}
-
-// watches reports whether any worker starts a watch.
-func watches(p plan.Plan) bool {
-	return slices.ContainsFunc(p.Workers, func(w plan.Worker) bool {
-		return slices.ContainsFunc(w.Steps, func(s plan.Step) bool {
-			_, is := s.Do.(*plan.Watch)
-			return is
-		})
-	})
 }

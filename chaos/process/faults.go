@@ -14,14 +14,10 @@ import (
 
 // quality combines the settings and a link's faults.
 func quality(s plan.Settings, worse fault.LinkQuality) relay.Quality {
-	q := relay.Quality{
-		Latency: s.Latency + worse.Latency, Jitter: s.Jitter + worse.Jitter, Loss: s.Loss + worse.Loss,
-		Duplicate: worse.Duplicate, Reorder: worse.Reorder, Bandwidth: s.Bandwidth,
+	q := s.Link(worse)
+	return relay.Quality{
+		Latency: q.Latency, Jitter: q.Jitter, Loss: q.Loss, Duplicate: q.Duplicate, Reorder: q.Reorder, Bandwidth: q.Bandwidth,
 	}
-	if worse.Bandwidth > 0 && (q.Bandwidth == 0 || worse.Bandwidth < q.Bandwidth) {
-		q.Bandwidth = worse.Bandwidth
-	}
-	return q
 }
 
 // Cut implements fault.Network.

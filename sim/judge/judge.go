@@ -18,7 +18,7 @@ import (
 
 // Options configure a run and its judgement.
 type Options struct {
-	// Plant lists the mutants to activate, Silent the oracles to switch off.
+	// Mutants lists the mutants to activate, Silent the oracles to switch off.
 	Mutants, Silent []string
 	// Steps bounds each search of an oracle; beyond it the search is undecided. 0 means
 	// oracle.DefaultSteps.
@@ -150,6 +150,7 @@ func (j *Judged) lacks(small bool) string {
 		healed = len(lines)
 	}
 	c, onlyCalls := countEvents(lines[:healed]), oracle.OnlyCalls(j.History)
+	acquires := plan.Actions[*plan.Acquire](j.Plan)
 	switch {
 	case len(lines) == 0:
 		return "the history is empty"
@@ -165,9 +166,9 @@ func (j *Judged) lacks(small bool) string {
 		return ""
 	case len(j.Plan.Workers) == 0 && (slices.Contains(idle, catalog.PORC) || slices.Contains(idle, catalog.WIT) && !onlyCalls):
 		return strings.Join(idle, ", ") + " had nothing to judge"
-	case c.Grants == 0 && acquires(j.Plan, func(*plan.Acquire) bool { return true }):
+	case c.Grants == 0 && len(acquires) > 0:
 		return "no lock was granted, though clients were to acquire some"
-	case c.Acts == 0 && acquires(j.Plan, func(a *plan.Acquire) bool { return a.Act > 0 }):
+	case c.Acts == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
 		return "no guarded resource was used, though clients were to use some"
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return "no fault happened, though some were planned"
@@ -180,18 +181,6 @@ func (j *Judged) whole() bool {
 	for _, l := range slices.Backward(j.History.Lines) {
 		if p, is := l.Event.(history.Phase); is {
 			return p.Name == history.PhaseEnd
-		}
-	}
-	return false
-}
-
-// acquires reports whether the plan has a worker with an acquire that satisfies such.
-func acquires(p plan.Plan, such func(a *plan.Acquire) bool) bool {
-	for _, w := range p.Workers {
-		for _, s := range w.Steps {
-			if a, is := s.Do.(*plan.Acquire); is && such(a) {
-				return true
-			}
 		}
 	}
 	return false

@@ -1,10 +1,10 @@
 package swarm
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
-	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 )
 
@@ -16,7 +16,7 @@ type Recipe struct {
 	Limits plan.Limits
 	// Full selects the seeds that are played at full depth: with QUIC over datagrams. nil selects none.
 	Full func(seed uint64) bool
-	// Plant lists the mutants to activate, Silent the oracles to switch off.
+	// Mutants lists the mutants to activate, Silent the oracles to switch off.
 	Mutants, Silent []string
 	// Steps bounds each search of an oracle. 0 means the default.
 	Steps int
@@ -38,22 +38,12 @@ func (r Recipe) limits(seed uint64) plan.Limits {
 // Draw draws the plan of a seed.
 func (r Recipe) Draw(seed uint64) plan.Plan {
 	limits := r.limits(seed)
-	if limits.Can == 0 {
-		limits.Can = capabilities(limits.Network)
-	}
+	limits.Can = cmp.Or(limits.Can, limits.Network.Can())
 	p := plan.Draw(seed, limits)
 	if r.Adjust != nil {
 		r.Adjust(&p)
 	}
 	return p
-}
-
-// capabilities returns the capabilities of a simulated world with a network of that depth.
-func capabilities(depth plan.NetworkDepth) fault.Capabilities {
-	if depth == plan.Datagrams {
-		return fault.EverythingCan &^ (fault.CanResetStreams | fault.CanDelayBulk)
-	}
-	return fault.EverythingCan &^ fault.CanMangle
 }
 
 // Command returns the command that replays a seed of the recipe.

@@ -118,16 +118,11 @@ func networkConfig(s plan.Settings) simnet.Config {
 
 // quality combines the link quality of the settings with a further degradation.
 func quality(s plan.Settings, worse fault.LinkQuality) simnet.Quality {
-	q := simnet.Quality{
-		Latency: s.Latency + worse.Latency, Jitter: s.Jitter + worse.Jitter, BulkLag: worse.BulkLag,
-		Loss: chance(s.Loss + worse.Loss), Stall: worse.LossStall,
-		Duplicate: chance(worse.Duplicate), Reorder: chance(worse.Reorder),
-		StreamReset: chance(worse.Reset), Bandwidth: int64(s.Bandwidth),
+	q := s.Link(worse)
+	return simnet.Quality{
+		Latency: q.Latency, Jitter: q.Jitter, BulkLag: q.BulkLag, Loss: chance(q.Loss), Stall: q.LossStall,
+		Duplicate: chance(q.Duplicate), Reorder: chance(q.Reorder), StreamReset: chance(q.Reset), Bandwidth: int64(q.Bandwidth),
 	}
-	if worse.Bandwidth > 0 && (q.Bandwidth == 0 || int64(worse.Bandwidth) < q.Bandwidth) {
-		q.Bandwidth = int64(worse.Bandwidth)
-	}
-	return q
 }
 
 func chance(millionths int) float64 { return min(float64(millionths)/million, 1) }

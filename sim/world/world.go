@@ -127,13 +127,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 
 // Capabilities implements fault.Target. A simulated world supports every fault, except that some
 // depend on the depth of its network.
-func (w *World) Capabilities() fault.Capabilities {
-	can := fault.EverythingCan
-	if w.plan.Settings.Network == plan.Datagrams {
-		return can &^ (fault.CanResetStreams | fault.CanDelayBulk)
-	}
-	return can &^ fault.CanMangle
-}
+func (w *World) Capabilities() fault.Capabilities { return w.plan.Settings.Network.Can() }
 
 // Now implements fault.Time.
 func (w *World) Now() time.Duration { return w.deps.Clock.Now() }
