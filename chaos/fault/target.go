@@ -57,19 +57,11 @@ type NodeState struct {
 	Running bool
 	// Paused means that the process is alive but frozen.
 	Paused bool
-	// Halted is the reason why the process ended itself, such as a failed store. It is empty if the
-	// process did not, or has been started since.
-	Halted string
 	// Member and Voter follow the latest configuration that the leader knows. Without a leader,
 	// they follow the latest one that any node knew when it last ran.
 	Member, Voter bool
-	// Role is "leader", "follower", "candidate", or empty if the node does not run.
-	Role string
-	// Term is the latest term in which the node is known to have been.
-	Term uint64
-	// Applied is the index that the node's engine has applied, and SnapshotIndex that of its newest
-	// snapshot, as far as known.
-	Applied, SnapshotIndex uint64
+	// Applied is the index that the node's engine has applied, as far as known.
+	Applied uint64
 	// TakesPart means that the other nodes have admitted the current process and remember it.
 	TakesPart bool
 }

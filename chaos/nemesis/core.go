@@ -60,6 +60,17 @@ func (n *Nemesis) core() (Core, error) {
 	return core, nil
 }
 
+// Unfinished returns the clients of the core that are not done, and whether any client runs.
+func (c Core) Unfinished(clients []fault.ClientState) (names []string, running bool) {
+	for _, one := range clients {
+		running = running || one.Running
+		if slices.Contains(c.Clients, one.Name) && !one.Done {
+			names = append(names, one.Name)
+		}
+	}
+	return names, running
+}
+
 // Behind returns the nodes of the core that have not applied the log up to last. It leaves out a
 // node that cannot talk to a leader outside the core which the rest of the core follows: that node
 // cannot catch up, and the service works without it. leader is empty if there is no leader; apart

@@ -13,8 +13,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Nemesis injects the faults of one plan into a target. Call Play, Heal and Keep in this order on
-// one goroutine.
+// Nemesis injects the faults of one plan into a target. Run calls Play, Heal and Keep, in this order.
 type Nemesis struct {
 	plan    plan.Plan
 	target  fault.Target

@@ -4,9 +4,9 @@ package process
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -157,12 +157,7 @@ func (t *testimony) disagree(format string, args ...any) {
 
 // finish parses the entries in order of their index.
 func (t *testimony) finish() error {
-	indices := make([]uint64, 0, len(t.entries))
-	for i := range t.entries {
-		indices = append(indices, i)
-	}
-	slices.SortFunc(indices, func(a, b uint64) int { return cmp.Compare(a, b) })
-	for _, i := range indices {
+	for _, i := range slices.Sorted(maps.Keys(t.entries)) {
 		e := t.entries[i]
 		l, err := history.ParseLine(e.line)
 		if err != nil {

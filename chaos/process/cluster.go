@@ -29,6 +29,7 @@ const clusterName = "chaos"
 // Cluster runs the processes of one run. Its exported methods implement fault.Target and are safe for
 // concurrent use, except End, the counterpart of New, which must be called from one goroutine.
 type Cluster struct {
+	unsupported
 	cfg      Config
 	plan     plan.Plan
 	planText string

@@ -12,7 +12,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Config describes a run. All fields except Plant are required.
+// Config describes a run. All fields except Mutants are required.
 type Config struct {
 	// Lockstepd is the path of a lockstepd built with probes.
 	Lockstepd string
@@ -22,7 +22,7 @@ type Config struct {
 	Dir string
 	// Limits are Lockstepd's limits of the replicated state.
 	Limits history.Limits
-	// Plant lists the mutants that the nodes run with.
+	// Mutants lists the mutants that the nodes run with.
 	Mutants []string
 	// Progress receives a line from time to time.
 	Progress io.Writer
@@ -40,7 +40,8 @@ func (c Config) validate() error {
 
 // Can lists the capabilities of this target. Clocks and disks are those of the machine, so only the
 // simulator makes them go wrong. The only supported membership change is a replacement. Transfers
-// and snapshots cannot be requested, and QUIC connections cannot be reset from outside.
+// and snapshots cannot be requested, QUIC connections cannot be reset from outside, and the processor
+// cannot be taken from a single thread.
 const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanCrash | fault.CanPause |
 	fault.CanExchange | fault.CanReplace | fault.CanIntrude | fault.CanCrashClients | fault.CanTell
 

@@ -3,7 +3,6 @@
 package process
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -106,12 +105,3 @@ func (w *Cluster) Intrude(s fault.Stranger) error {
 
 // Expel kills a stranger's process.
 func (w *Cluster) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }
-
-// Restore is not supported.
-func (w *Cluster) Restore(fault.Restoration) error { return fault.ErrUnsupported }
-
-// Govern is not supported.
-func (w *Cluster) Govern(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
-
-// Annex is not supported.
-func (w *Cluster) Annex(context.Context, string, string) error { return fault.ErrUnsupported }

@@ -3,9 +3,6 @@
 package process
 
 import (
-	"context"
-	"time"
-
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
 	"lockstep/chaos/process/agent"
@@ -46,9 +43,6 @@ func (w *Cluster) SetLink(from, to string, worse fault.LinkQuality) error {
 	}
 	return err
 }
-
-// ResetConnections is not supported.
-func (w *Cluster) ResetConnections(string, string) error { return fault.ErrUnsupported }
 
 // Crash implements fault.Processes.
 func (w *Cluster) Crash(name string, _ fault.Unsynced) error {
@@ -123,33 +117,3 @@ func (w *Cluster) Resume(name string) error {
 	m.resume()
 	return nil
 }
-
-// SetDisk is not supported.
-func (w *Cluster) SetDisk(string, fault.DiskQuality) error { return fault.ErrUnsupported }
-
-// Rot is not supported.
-func (w *Cluster) Rot(string) error { return fault.ErrUnsupported }
-
-// Preempt is not supported: the processor cannot be taken from a single thread.
-func (*Cluster) Preempt(string, fault.Preemption) error { return fault.ErrUnsupported }
-
-// SetRate is not supported.
-func (w *Cluster) SetRate(string, fault.Rate) error { return fault.ErrUnsupported }
-
-// JumpWall is not supported.
-func (w *Cluster) JumpWall(string, time.Duration) error { return fault.ErrUnsupported }
-
-// AddNonvoter is not supported.
-func (w *Cluster) AddNonvoter(context.Context, string) error { return fault.ErrUnsupported }
-
-// Promote is not supported.
-func (w *Cluster) Promote(context.Context, string) error { return fault.ErrUnsupported }
-
-// Remove is not supported.
-func (w *Cluster) Remove(context.Context, string) error { return fault.ErrUnsupported }
-
-// Transfer is not supported.
-func (w *Cluster) Transfer(context.Context, string) error { return fault.ErrUnsupported }
-
-// Snapshot is not supported.
-func (w *Cluster) Snapshot(context.Context, string) error { return fault.ErrUnsupported }

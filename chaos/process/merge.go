@@ -13,18 +13,9 @@ import (
 // equal, beginnings come before ends, so that the history states no order that did not exist. The
 // package documentation explains why this is sound.
 func merge(header history.Header, sources ...[]placed) *history.Log {
-	type one struct {
-		placed
-		edge edge
-	}
-	var all []one
-	for _, s := range sources {
-		for _, p := range s {
-			all = append(all, one{p, edgeOf(p.event)})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b one) int {
-		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.edge, b.edge))
+	all := slices.Concat(sources...)
+	slices.SortStableFunc(all, func(a, b placed) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(edgeOf(a.event), edgeOf(b.event)))
 	})
 	log := &history.Log{Lines: make([]history.Line, 0, len(all)+1)}
 	log.Lines = append(log.Lines, history.Line{Seq: 1, Event: header})

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"lockstep/chaos/fault"
+	"lockstep/internal/probe"
 	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
@@ -23,10 +24,9 @@ type node struct {
 	id      string
 	members []string
 
-	// Guarded by world.mu. halted is why the last process ended itself, last its last known status.
-	halted string
-	last   fault.NodeState
-	asked  asked
+	// Guarded by world.mu. last is the last known status.
+	last  fault.NodeState
+	asked asked
 	// told means that the current process has reported its cluster.
 	told bool
 }
@@ -34,9 +34,6 @@ type node struct {
 // appliedVariable names the file to which a lockstepd built with probes appends the entries it
 // applies.
 const appliedVariable = "LOCKSTEP_APPLIED"
-
-// mutantsVariable lists the mutants of such a lockstepd.
-const mutantsVariable = "LOCKSTEP_MUTANTS"
 
 // start starts a process with the contents of the disk; world.mu is held.
 func (n *node) start() error {
@@ -47,13 +44,13 @@ func (n *node) start() error {
 	}
 	defer log.Close()
 	n.incarnation++
-	n.halted, n.asked, n.told = "", asked{}, false
+	n.asked, n.told = asked{}, false
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.tell(n.name, history.ProcessStarted, "")
 	c, err := procgroup.Run(procgroup.Program{
 		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Errors: log, Line: func([]byte) {},
-		Env: []string{appliedVariable + "=" + applied, mutantsVariable + "=" + strings.Join(w.cfg.Mutants, ",")},
+		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
 	})
 	if err != nil {
 		return fmt.Errorf("process: start %s: %w", n.name, err)
@@ -106,10 +103,10 @@ func (n *node) ended(c *procgroup.Process) {
 		w.tell(n.name, history.ProcessStopped, "")
 		return
 	}
-	n.halted = n.lastWords(c.Code())
-	w.tell(n.name, history.ProcessHalted, n.halted)
+	why := n.lastWords(c.Code())
+	w.tell(n.name, history.ProcessHalted, why)
 	if !haltCode(c.Code()) {
-		w.unexpected = append(w.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", n.name, c.Code(), n.halted))
+		w.unexpected = append(w.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", n.name, c.Code(), why))
 	}
 }
 

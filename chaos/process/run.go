@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"sync"
 	"time"
 
 	"lockstep/chaos/nemesis"
@@ -26,27 +26,11 @@ const (
 	stopWithin = 15 * time.Second
 )
 
-// ErrNoBeginning means that the cluster elected no leader before the first fault.
-var ErrNoBeginning = errors.New("process: no leader at the beginning")
-
 // RunResult is the result of a run.
 type RunResult struct {
+	nemesis.Outcome
 	// History is the history of the whole run.
 	History *history.Log
-	// Faults counts how often each kind fired. Core is the part that was healed at the end.
-	Faults []nemesis.Tally
-	Core   nemesis.Core
-	// Unfinished lists core clients that did not finish in time, Behind core nodes that had not
-	// caught up. Both are liveness failures.
-	Unfinished, Behind []string
-	// Left is what remains in the last leader's state although no client runs. This is also a
-	// liveness failure.
-	Left history.Left
-	// Settled is the time from the healing until everything had finished, Took the duration of the
-	// run.
-	Settled, Took time.Duration
-	// Entries is the last index of the log.
-	Entries uint64
 	// Compared counts comparisons of what different node processes applied at the same index.
 	// Disagreements lists the unequal ones.
 	Compared      uint64
@@ -59,16 +43,15 @@ type RunResult struct {
 // the end. An error means that the run itself is broken; the history then ends early.
 func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
 	looking, enough := context.WithCancel(context.WithoutCancel(ctx))
-	looked := make(chan struct{})
-	go func() {
-		defer close(looked)
-		w.look(looking)
-	}()
-	r := RunResult{}
-	err := w.play(ctx, &r)
+	var asking sync.WaitGroup
+	for _, n := range w.nodes {
+		asking.Go(func() { w.look(looking, n) })
+	}
+	o, err := w.play(ctx)
+	r := RunResult{Outcome: o}
 	enough()
-	<-looked
-	r.Took = w.Now()
+	asking.Wait()
+	r.Virtual = w.Now()
 	w.stopAll()
 	w.End()
 	w.mu.Lock()
@@ -77,39 +60,14 @@ func (w *Cluster) Run(ctx context.Context) (RunResult, error) {
 	return r, errors.Join(err, w.isBroken(), w.write(&r))
 }
 
-func (w *Cluster) play(ctx context.Context, r *RunResult) error {
+func (w *Cluster) play(ctx context.Context) (nemesis.Outcome, error) {
 	if err := w.begin(ctx); err != nil {
-		return err
+		return nemesis.Outcome{}, err
 	}
-	n := nemesis.New(w.plan, w, w.own)
-	w.phase(history.Phase{Name: history.PhaseSafety, GrantWithin: w.plan.Settings.GrantWithin})
 	telling, enough := context.WithCancel(ctx)
 	defer enough()
 	w.beside.Go(func() { w.tellProgress(telling) })
-	if err := n.Play(ctx); err != nil {
-		return err
-	}
-	core, err := n.Heal(ctx)
-	r.Core, r.Faults = core, n.Tallies()
-	if err != nil {
-		return err
-	}
-	w.phase(history.Phase{Name: history.PhaseHealed, Nodes: core.Nodes, Clients: core.Clients})
-	w.heal()
-	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), core)
-	healed := w.Now()
-	keeping, stop := context.WithCancel(ctx)
-	kept := make(chan error, 1)
-	go func() { kept <- n.Keep(keeping, core) }()
-	err = w.settle(ctx, core, w.plan.Settings.LiveWithin, r)
-	stop()
-	r.Settled = w.Now() - healed
-	if err := errors.Join(err, <-kept); err != nil {
-		return err
-	}
-	w.phase(history.Phase{Name: history.PhaseSettled, Nodes: r.Behind, Clients: r.Unfinished, Left: r.Left})
-	w.phase(history.Phase{Name: history.PhaseEnd})
-	return nil
+	return nemesis.New(w.plan, w, w.own).Run(ctx, w.settle)
 }
 
 // begin starts the cluster and its clients.
@@ -121,7 +79,7 @@ func (w *Cluster) begin(ctx context.Context) error {
 	}
 	for looks := beginWithin / settleLook; w.Leader() == ""; looks-- {
 		if looks == 0 || w.surprised() {
-			return ErrNoBeginning
+			return nemesis.ErrNoBeginning
 		}
 		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {
 			return err
@@ -143,24 +101,19 @@ func (w *Cluster) surprised() bool {
 	return len(w.unexpected) > 0
 }
 
-// heal tells all client processes that the safety phase is over.
-func (w *Cluster) heal() {
+// settle waits until the core's clients have finished, its nodes are equal, and the leftovers of
+// other clients have been cleared, or until LiveWithin has passed. It counts checks, not seconds, so
+// that a busy machine does not look like a liveness failure.
+func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 	w.mu.Lock()
-	defer w.mu.Unlock()
 	w.healed = true
 	for _, c := range w.clients {
 		c.send(agent.Told{Healed: true})
 	}
-}
-
-// settle waits until the core's clients have finished, its nodes are equal, and the leftovers of
-// other clients have been cleared, or until patience has passed. It counts checks, not seconds, so
-// that a busy machine does not look like a liveness failure.
-func (w *Cluster) settle(ctx context.Context, core nemesis.Core, patience time.Duration, r *RunResult) error {
-	for looks := patience / settleLook; ; looks-- {
-		w.lookAtEnd(core, r)
-		quiet := len(r.Unfinished) == 0 && len(r.Behind) == 0 && r.Left == (history.Left{})
-		if quiet || looks <= 0 {
+	w.mu.Unlock()
+	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), o.Core)
+	for looks := w.plan.Settings.LiveWithin / settleLook; ; looks-- {
+		if w.lookAtEnd(o); o.Quiet() || looks <= 0 {
 			return nil
 		}
 		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {
@@ -170,22 +123,15 @@ func (w *Cluster) settle(ctx context.Context, core nemesis.Core, patience time.D
 }
 
 // lookAtEnd records what has not finished.
-func (w *Cluster) lookAtEnd(core nemesis.Core, r *RunResult) {
-	r.Unfinished, r.Behind = nil, nil
-	r.Left = history.Left{}
-	running := false
-	for _, c := range w.Clients() {
-		running = running || c.Running
-		if slices.Contains(core.Clients, c.Name) && !c.Done {
-			r.Unfinished = append(r.Unfinished, c.Name)
-		}
-	}
+func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
+	unfinished, running := r.Core.Unfinished(w.Clients())
+	r.Unfinished, r.Left = unfinished, history.Left{}
 	nodes := w.Nodes()
 	var last uint64
 	for _, n := range nodes {
 		last = max(last, n.Applied)
 	}
-	r.Behind = core.Behind(nodes, last, w.Leader(), w.relay.Apart)
+	r.Behind = r.Core.Behind(nodes, last, w.Leader(), w.relay.Apart)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	leader := w.leader()
@@ -200,8 +146,6 @@ func (w *Cluster) lookAtEnd(core nemesis.Core, r *RunResult) {
 		r.Left = history.Left{Sessions: s.GetSessions(), Locks: s.GetLocks() - s.GetValues(), Waiters: s.GetWaiters()}
 	}
 }
-
-func (w *Cluster) phase(p history.Phase) { w.own.Record(p) }
 
 // tellProgress reports the run's progress from time to time.
 func (w *Cluster) tellProgress(ctx context.Context) {
@@ -261,25 +205,11 @@ func (w *Cluster) write(r *RunResult) error {
 	for _, s := range w.sessions {
 		sources = append(sources, s.told())
 	}
-	r.History = merge(w.header(), sources...)
+	r.History = merge(nemesis.Header(w.plan, history.TargetProcess, w.cfg.Limits, w.cfg.Mutants), sources...)
 	for _, l := range r.History.Lines {
 		if e, is := l.Event.(history.Entry); is {
 			r.Entries = max(r.Entries, e.Index)
 		}
 	}
 	return nil
-}
-
-// header returns the first line of the history, which describes the run.
-func (w *Cluster) header() history.Header {
-	h := history.Header{
-		Version: history.Version, Seed: w.plan.Seed, Target: history.TargetProcess, Plan: w.planText,
-		Clients: w.plan.Clients(), RatePercent: 1, Tick: time.Second,
-		RequestTimeout: w.plan.Settings.RequestTimeout,
-		SettleWithin:   w.plan.Settings.LiveWithin, Limits: w.cfg.Limits, Mutants: w.cfg.Mutants,
-	}
-	for _, n := range w.nodes {
-		h.Nodes = append(h.Nodes, n.name)
-	}
-	return h
 }

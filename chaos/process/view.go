@@ -6,7 +6,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
@@ -34,16 +33,10 @@ const (
 	mostStatus = 1 << 20
 )
 
-// look polls the status of all nodes until ctx ends.
-func (w *Cluster) look(ctx context.Context) {
-	var asking sync.WaitGroup
-	defer asking.Wait()
-	for _, n := range w.nodes {
-		asking.Go(func() {
-			for w.Wait(ctx, w.Now()+askEvery) == nil {
-				w.ask(ctx, n)
-			}
-		})
+// look polls the status of a node until ctx ends.
+func (w *Cluster) look(ctx context.Context, n *node) {
+	for w.Wait(ctx, w.Now()+askEvery) == nil {
+		w.ask(ctx, n)
 	}
 }
 
@@ -60,7 +53,6 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 	defer w.mu.Unlock()
 	if err == nil && n.child == c {
 		n.asked = asked{status, w.Now()}
-		n.last.Term, n.last.SnapshotIndex = status.GetTerm(), status.GetSnapshotIndex()
 		n.last.Applied = status.GetPosition().GetIndex()
 		n.last.TakesPart = status.GetClusterId() != "" && status.GetWaits() == ""
 		if id := status.GetClusterId(); !n.told && id != "" && status.GetLeader() != nil {
@@ -121,11 +113,7 @@ func (w *Cluster) Nodes() []fault.NodeState {
 	defer w.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(w.nodes))
 	for _, n := range w.nodes {
-		n.last.Halted, n.last.Running, n.last.Paused = n.halted, n.child != nil, n.paused
-		n.last.Role = ""
-		if n.child != nil && !n.paused {
-			n.last.Role = n.asked.status.GetRole()
-		}
+		n.last.Running, n.last.Paused = n.child != nil, n.paused
 		states = append(states, n.last)
 	}
 	return states

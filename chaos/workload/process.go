@@ -283,3 +283,12 @@ func (p *process) pause(ctx context.Context, d time.Duration) bool {
 		return false
 	}
 }
+
+// ClientConfig returns the configuration of the clients of a run.
+func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) client.Config {
+	cfg := client.DefaultConfig(endpoints...)
+	cfg.Cluster, cfg.Agent, cfg.Connections = cluster, agent, s.Connections
+	cfg.DialTimeout, cfg.RequestTimeout, cfg.SilenceTimeout = s.DialTimeout, s.RequestTimeout, s.SilenceTimeout
+	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
+	return cfg
+}

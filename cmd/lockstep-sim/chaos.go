@@ -137,7 +137,8 @@ func (r *realRun) run(cmd *cobra.Command) error {
 	fmt.Fprintf(out, "seed %d: %d nodes, %d client processes with %d workers, %d faults in %v\n",
 		r.seed, len(p.Settings.Nodes()), len(p.Clients()), len(p.Workers), len(p.Faults), p.Settings.Duration)
 	j, err := r.play(cmd.Context(), p, process.Config{
-		Lockstepd: daemon, Agent: []string{self, "agent"}, Dir: dir, Limits: limitsOf(engine.DefaultLimits()), Mutants: r.mutants, Progress: out,
+		Lockstepd: daemon, Agent: []string{self, "agent"}, Dir: dir, Limits: world.HistoryLimits(engine.DefaultLimits()),
+		Mutants: r.mutants, Progress: out,
 	})
 	if err != nil {
 		return err
@@ -172,34 +173,18 @@ func (r *realRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*j
 	if played.History == nil {
 		return nil, err
 	}
-	known := program.RunResult{World: world.RunResult{
-		Faults: played.Faults, Core: played.Core, Unfinished: played.Unfinished, Behind: played.Behind,
-		Left:    played.Left,
-		Settled: played.Settled, Virtual: played.Took, Entries: played.Entries,
-	}}
+	known := program.RunResult{World: played.Outcome}
 	known.Inside = inside.Report{Checks: map[string]uint64{catalog.HASH: played.Compared}}
 	for _, says := range played.Disagreements {
 		known.Inside.Findings = append(known.Inside.Findings, history.Finding{Oracle: catalog.HASH, Says: says})
 	}
-	if err := errors.Join(err, unexpected(played.Unexpected)); err != nil {
+	if len(played.Unexpected) > 0 {
+		err = errors.Join(err, errors.New(strings.Join(played.Unexpected, "; ")))
+	}
+	if err != nil {
 		known.Broken = err.Error()
 	}
 	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, SmallIsFine: r.plan != ""}), nil
-}
-
-func unexpected(ends []string) error {
-	if len(ends) == 0 {
-		return nil
-	}
-	return errors.New(strings.Join(ends, "; "))
-}
-
-func limitsOf(l engine.Limits) history.Limits {
-	return history.Limits{
-		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
-		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
-		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes,
-	}
 }
 
 // writeReal prints which faults fired and what the oracles found.

@@ -8,8 +8,8 @@ import (
 	"runtime"
 	"time"
 
+	"lockstep/chaos/nemesis"
 	"lockstep/internal/probe"
-	"lockstep/sim/world"
 )
 
 // errEndless means that the run exceeded the latest time at which its plan could have ended.
@@ -17,7 +17,7 @@ var errEndless = errors.New("program: the run does not come to its end")
 
 // runner plays a plan.
 type runner interface {
-	Run(ctx context.Context) (world.RunResult, error)
+	Run(ctx context.Context) (nemesis.Outcome, error)
 }
 
 // play plays a world to its end, or until latest. Without a limit a run might never end, because
@@ -26,7 +26,7 @@ type runner interface {
 // lock.
 func play(w runner, latest time.Duration, log io.Writer) RunResult {
 	type ending struct {
-		world.RunResult
+		nemesis.Outcome
 		err error
 	}
 	ended := make(chan ending, 1)
@@ -43,7 +43,7 @@ func play(w runner, latest time.Duration, log io.Writer) RunResult {
 		e.err = fmt.Errorf("%w: after %v of virtual time it should long have been over; run it with --log to see who waits for what", errEndless, latest)
 		tellStacks(log)
 	}
-	r := RunResult{World: e.RunResult, Marks: probe.Coverage()}
+	r := RunResult{World: e.Outcome, Marks: probe.Coverage()}
 	if e.err != nil {
 		r.Broken = e.err.Error()
 	}

@@ -10,13 +10,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/sim/world"
+	"lockstep/chaos/nemesis"
 )
 
 // worldOf is a world whose Run is the function.
-type worldOf func(ctx context.Context) (world.RunResult, error)
+type worldOf func(ctx context.Context) (nemesis.Outcome, error)
 
-func (f worldOf) Run(ctx context.Context) (world.RunResult, error) { return f(ctx) }
+func (f worldOf) Run(ctx context.Context) (nemesis.Outcome, error) { return f(ctx) }
 
 // play ends a world in which the player waits for ever while other goroutines continue.
 func TestRunThatNeverEndsIsEnded(t *testing.T) {
@@ -25,9 +25,9 @@ func TestRunThatNeverEndsIsEnded(t *testing.T) {
 		defer close(over)
 		began := time.Now() //nolint:forbidigo // the bubble's
 		var log bytes.Buffer
-		r := play(worldOf(func(context.Context) (world.RunResult, error) {
+		r := play(worldOf(func(context.Context) (nemesis.Outcome, error) {
 			<-over
-			return world.RunResult{}, nil
+			return nemesis.Outcome{}, nil
 		}), 7*time.Minute, &log)
 		assert.Contains(t, r.Broken, "the run does not come to its end: after 7m0s of virtual time")
 		assert.Equal(t, 7*time.Minute, time.Since(began)) //nolint:forbidigo // the bubble's
@@ -38,10 +38,10 @@ func TestRunThatNeverEndsIsEnded(t *testing.T) {
 func TestRunThatEndsSaysHow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		r := play(worldOf(func(context.Context) (world.RunResult, error) { return world.RunResult{Entries: 7}, nil }), time.Minute, &log)
+		r := play(worldOf(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{Entries: 7}, nil }), time.Minute, &log)
 		assert.Equal(t, uint64(7), r.World.Entries)
 		assert.Empty(t, r.Broken)
-		r = play(worldOf(func(context.Context) (world.RunResult, error) { return world.RunResult{}, errors.New("no leader") }), time.Minute, &log)
+		r = play(worldOf(func(context.Context) (nemesis.Outcome, error) { return nemesis.Outcome{}, errors.New("no leader") }), time.Minute, &log)
 		assert.Equal(t, "no leader", r.Broken)
 		assert.Empty(t, log.String())
 	})

@@ -1,9 +1,9 @@
 package program
 
 import (
+	"lockstep/chaos/nemesis"
 	"lockstep/internal/probe"
 	"lockstep/sim/inside"
-	"lockstep/sim/world"
 )
 
 // ResultWord begins the last line of the program's output, which contains its RunResult.
@@ -11,7 +11,7 @@ const ResultWord = "result"
 
 // RunResult is what a run reports apart from its history.
 type RunResult struct {
-	World  world.RunResult `json:"world"`
+	World  nemesis.Outcome `json:"world"`
 	Inside inside.Report   `json:"inside"`
 	Marks  []probe.Count   `json:"marks,omitempty"`
 	// Broken is the reason why the run itself broke. It is not an oracle's verdict.

@@ -39,8 +39,7 @@ const maxOrders = 64
 var errStopped = errors.New("world: the process was told to stop")
 
 func (w *World) newClient(name, principal string, number uint64) (*process, error) {
-	c := &process{machine: w.newMachine(name), number: number}
-	c.principal = principal
+	c := &process{machine: w.newMachine(name), number: number, principal: principal}
 	return c, w.join(name, simnet.AsClient(principal), c.clocks)
 }
 
@@ -57,15 +56,10 @@ func (w *World) StartClient(name string, resume bool) error {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c.gate, c.cancel, c.done = g, cancel, false
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
-	c.begins()
+	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
 	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation), Resume: resume}
 	go c.run(ctx, g, w.net.hosts[name].enter(), cfg, c.orders)
 	return nil
-}
-
-// begins records that a process has started.
-func (c *process) begins() {
-	c.world.deps.Record.Record(history.Process{Name: c.name, Fate: history.ProcessStarted, Principal: c.principal})
 }
 
 // run executes one client process.
@@ -79,7 +73,7 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 		Clocks:    c.clocks.Clocks(g),
 		Rand:      random.New(w.plan.Seed, random.ForClients, c.number<<16+2*uint64(cfg.Incarnation)),
 		Record:    w.deps.Record,
-		NextOp:    w.nextOp,
+		NextOp:    func() uint64 { return w.ops.Add(1) },
 		Board:     &w.board,
 		Resources: w.resources,
 		Orders:    orders,
@@ -156,11 +150,4 @@ func (c *process) deliver() {
 		}
 	}
 	c.undelivered = nil
-}
-
-func (w *World) nextOp() uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.ops++
-	return w.ops
 }

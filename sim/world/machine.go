@@ -13,8 +13,6 @@ type machine struct {
 	name   string
 	world  *World
 	clocks *clock.Process
-	// planned is the clock rate from the plan.
-	planned fault.Rate
 
 	// Guarded by world.mu. gate belongs to the current process, and is nil without one.
 	gate      *gate.Gate
@@ -25,10 +23,7 @@ type machine struct {
 
 func (w *World) newMachine(name string) machine {
 	c := w.plan.Clock(name)
-	return machine{
-		name: name, world: w, planned: c.Rate,
-		clocks: clock.NewProcess(w.deps.Clock, million+int64(c.Rate), c.Wall),
-	}
+	return machine{name: name, world: w, clocks: clock.NewProcess(w.deps.Clock, million+int64(c.Rate), c.Wall)}
 }
 
 // pause pauses the process, if one runs. The caller holds world.mu.

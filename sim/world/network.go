@@ -86,32 +86,23 @@ func (w *World) join(name string, who simnet.Identity, clocks *clock.Process) er
 }
 
 // Cut implements fault.Network.
-func (w *World) Cut(from, to string) error {
-	if err := w.know(from, to); err != nil {
-		return err
-	}
-	w.net.faults.Cut(from, to)
-	w.noteCut(way{from, to}, true)
-	return nil
-}
+func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, w.net.faults.Cut) }
 
 // Join implements fault.Network.
-func (w *World) Join(from, to string) error {
-	if err := w.know(from, to); err != nil {
-		return err
-	}
-	w.net.faults.Join(from, to)
-	w.noteCut(way{from, to}, false)
-	return nil
-}
+func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, w.net.faults.Join) }
 
 // way is one direction of a link.
 type way struct{ from, to string }
 
-func (w *World) noteCut(one way, cut bool) {
+func (w *World) setCut(one way, cut bool, apply func(from, to string)) error {
+	if err := w.know(one.from, one.to); err != nil {
+		return err
+	}
+	apply(one.from, one.to)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cuts[one] = cut
+	return nil
 }
 
 // apart reports whether two machines cannot communicate.

@@ -58,8 +58,6 @@ type node struct {
 	// leader that the entry is committed.
 	takesPart bool
 	left      history.Left
-	// halted is the reason why the last process halted itself.
-	halted string
 	// last is the last observed state of the node.
 	last fault.NodeState
 }
@@ -76,7 +74,7 @@ func (w *World) newNode(name string, number uint64) (*node, error) {
 // start starts a process on the current disk contents. The caller holds world.mu.
 func (n *node) start() {
 	g := gate.New()
-	n.gate, n.halted, n.stopping = g, "", false
+	n.gate, n.stopping = g, false
 	n.applied, n.takesPart, n.left = 0, false, history.Left{}
 	n.incarnation++
 	ctx, stop := context.WithCancelCause(context.Background())
@@ -86,8 +84,7 @@ func (n *node) start() {
 		n.foreign = false
 		n.world.nemesis.Happened(fault.EventOtherDisk, "")
 	}
-	incarnation := n.incarnation
-	go n.run(ctx, g, n.world.net.hosts[n.name].enter(), incarnation)
+	go n.run(ctx, g, n.world.net.hosts[n.name].enter(), n.incarnation)
 }
 
 // run executes one process.
@@ -98,7 +95,7 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 		return
 	}
 	halt := func(reason string) {
-		n.halt(g, reason)
+		n.exit(g, history.ProcessHalted, reason)
 		runtime.Goexit()
 	}
 	logger := slog.New(g.Handler(w.deps.Logger.Handler())).With("node", n.name)
@@ -125,7 +122,7 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 	case err != nil && cause == nil:
 		halt("the node ended: " + err.Error())
 	default:
-		n.stopped(g)
+		n.exit(g, history.ProcessStopped, "")
 	}
 }
 
@@ -134,7 +131,7 @@ func (n *node) build(g *gate.Gate, net transport.Network, stores raftwire.Stores
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.Members = n.id, w.addresses(n.members)
 	seen := &applied{node: n, gate: g}
-	process, err := nodes.New(cfg, nodes.Deps{
+	return nodes.New(cfg, nodes.Deps{
 		Network: g.Network(net, w.delays.here),
 		Stores:  seen.stores(stores),
 		Clocks:  n.clocks.Clocks(g),
@@ -145,10 +142,6 @@ func (n *node) build(g *gate.Gate, net transport.Network, stores raftwire.Stores
 		Audit:   n.openAudit(g),
 		Bug:     func(what string) { panic("a node could not answer a request: " + what) },
 	})
-	if err != nil {
-		return nil, err
-	}
-	return process, nil
 }
 
 // installed makes process the node's current one, unless it has crashed in the meantime.
@@ -167,29 +160,14 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 	return true
 }
 
-// halt ends a process that must not continue.
-func (n *node) halt(g *gate.Gate, reason string) {
-	w := n.world
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n.gate != g {
-		return
+// exit ends a process that has halted or shut down cleanly, unless it has crashed in the meantime.
+func (n *node) exit(g *gate.Gate, fate history.ProcessFate, reason string) {
+	n.world.mu.Lock()
+	defer n.world.mu.Unlock()
+	if n.gate == g {
+		n.world.tell(n.name, fate, reason)
+		n.end(disk.CrashKeeps)
 	}
-	n.halted = reason
-	w.tell(n.name, history.ProcessHalted, reason)
-	n.end(disk.CrashKeeps)
-}
-
-// stopped records that the process has shut down cleanly.
-func (n *node) stopped(g *gate.Gate) {
-	w := n.world
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n.gate != g {
-		return
-	}
-	w.tell(n.name, history.ProcessStopped, "")
-	n.end(disk.CrashKeeps)
 }
 
 // end closes the gates and stops the goroutines behind them. The caller holds world.mu.
@@ -200,7 +178,7 @@ func (n *node) end(unsynced disk.Crash) {
 	n.disk.Crash()
 	stop := n.stop
 	n.process, n.life, n.stop = nil, nil, nil
-	n.last.Running, n.last.Paused, n.last.Role = false, false, ""
+	n.last.Running, n.last.Paused = false, false
 	// This ends goroutines that wait only for a context, not for anything outside the process.
 	go stop(nodes.ErrAtOnce)
 }

@@ -102,7 +102,7 @@ func (w *World) Govern(ctx context.Context, list fault.AccessList) error {
 		return err
 	}
 	err = workload.Govern(ctx, c, list)
-	op := w.nextOp()
+	op := w.ops.Add(1)
 	record(history.Call{Op: op, Client: name, Worker: name + "/w1", Operation: history.OpClose})
 	leave()
 	record(history.Return{Op: op, Outcome: history.OutcomeOK})

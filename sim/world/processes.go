@@ -1,7 +1,6 @@
 package world
 
 import (
-	"fmt"
 	"time"
 
 	"lockstep/chaos/fault"
@@ -30,27 +29,17 @@ func (w *World) Crash(name string, unsynced fault.Unsynced) error {
 	}
 	w.tell(name, history.ProcessCrashed, "")
 	if n, err := w.node(name); err == nil {
-		n.end(crashOf(unsynced))
-		return nil
+		n.end(crashes[unsynced])
 	}
-	c, err := w.client(name)
-	if err != nil {
-		return err
+	if c, err := w.client(name); err == nil {
+		c.end()
 	}
-	c.end()
 	return nil
 }
 
-func crashOf(u fault.Unsynced) disk.Crash {
-	switch u {
-	case fault.UnsyncedLost:
-		return disk.CrashLoses
-	case fault.UnsyncedTorn:
-		return disk.CrashTears
-	case fault.UnsyncedKept:
-		return disk.CrashKeeps
-	}
-	panic(fmt.Sprintf("world: no such crash: %d", u))
+// crashes maps what a fault does to unsynced writes to the disk's word for it.
+var crashes = map[fault.Unsynced]disk.Crash{
+	fault.UnsyncedKept: disk.CrashKeeps, fault.UnsyncedLost: disk.CrashLoses, fault.UnsyncedTorn: disk.CrashTears,
 }
 
 // Start implements fault.Processes. It starts a node on its current disk contents.
@@ -125,7 +114,7 @@ func (w *World) Preempt(node string, p fault.Preemption) error {
 	return err
 }
 
-// SetRate implements fault.Clocks. The rate is added to the one that the plan gives the process.
+// SetRate implements fault.Clocks.
 func (w *World) SetRate(name string, rate fault.Rate) error {
 	m, err := w.machine(name)
 	if err == nil {
@@ -171,11 +160,4 @@ func (w *World) Rot(name string) error {
 		n.disk.Rot(disk.PartAny)
 	}
 	return err
-}
-
-// End crashes every running process at the end of the run.
-func (w *World) End() {
-	for _, name := range w.hosts() {
-		_ = w.Crash(name, fault.UnsyncedKept) // every name is known
-	}
 }

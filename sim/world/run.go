@@ -2,8 +2,6 @@ package world
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"time"
 
 	"lockstep/chaos/nemesis"
@@ -20,29 +18,6 @@ const (
 	spare = time.Minute
 )
 
-// ErrNoBeginning means that the cluster elected no leader before the first fault.
-var ErrNoBeginning = errors.New("world: no leader at the beginning")
-
-// RunResult is the outcome of a run, apart from its history.
-type RunResult struct {
-	// Faults counts the injected faults by kind. Core lists the nodes and clients that were healed
-	// in the end.
-	Faults []nemesis.Tally `json:"faults,omitempty"`
-	Core   nemesis.Core    `json:"core"`
-	// Unfinished lists core clients that did not finish in time, and Behind core nodes that did not
-	// catch up. Both violate liveness.
-	Unfinished []string `json:"unfinished,omitempty"`
-	Behind     []string `json:"behind,omitempty"`
-	// Left lists what remains in the last leader's state although no client runs any more. It
-	// violates liveness, too.
-	Left history.Left `json:"left,omitzero"`
-	// Settled is the time from healing until everything had finished.
-	Settled time.Duration `json:"settled_ns"`
-	// Virtual is the virtual time that passed. Entries is the last index of the log.
-	Virtual time.Duration `json:"virtual_ns"`
-	Entries uint64        `json:"entries"`
-}
-
 // Latest is the latest time at which Run can return: every wait in it is bounded.
 func (w *World) Latest() time.Duration {
 	s := w.plan.Settings
@@ -51,39 +26,13 @@ func (w *World) Latest() time.Duration {
 
 // Run plays the whole plan: a start without faults, the safety phase, the healing of a core, and
 // the end. An error means that the run itself is broken.
-func (w *World) Run(ctx context.Context) (RunResult, error) {
-	var r RunResult
+func (w *World) Run(ctx context.Context) (nemesis.Outcome, error) {
 	if err := w.begin(ctx); err != nil {
-		return r, err
+		return nemesis.Outcome{}, err
 	}
-	n := w.nemesis
-	w.phase(history.Phase{Name: history.PhaseSafety, GrantWithin: w.plan.Settings.GrantWithin})
-	if err := n.Play(ctx); err != nil {
-		return r, err
-	}
-	core, err := n.Heal(ctx)
-	r.Core, r.Faults = core, n.Tallies()
-	if err != nil {
-		return r, err
-	}
-	w.phase(history.Phase{Name: history.PhaseHealed, Nodes: core.Nodes, Clients: core.Clients})
-	close(w.healed)
-	healed := w.Now()
-	keeping, enough := context.WithCancel(ctx)
-	kept := make(chan error, 1)
-	go func() { kept <- n.Keep(keeping, core) }()
-	if err := w.settle(ctx, core, healed+w.plan.Settings.LiveWithin, &r); err != nil {
-		enough()
-		return r, err
-	}
-	r.Settled = w.Now() - healed
-	enough()
-	<-kept
-	w.tellHowFar()
-	w.phase(history.Phase{Name: history.PhaseSettled, Nodes: r.Behind, Clients: r.Unfinished, Left: r.Left})
-	w.phase(history.Phase{Name: history.PhaseEnd})
-	r.Virtual, r.Entries = w.Now(), w.lastEntry()
-	return r, nil
+	o, err := w.nemesis.Run(ctx, w.settle)
+	o.Virtual, o.Entries = w.Now(), w.lastEntry()
+	return o, err
 }
 
 // begin starts the cluster and its clients.
@@ -97,7 +46,7 @@ func (w *World) begin(ctx context.Context) error {
 	}
 	for w.Leader() == "" {
 		if w.Now() > beginWithin {
-			return ErrNoBeginning
+			return nemesis.ErrNoBeginning
 		}
 		if err := w.Wait(ctx, w.Now()+look); err != nil {
 			return err
@@ -131,13 +80,14 @@ func (w *World) adds(ctx context.Context, name string) error {
 }
 
 // settle waits until the core's clients have finished, its nodes are equal, and the remains of
-// other clients have been cleared. It gives up at the time patience.
-func (w *World) settle(ctx context.Context, core nemesis.Core, patience time.Duration, r *RunResult) error {
-	for {
-		r.Unfinished, r.Behind = w.unfinished(core), core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart)
-		r.Left = w.left()
-		quiet := len(r.Unfinished) == 0 && len(r.Behind) == 0 && r.Left == (history.Left{})
-		if quiet || w.Now() >= patience {
+// other clients have been cleared. It gives up after LiveWithin.
+func (w *World) settle(ctx context.Context, o *nemesis.Outcome) error {
+	close(w.healed)
+	for patience := w.Now() + w.plan.Settings.LiveWithin; ; {
+		unfinished, running := o.Core.Unfinished(w.Clients())
+		o.Unfinished, o.Behind, o.Left = unfinished, o.Core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart), w.left(running)
+		if o.Quiet() || w.Now() >= patience {
+			w.tellHowFar()
 			return nil
 		}
 		if err := w.Wait(ctx, min(w.Now()+look, patience)); err != nil {
@@ -146,26 +96,11 @@ func (w *World) settle(ctx context.Context, core nemesis.Core, patience time.Dur
 	}
 }
 
-func (w *World) unfinished(core nemesis.Core) []string {
-	var names []string
-	for _, c := range w.Clients() {
-		if slices.Contains(core.Clients, c.Name) && !c.Done {
-			names = append(names, c.Name)
-		}
-	}
-	return names
-}
-
 // left returns what remains in the leader's state after all clients have stopped. It returns
 // nothing while a client runs, because that client's session is still alive.
-func (w *World) left() history.Left {
-	for _, c := range w.Clients() {
-		if c.Running {
-			return history.Left{}
-		}
-	}
+func (w *World) left(running bool) history.Left {
 	n, err := w.node(w.Leader())
-	if err != nil {
+	if running || err != nil {
 		return history.Left{}
 	}
 	w.mu.Lock()
@@ -182,8 +117,6 @@ func (w *World) tellHowFar() {
 	}
 }
 
-func (w *World) phase(p history.Phase) { w.deps.Record.Record(p) }
-
 func (w *World) lastEntry() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -192,18 +125,9 @@ func (w *World) lastEntry() uint64 {
 
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, enabled []string) history.Header {
-	s := p.Settings
-	h := history.Header{
-		Version: history.Version, Seed: p.Seed, Target: history.TargetSim, Plan: p.String(),
-		Clients: p.Clients(), RatePercent: 1, DriftPercent: float64(p.Drift()) / million * 100, Tick: time.Second,
-		RequestTimeout: p.Settings.RequestTimeout,
-		SettleWithin:   s.LiveWithin, Limits: historyLimits(limits(s)), Mutants: enabled,
+	target := history.TargetSim
+	if p.Settings.Network == plan.Datagrams {
+		target = history.TargetSimFull
 	}
-	if s.Network == plan.Datagrams {
-		h.Target = history.TargetSimFull
-	}
-	for _, n := range s.Nodes() {
-		h.Nodes = append(h.Nodes, n.Name)
-	}
-	return h
+	return nemesis.Header(p, target, HistoryLimits(limits(p.Settings)), enabled)
 }

@@ -5,6 +5,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
+	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
@@ -43,7 +44,8 @@ func limits(s plan.Settings) engine.Limits {
 	}
 }
 
-func historyLimits(l engine.Limits) history.Limits {
+// HistoryLimits returns the limits of an engine as a history has them.
+func HistoryLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
@@ -73,17 +75,6 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	return cfg
 }
 
-// founders returns the voters of the first configuration.
-func (w *World) founders() []string {
-	var voters []string
-	for _, n := range w.plan.Settings.Nodes() {
-		if n.Role == plan.Voter {
-			voters = append(voters, n.Name)
-		}
-	}
-	return voters
-}
-
 // addresses maps nodes to their addresses.
 func (w *World) addresses(nodes []string) map[string]string {
 	at := make(map[string]string, len(nodes))
@@ -101,12 +92,7 @@ func (w *World) clientConfig() client.Config {
 			endpoints = append(endpoints, w.address(n.Name))
 		}
 	}
-	cfg := client.DefaultConfig(endpoints...)
-	cfg.Cluster, cfg.Agent = clusterName, "sim"
-	cfg.Connections = s.Connections
-	cfg.DialTimeout, cfg.RequestTimeout, cfg.SilenceTimeout = s.DialTimeout, s.RequestTimeout, s.SilenceTimeout
-	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
-	return cfg
+	return workload.ClientConfig(s, clusterName, "sim", endpoints)
 }
 
 func networkConfig(s plan.Settings) simnet.Config {

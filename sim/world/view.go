@@ -53,19 +53,16 @@ func (w *World) Clients() []fault.ClientState {
 
 // look updates n.last, if the node can answer. The caller holds world.mu.
 func (n *node) look() {
-	n.last.Name, n.last.Halted = n.name, n.halted
+	n.last.Name = n.name
 	n.last.Running, n.last.TakesPart = n.gate != nil, n.gate != nil && n.takesPart
 	n.last.Paused = n.gate != nil && n.gate.Paused()
-	n.last.Role = ""
 	if n.process == nil || n.last.Paused || n.stranger {
 		return
 	}
 	raft, leading := n.process.Glance()
-	n.last.Role, n.last.Term = raft.State.String(), raft.Term
 	if raft.Term > 0 { // Raft has started
 		n.world.deps.Inside.InTerm(n.name, raft.Term)
 	}
-	n.last.SnapshotIndex = raft.SnapshotIndex
 	n.last.Applied = n.applied
 	// The newest leader knows the current members. Before there is a leader, every node does. A
 	// removed node may not have learned of its removal.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -48,6 +49,8 @@ type World struct {
 	nemesis   *nemesis.Nemesis
 	// healed is closed at the end of the safety phase.
 	healed chan struct{}
+	// ops counts the operations of all clients.
+	ops atomic.Uint64
 
 	// mu guards the fields below and the machines. It may be acquired while a replica's lock is
 	// held, but not the other way round. With or without mu, the world never waits for a lock that
@@ -67,8 +70,6 @@ type World struct {
 	// backup is the disk with the state from which the last epoch began, and saved when that state was saved.
 	backup disk.Contents
 	saved  time.Time
-	// ops counts the operations of all clients.
-	ops uint64
 	// newest is the latest term for which a leader's configuration was seen.
 	newest uint64
 	// entries is the highest recorded log index, and level that of the engine there.
@@ -102,7 +103,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		names = append(names, n.Name)
 		if n.Role == plan.Voter {
 			w.configuration[n.Name] = true
-			made.members = w.founders()
+			made.members = p.Cluster().Voters
 		}
 	}
 	deps.Inside.Know(names)

@@ -12,7 +12,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -90,7 +89,7 @@ func readLine(in *bufio.Reader, v any) error {
 
 // listen reads messages from the run. The process ends when the input does.
 func (a *agent) listen(lines *bufio.Reader, stop context.CancelCauseFunc) {
-	var once sync.Once
+	healed := a.begin.Healed
 	for {
 		var t Told
 		if err := readLine(lines, &t); err != nil {
@@ -104,12 +103,9 @@ func (a *agent) listen(lines *bufio.Reader, stop context.CancelCauseFunc) {
 			case a.orders <- *t.Order:
 			default:
 			}
-		case t.Healed:
-			once.Do(func() {
-				if !a.begin.Healed {
-					close(a.healed)
-				}
-			})
+		case t.Healed && !healed:
+			healed = true
+			close(a.healed)
 		case t.Stop:
 			stop(errStopped)
 		}
@@ -128,7 +124,8 @@ func (a *agent) work(ctx context.Context) error {
 		Plan: a.plan, Client: a.begin.Client, Incarnation: a.begin.Incarnation, Resume: a.begin.Resume,
 	}, workload.Deps{
 		Open: func(ctx context.Context) (*client.Client, error) {
-			return client.New(ctx, a.config(), client.Deps{
+			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
+			return client.New(ctx, cfg, client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
 				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.begin.now),
 			})
@@ -153,14 +150,4 @@ func (a *agent) work(ctx context.Context) error {
 	}
 	a.pen.say(Say{Done: true})
 	return nil
-}
-
-func (a *agent) config() client.Config {
-	s := a.plan.Settings
-	cfg := client.DefaultConfig(slices.Sorted(maps.Values(a.begin.Nodes))...)
-	cfg.Cluster, cfg.Agent = a.begin.Cluster, "chaos"
-	cfg.Connections = s.Connections
-	cfg.DialTimeout, cfg.RequestTimeout, cfg.SilenceTimeout = s.DialTimeout, s.RequestTimeout, s.SilenceTimeout
-	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
-	return cfg
 }

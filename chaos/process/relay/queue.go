@@ -1,7 +1,8 @@
 package relay
 
 import (
-	"container/heap"
+	"slices"
+	"sort"
 	"sync"
 	"time"
 
@@ -17,14 +18,13 @@ type queue struct {
 	poke  chan struct{}
 	stop  chan struct{}
 
-	mu      sync.Mutex
-	waiting waiting
-	last    uint64
+	mu sync.Mutex
+	// waiting is ordered by time.
+	waiting []packet
 }
 
 type packet struct {
 	due     time.Time
-	order   uint64
 	deliver func()
 }
 
@@ -39,9 +39,8 @@ func (q *queue) put(due time.Time, deliver func()) {
 	if len(q.waiting) >= mostWaiting {
 		return
 	}
-	q.last++
-	heap.Push(&q.waiting, packet{due, q.last, deliver})
-	if q.waiting[0].order == q.last {
+	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].due.After(due) })
+	if q.waiting = slices.Insert(q.waiting, i, packet{due, deliver}); i == 0 {
 		select {
 		case q.poke <- struct{}{}:
 		default:
@@ -78,30 +77,11 @@ func (q *queue) deliverDue(long time.Duration) time.Duration {
 			q.mu.Unlock()
 			return min(left, long)
 		}
-		p := heap.Pop(&q.waiting).(packet)
+		p := q.waiting[0]
+		q.waiting = q.waiting[1:]
 		q.mu.Unlock()
 		p.deliver()
 	}
 }
 
 func (q *queue) close() { close(q.stop) }
-
-// waiting implements heap.Interface.
-type waiting []packet
-
-func (w waiting) Len() int { return len(w) }
-func (w waiting) Less(i, j int) bool {
-	if !w[i].due.Equal(w[j].due) {
-		return w[i].due.Before(w[j].due)
-	}
-	return w[i].order < w[j].order
-}
-func (w waiting) Swap(i, j int) { w[i], w[j] = w[j], w[i] }
-func (w *waiting) Push(x any)   { *w = append(*w, x.(packet)) }
-func (w *waiting) Pop() any {
-	last := len(*w) - 1
-	p := (*w)[last]
-	(*w)[last] = packet{}
-	*w = (*w)[:last]
-	return p
-}

@@ -1,0 +1,79 @@
+package nemesis
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"lockstep/chaos/plan"
+	"lockstep/linearizability/history"
+)
+
+// ErrNoBeginning means that the cluster elected no leader before the first fault.
+var ErrNoBeginning = errors.New("nemesis: no leader at the beginning")
+
+// Outcome is the result of a run, apart from its history.
+type Outcome struct {
+	// Faults counts the injected faults by kind. Core lists the nodes and clients that were healed
+	// in the end.
+	Faults []Tally `json:"faults,omitempty"`
+	Core   Core    `json:"core"`
+	// Unfinished lists core clients that did not finish in time, and Behind core nodes that did not
+	// catch up. Both violate liveness.
+	Unfinished []string `json:"unfinished,omitempty"`
+	Behind     []string `json:"behind,omitempty"`
+	// Left lists what remains in the last leader's state although no client runs any more. It
+	// violates liveness, too.
+	Left history.Left `json:"left,omitzero"`
+	// Settled is the time from healing until everything had finished.
+	Settled time.Duration `json:"settled_ns"`
+	// Virtual is the true time that passed, and Entries the last index of the log. The target sets them.
+	Virtual time.Duration `json:"virtual_ns"`
+	Entries uint64        `json:"entries"`
+}
+
+// Quiet reports whether everything has finished.
+func (o Outcome) Quiet() bool {
+	return len(o.Unfinished) == 0 && len(o.Behind) == 0 && o.Left == history.Left{}
+}
+
+// Run plays the plan on a cluster that has begun: the safety phase, the healing of a core, and the end. It calls settle
+// after the healing. That tells the clients, waits for the core, and sets Unfinished, Behind and Left. An error means
+// that the run itself is broken.
+func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome) error) (o Outcome, err error) {
+	n.record.Record(history.Phase{Name: history.PhaseSafety, GrantWithin: n.plan.Settings.GrantWithin})
+	if err := n.Play(ctx); err != nil {
+		return o, err
+	}
+	o.Core, err = n.Heal(ctx)
+	if o.Faults = n.Tallies(); err != nil {
+		return o, err
+	}
+	n.record.Record(history.Phase{Name: history.PhaseHealed, Nodes: o.Core.Nodes, Clients: o.Core.Clients})
+	core, healed := o.Core, n.target.Now()
+	keeping, enough := context.WithCancel(ctx)
+	kept := make(chan error, 1)
+	go func() { kept <- n.Keep(keeping, core) }()
+	err = settle(ctx, &o)
+	o.Settled = n.target.Now() - healed
+	enough()
+	if err := errors.Join(err, <-kept); err != nil {
+		return o, err
+	}
+	n.record.Record(history.Phase{Name: history.PhaseSettled, Nodes: o.Behind, Clients: o.Unfinished, Left: o.Left})
+	n.record.Record(history.Phase{Name: history.PhaseEnd})
+	return o, nil
+}
+
+// Header returns the first line of the history, which describes the run.
+func Header(p plan.Plan, target string, limits history.Limits, mutants []string) history.Header {
+	h := history.Header{
+		Version: history.Version, Seed: p.Seed, Target: target, Plan: p.String(), Clients: p.Clients(),
+		RatePercent: 1, DriftPercent: float64(p.Drift()) / 1e6 * 100, Tick: time.Second,
+		RequestTimeout: p.Settings.RequestTimeout, SettleWithin: p.Settings.LiveWithin, Limits: limits, Mutants: mutants,
+	}
+	for _, n := range p.Settings.Nodes() {
+		h.Nodes = append(h.Nodes, n.Name)
+	}
+	return h
+}

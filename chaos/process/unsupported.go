@@ -1,0 +1,28 @@
+//go:build unix
+
+package process
+
+import (
+	"context"
+	"time"
+
+	"lockstep/chaos/fault"
+)
+
+// unsupported has the methods of fault.Target that real processes lack. Can says why.
+type unsupported struct{}
+
+func (unsupported) AddNonvoter(context.Context, string) error      { return fault.ErrUnsupported }
+func (unsupported) Annex(context.Context, string, string) error    { return fault.ErrUnsupported }
+func (unsupported) Govern(context.Context, fault.AccessList) error { return fault.ErrUnsupported }
+func (unsupported) JumpWall(string, time.Duration) error           { return fault.ErrUnsupported }
+func (unsupported) Preempt(string, fault.Preemption) error         { return fault.ErrUnsupported }
+func (unsupported) Promote(context.Context, string) error          { return fault.ErrUnsupported }
+func (unsupported) Remove(context.Context, string) error           { return fault.ErrUnsupported }
+func (unsupported) ResetConnections(string, string) error          { return fault.ErrUnsupported }
+func (unsupported) Restore(fault.Restoration) error                { return fault.ErrUnsupported }
+func (unsupported) Rot(string) error                               { return fault.ErrUnsupported }
+func (unsupported) SetDisk(string, fault.DiskQuality) error        { return fault.ErrUnsupported }
+func (unsupported) SetRate(string, fault.Rate) error               { return fault.ErrUnsupported }
+func (unsupported) Snapshot(context.Context, string) error         { return fault.ErrUnsupported }
+func (unsupported) Transfer(context.Context, string) error         { return fault.ErrUnsupported }
