@@ -4,7 +4,6 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/client"
 	"lockstep/internal/traffic"
 	"lockstep/linearizability/history"
 )
@@ -55,23 +54,11 @@ func (o *Observer) Acknowledged(a traffic.Acknowledgement) {
 // SessionChanged records a change in the client's view of its session.
 func (o *Observer) SessionChanged(c traffic.SessionChange) {
 	e := history.Session{
-		Client: o.process, Session: c.Session, Incarnation: c.Incarnation, State: stateOf(client.State(c.State)),
+		Client: o.process, Session: c.Session, Incarnation: c.Incarnation, State: history.SessionState(c.State),
 		TTL: c.TTL, Grace: c.Grace,
 	}
 	if c.Cause != nil {
 		e.Cause = c.Cause.Error()
 	}
 	o.record.Record(e)
-}
-
-func stateOf(s client.State) history.SessionState {
-	switch s {
-	case client.StateAlive:
-		return history.SessionAlive
-	case client.StateJeopardy:
-		return history.SessionJeopardy
-	case client.StateExpired:
-		return history.SessionExpired
-	}
-	return 0
 }

@@ -6,13 +6,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"sync"
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/process/agent"
-	"lockstep/client"
 	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
 )
@@ -231,22 +229,14 @@ func (s *session) hear(say agent.Say) {
 // of the decision.
 func (s *session) decide(id uint64, e history.Act) {
 	w := s.client.world
-	accepted, err := w.resources.Write(context.Background(), e.To(), client.Token(e.Token), client.Token(e.Floor), func() {
-		e.Accepted = true
-		s.note(id, e)
+	write := w.resources.Act(func(e history.Event) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.acts[id] = &act{placed: placed{w.Now(), e}}
 	})
-	if err == nil && !accepted {
-		s.note(id, e)
+	if err := write(context.Background(), e, nil); err != nil {
+		w.broke(fmt.Errorf("process: the guarded resource does not decide: %w", err))
 	}
-	if err != nil {
-		w.broke(errors.Join(errors.New("process: the guarded resource does not decide"), err))
-	}
-}
-
-func (s *session) note(id uint64, e history.Act) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.acts[id] = &act{placed: placed{s.client.world.Now(), e}}
 }
 
 // told returns all events that the process reported.

@@ -34,17 +34,10 @@ type lockRequest struct {
 }
 
 func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockRequest {
-	v := lockRequest{Acquire: a, session: session, mode: client.ModeExclusive, wait: a.Wait}
-	if v.mode = modeOf(a.Mode); a.Permits > 0 {
-		v.mode = client.ModePermit
-	}
-	switch v.mode {
-	case client.ModeExclusive:
-	case client.ModeShared:
-		v.options = append(v.options, client.WithMode(client.ModeShared))
-	case client.ModePermit:
-		v.options = append(v.options, client.WithPermits(uint32(a.Permits), v.of()))
-	case client.ModeIntentShared, client.ModeIntentExclusive, client.ModeSharedIntentExclusive:
+	v := lockRequest{Acquire: a, session: session, mode: client.Mode(a.Mode), wait: a.Wait}
+	if a.Permits > 0 {
+		v.mode, v.options = client.ModePermit, append(v.options, client.WithPermits(uint32(a.Permits), v.of()))
+	} else if v.mode != client.ModeExclusive {
 		v.options = append(v.options, client.WithMode(v.mode))
 	}
 	if a.Hold > 0 {
@@ -66,24 +59,6 @@ func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockReque
 		v.wait = boundedWait
 	}
 	return v
-}
-
-// modeOf converts a mode to the client's type; 0 means none.
-func modeOf(m plan.Mode) client.Mode {
-	switch m {
-	case plan.Exclusive:
-		return client.ModeExclusive
-	case plan.Shared:
-		return client.ModeShared
-	case plan.IntentShared:
-		return client.ModeIntentShared
-	case plan.IntentExclusive:
-		return client.ModeIntentExclusive
-	case plan.SharedIntentExclusive:
-		return client.ModeSharedIntentExclusive
-	case plan.NoMode:
-	}
-	return 0
 }
 
 // of returns the number of permits of a counting lock, or 0 if the lock has modes.
@@ -229,7 +204,7 @@ func (w *worker) hold(ctx context.Context, v lockRequest, h *holding) {
 	held := h.grant.Context()
 	until := w.mono.Now().Add(v.Keep)
 	halfway := w.mono.Now().Add(v.Keep / 2)
-	middle := !v.Validate && modeOf(v.Become) == 0 && v.Writes == plan.WritesNothing
+	middle := !v.Validate && v.Become == plan.NoMode && v.Writes == plan.WritesNothing
 	for w.act(ctx, h, true) {
 		left := until.Sub(w.mono.Now())
 		if !middle && (left <= v.Keep/2 || v.Act == 0) {
@@ -241,24 +216,23 @@ func (w *worker) hold(ctx context.Context, v lockRequest, h *holding) {
 		if left <= 0 {
 			return
 		}
-		if v.Act > 0 {
-			left = min(left, v.Act)
-			if last := w.lastMoment(h); last > 0 {
-				left = min(left, last)
-			}
-		}
-		if !w.keep(ctx, held, left) {
+		if !w.keep(ctx, held, w.nextAct(v, h, left)) {
 			w.validities.ask(h)
 			return
 		}
 	}
 }
 
-// lastMoment returns the delay until one more write just before validity ends. That write reveals a
+// nextAct returns the delay until the next write, at most left. One write comes just before validity ends: it reveals a
 // service whose view of the validity is wrong.
-func (w *worker) lastMoment(h *holding) time.Duration {
-	_, _, left := w.validities.sample(h.grant)
-	return left - 2*sharp
+func (w *worker) nextAct(v lockRequest, h *holding, left time.Duration) time.Duration {
+	if v.Act == 0 {
+		return left
+	}
+	if _, _, valid := w.validities.sample(h.grant); valid > 2*sharp {
+		left = min(left, valid-2*sharp)
+	}
+	return min(left, v.Act)
 }
 
 // inTheMiddle runs what the step asks for halfway through the hold.
@@ -269,8 +243,8 @@ func (w *worker) inTheMiddle(ctx context.Context, v lockRequest, h *holding) {
 	if v.Writes != plan.WritesNothing {
 		w.writeAsHolder(ctx, v, h)
 	}
-	if to := modeOf(v.Become); to != 0 {
-		w.convert(ctx, v, h, to)
+	if v.Become != plan.NoMode {
+		w.convert(ctx, v, h, client.Mode(v.Become))
 		w.act(ctx, h, true)
 	}
 }
@@ -304,19 +278,7 @@ func (w *worker) convert(ctx context.Context, v lockRequest, h *holding, to clie
 
 // keep waits for d, or until validity or the safety phase ends.
 func (w *worker) keep(ctx, held context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return true
-	}
-	timer := w.mono.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.Chan():
-		return true
-	case <-held.Done():
-	case <-w.deps.Healed:
-	case <-ctx.Done():
-	}
-	return false
+	return w.wait(ctx, d, held.Done(), w.deps.Healed)
 }
 
 // endOf ends the acquisitions of one step as the step says.

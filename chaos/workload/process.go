@@ -47,9 +47,9 @@ type Deps struct {
 	Record history.Recorder
 	// NextOp returns the next operation number of the whole run.
 	NextOp func() uint64
-	// Board and Resources are shared by all processes.
-	Board     Board
-	Resources Resources
+	// Board and the resources to which Act writes are shared by all processes.
+	Board Board
+	Act   Act
 	// Orders delivers orders from outside. Nothing may be sent while the process is paused.
 	Orders <-chan fault.Order
 	// Healed is closed when the safety phase is over.
@@ -75,7 +75,7 @@ var ErrMissing = errors.New("workload: something is missing")
 
 func (d Deps) complete() bool {
 	return d.Open != nil && d.Network != nil && d.Address != nil && d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Record != nil &&
-		d.NextOp != nil && d.Board != nil && d.Resources != nil && d.Orders != nil && d.Healed != nil && d.Crash != nil
+		d.NextOp != nil && d.Board != nil && d.Act != nil && d.Orders != nil && d.Healed != nil && d.Crash != nil
 }
 
 // Run runs the steps of one client process. It returns nil when all workers are done: after the
@@ -86,7 +86,7 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 	if !deps.complete() || len(workers) == 0 {
 		return ErrMissing
 	}
-	p := &process{cfg: cfg, deps: deps, mono: deps.Clocks.Mono, record: deps.Record}
+	p := &process{cfg: cfg, deps: deps, mono: deps.Clocks.Mono, record: deps.Record, ended: map[client.SessionID]bool{}}
 	p.backdating, _ = deps.Record.(Backdating)
 	if err := p.open(ctx); err != nil {
 		return err
@@ -230,19 +230,34 @@ func (p *process) failed(op uint64, operation history.Operation, err error) {
 	p.returned(op, r)
 }
 
+// concluded records the end of an operation without a result, and reports whether it has succeeded.
+func (p *process) concluded(op uint64, operation history.Operation, err error) bool {
+	if err != nil {
+		p.failed(op, operation, err)
+		return false
+	}
+	p.returned(op, history.Return{Outcome: history.OutcomeOK})
+	return true
+}
+
 // sleep waits for d on the process's clock. It returns false if ctx ends earlier.
-func (p *process) sleep(ctx context.Context, d time.Duration) bool {
+func (p *process) sleep(ctx context.Context, d time.Duration) bool { return p.wait(ctx, d, nil, nil) }
+
+// wait waits for d on the process's clock. It returns false if ctx ends earlier, or one of the channels is closed.
+func (p *process) wait(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool {
 	if d <= 0 {
-		return ctx.Err() == nil
+		return true
 	}
 	timer := p.mono.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
 		return true
+	case <-one:
+	case <-other:
 	case <-ctx.Done():
-		return false
 	}
+	return false
 }
 
 // lately returns a random pause after n tries that achieved nothing, so that not all workers retry
@@ -266,22 +281,7 @@ func (p *process) healed() bool {
 
 // pause is sleep, but also ends with the safety phase. It returns false if that or ctx ended it.
 func (p *process) pause(ctx context.Context, d time.Duration) bool {
-	if p.healed() || ctx.Err() != nil {
-		return false
-	}
-	if d <= 0 {
-		return true
-	}
-	timer := p.mono.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.Chan():
-		return true
-	case <-p.deps.Healed:
-		return false
-	case <-ctx.Done():
-		return false
-	}
+	return !p.healed() && ctx.Err() == nil && p.wait(ctx, d, p.deps.Healed, nil)
 }
 
 // ClientConfig returns the configuration of the clients of a run.

@@ -11,7 +11,6 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/chaos/workload"
-	"lockstep/client"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes/group/replica"
@@ -97,19 +96,13 @@ type resources struct {
 	record *recorder
 }
 
-var _ workload.Elsewhere = resources{}
-
-// Act implements workload.Elsewhere.
-func (r resources) Act(ctx context.Context, act history.Act, still func() bool) error {
+// act is a workload.Act.
+func (r resources) act(ctx context.Context, act history.Act, still func() bool) error {
 	var decided time.Duration
-	accepted, err := r.Write(ctx, act.To(), client.Token(act.Token), client.Token(act.Floor), func() { decided = r.record.Moment() })
-	if err != nil {
+	if err := r.Act(func(e history.Event) { act, decided = e.(history.Act), r.record.Moment() })(ctx, act, nil); err != nil {
 		return err
 	}
-	if !accepted {
-		decided = r.record.Moment()
-	}
-	act.Accepted, act.Valid = accepted, act.Valid && still()
+	act.Valid = act.Valid && still()
 	r.record.RecordAt(decided, act)
 	return nil
 }

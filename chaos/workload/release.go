@@ -28,11 +28,7 @@ func (w *worker) release(ctx context.Context, h *holding, patience time.Duration
 	op := w.call(w.releaseCall(h))
 	err := h.grant.Release(ctx)
 	w.validities.leave(h)
-	if err != nil {
-		w.failed(op, history.OpRelease, err)
-		return
-	}
-	w.returned(op, history.Return{Outcome: history.OutcomeOK})
+	w.concluded(op, history.OpRelease, err)
 }
 
 // releaseAll releases all given acquisitions, newest first.
@@ -131,18 +127,8 @@ func (p *process) write(ctx context.Context, h *holding, resource string) {
 		Path: g.Path(), Resource: resource, Mode: history.Mode(st.Mode), Token: uint64(st.Token), Floor: uint64(st.Floor),
 		Valid: left > 0,
 	}
-	if r, is := p.deps.Resources.(Elsewhere); is {
-		_ = r.Act(ctx, act, func() bool {
-			_, now, left := p.validities.sample(g)
-			return left > 0 && now.Token == st.Token && now.Mode == st.Mode
-		}) // do not record an unknown outcome
-		return
-	}
-	accepted, err := p.deps.Resources.Write(ctx, act.To(), st.Token, st.Floor, func() {
-		act.Accepted = true
-		p.record.Record(act)
-	})
-	if err == nil && !accepted {
-		p.record.Record(act)
-	}
+	_ = p.deps.Act(ctx, act, func() bool {
+		_, now, left := p.validities.sample(g)
+		return left > 0 && now.Token == st.Token && now.Mode == st.Mode
+	}) // do not record an unknown outcome
 }

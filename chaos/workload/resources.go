@@ -9,41 +9,32 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Resources are the resources that the locks guard, one for each path. They outlive all processes.
-// The methods are safe for concurrent use.
-type Resources interface {
-	// Write writes to the resource at path with a grant's token and floor. If the resource's fence
-	// accepts the write, Write calls done before it decides on any other write to that resource. An
-	// error other than a refusal leaves the outcome unknown.
-	Write(ctx context.Context, path string, token, floor client.Token, done func()) (accepted bool, err error)
-}
+// Act writes to the resource that a lock guards, with the act's token and floor. It records the act at the moment of the
+// resource's decision. A process that may be stopped at any moment calls still afterwards, which reports whether the
+// grant is still valid. If act.Valid is true as well, the grant was valid at the decision. An error leaves the outcome
+// unknown.
+type Act func(ctx context.Context, act history.Act, still func() bool) error
 
-// Elsewhere is implemented by Resources that record writes themselves, at the moment of their
-// decision, because the writing process may be stopped before it could.
-type Elsewhere interface {
-	Resources
-	// Act writes with the act's token and floor. After the decision it calls still, which reports
-	// whether the grant is still valid. If act.Valid is true as well, the grant was valid at the
-	// decision. An error leaves the outcome unknown.
-	Act(ctx context.Context, act history.Act, still func() bool) error
-}
-
-// Guarded holds Resources in memory behind the fence that the client package provides.
+// Guarded holds the resources that the locks guard, one for each path, behind the fence that the client package
+// provides. They outlive all processes. Guarded is safe for concurrent use.
 type Guarded struct{ guard *fence.Guard }
-
-var _ Resources = (*Guarded)(nil)
 
 // NewGuarded returns resources without any writes.
 func NewGuarded() *Guarded { return &Guarded{fence.New(new(fence.Memory))} }
 
-// Write implements Resources.
-func (g *Guarded) Write(ctx context.Context, path string, token, floor client.Token, done func()) (bool, error) {
-	err := g.guard.Do(ctx, path, token, floor, func(context.Context) error {
-		done()
-		return nil
-	})
-	if errors.Is(err, fence.ErrStale) {
-		return false, nil
+// Act returns the Act of processes that are never stopped during a write. It records an accepted write before the
+// resource decides on any other.
+func (g *Guarded) Act(record func(history.Event)) Act {
+	return func(ctx context.Context, act history.Act, _ func() bool) error {
+		err := g.guard.Do(ctx, act.To(), client.Token(act.Token), client.Token(act.Floor), func(context.Context) error {
+			act.Accepted = true
+			record(act)
+			return nil
+		})
+		if errors.Is(err, fence.ErrStale) {
+			record(act)
+			return nil
+		}
+		return err
 	}
-	return err == nil, err
 }

@@ -41,12 +41,6 @@ func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
 // yield makes the holder release a revoked lock after a delay; 0 means at once.
 func (w *worker) yield(after time.Duration) client.LockOption {
 	return client.WithYield(max(after, time.Millisecond), func(ctx context.Context, g *client.Grant) {
-		timer := w.mono.NewTimer(after * 3 / 2) // some holders take longer than allowed
-		defer timer.Stop()
-		select {
-		case <-timer.Chan():
-		case <-g.Context().Done():
-		case <-ctx.Done():
-		}
+		w.wait(ctx, after*3/2, g.Context().Done(), nil) // some holders take longer than allowed
 	})
 }

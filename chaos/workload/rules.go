@@ -57,12 +57,8 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 		Worker: worker, Operation: history.OpSetRules, Session: uint64(session.ID()), Path: t.Path,
 		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), Scheme: history.Scheme(t.Waiting.Deadlocks),
 	})
-	if err := session.Admin().SetRules(ctx, t.Path, rules...); err != nil {
-		p.failed(op, history.OpSetRules, err)
-		return false, errors.Is(err, client.ReasonNamespaceInUse)
-	}
-	p.returned(op, history.Return{Outcome: history.OutcomeOK})
-	return true, false
+	err := session.Admin().SetRules(ctx, t.Path, rules...)
+	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }
 
 // rulesOf converts a namespace's rules to the client's types.

@@ -116,13 +116,7 @@ func (w *worker) holdAll(ctx context.Context, v lockRequest, all *gathered) {
 		if !each || left <= 0 {
 			return
 		}
-		if v.Act > 0 {
-			left = min(left, v.Act)
-			if last := w.lastMoment(all.holdings[0]); last > 0 {
-				left = min(left, last)
-			}
-		}
-		if !w.keep(ctx, held, left) {
+		if !w.keep(ctx, held, w.nextAct(v, all.holdings[0], left)) {
 			for _, h := range all.holdings {
 				w.validities.ask(h)
 			}
@@ -143,11 +137,7 @@ func (w *worker) releaseTogether(ctx context.Context, all *gathered) {
 	err := all.grants.Release(ctx)
 	for i, h := range all.holdings {
 		w.validities.leave(h)
-		if own := about(err, h.grant.Path()); own != nil {
-			w.failed(ops[i], history.OpRelease, own)
-		} else {
-			w.returned(ops[i], history.Return{Outcome: history.OutcomeOK})
-		}
+		w.concluded(ops[i], history.OpRelease, about(err, h.grant.Path()))
 	}
 }
 

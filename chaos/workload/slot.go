@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -98,12 +99,7 @@ func (s *slot) session(ctx context.Context, worker string) *client.Session {
 func (s *slot) open(ctx context.Context, worker string, ttl time.Duration, grace plan.Grace) *client.Session {
 	s.vacate(ctx, worker)
 	settings := s.p.cfg.Plan.Settings
-	if ttl == 0 {
-		ttl = settings.TTL
-	}
-	if grace == plan.GraceDefault {
-		grace = settings.Grace
-	}
+	ttl, grace = cmp.Or(ttl, settings.TTL), cmp.Or(grace, settings.Grace)
 	options := []client.SessionOption{client.WithTTL(ttl), client.WithLabel(worker)}
 	share := graceOf(ttl, grace)
 	if share > 0 {
@@ -204,24 +200,12 @@ func (p *process) part(ctx context.Context, worker string, session *client.Sessi
 		do = session.Leave
 	} else {
 		p.mu.Lock()
-		p.endedLocked(id)
+		p.ended[id] = true
 		p.mu.Unlock()
 	}
 	err := do(ctx)
 	p.validities.pollAll()
-	if err != nil {
-		p.failed(op, operation, err)
-		return false
-	}
-	p.returned(op, history.Return{Outcome: history.OutcomeOK})
-	return true
-}
-
-func (p *process) endedLocked(id client.SessionID) {
-	if p.ended == nil {
-		p.ended = make(map[client.SessionID]bool)
-	}
-	p.ended[id] = true
+	return p.concluded(op, operation, err)
 }
 
 // listen records the state changes of a session until it is over, and the end of its context.

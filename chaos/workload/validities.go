@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"container/heap"
 	"context"
 	"slices"
 	"sync"
@@ -44,8 +43,6 @@ type holding struct {
 
 	// due is the time of the next check, lostAt when the grant was first found invalid.
 	due, lostAt time.Time
-	place       int // index in the heap; -1: not in it
-	order       uint64
 	// told means that the loss of validity has been recorded, left that checks have ended.
 	told, left bool
 	// token and mode come from the last answer; conversions change them.
@@ -59,16 +56,16 @@ type validities struct {
 	p    *process
 	poke chan struct{}
 
-	mu    sync.Mutex
-	queue queue
-	last  uint64
+	mu sync.Mutex
+	// followed holds the acquisitions that are checked, oldest first.
+	followed []*holding
 }
 
 func newValidities(p *process) *validities { return &validities{p: p, poke: make(chan struct{}, 1)} }
 
 // follow checks an acquisition now, and schedules further checks.
 func (b *validities) follow(g *client.Grant, worker string, timed bool) *holding {
-	h := &holding{grant: g, worker: worker, timed: timed, place: -1, unwatch: func() bool { return false }}
+	h := &holding{grant: g, worker: worker, timed: timed, unwatch: func() bool { return false }}
 	if b.ask(h) {
 		b.watch(h)
 	}
@@ -99,9 +96,7 @@ func (b *validities) leave(h *holding) {
 
 func (b *validities) forgetLocked(h *holding) {
 	h.left = true
-	if h.place >= 0 {
-		heap.Remove(&b.queue, h.place)
-	}
+	b.followed = slices.DeleteFunc(b.followed, func(one *holding) bool { return one == h })
 }
 
 // ask checks whether the grant is held, records the answer, and schedules the next check.
@@ -142,17 +137,13 @@ func (b *validities) lostLocked(h *holding, now time.Time) {
 }
 
 func (b *validities) scheduleLocked(h *holding) {
-	switch {
-	case h.left:
+	if h.left {
 		return
-	case h.place >= 0:
-		heap.Fix(&b.queue, h.place)
-	default:
-		b.last++
-		h.order = b.last
-		heap.Push(&b.queue, h)
 	}
-	if b.queue[0] == h {
+	if !slices.Contains(b.followed, h) {
+		b.followed = append(b.followed, h)
+	}
+	if slices.MinFunc(b.followed, byDue) == h {
 		select {
 		case b.poke <- struct{}{}:
 		default:
@@ -232,14 +223,7 @@ func (b *validities) pollAll() {
 func (b *validities) all() []*holding {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := slices.Clone(b.queue)
-	slices.SortFunc(all, func(x, y *holding) int {
-		if x.order < y.order {
-			return -1
-		}
-		return 1
-	})
-	return all
+	return slices.Clone(b.followed)
 }
 
 // run performs the scheduled checks until ctx ends.
@@ -268,11 +252,14 @@ func (b *validities) run(ctx context.Context) {
 func (b *validities) next() (*holding, time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.queue) == 0 {
+	if len(b.followed) == 0 {
 		return nil, time.Time{}
 	}
-	return b.queue[0], b.queue[0].due
+	h := slices.MinFunc(b.followed, byDue)
+	return h, h.due
 }
+
+func byDue(a, b *holding) int { return a.due.Compare(b.due) }
 
 // again checks an acquisition that is due, and forgets it if it cannot become valid again.
 func (b *validities) again(h *holding) {
@@ -285,37 +272,4 @@ func (b *validities) again(h *holding) {
 	if h.grant.Session().Context().Err() != nil || h.timed && old {
 		b.forgetLocked(h)
 	}
-}
-
-// queue is a heap of acquisitions ordered by their next check.
-type queue []*holding
-
-func (q queue) Len() int { return len(q) }
-func (q queue) Less(i, j int) bool {
-	if !q[i].due.Equal(q[j].due) {
-		return q[i].due.Before(q[j].due)
-	}
-	return q[i].order < q[j].order
-}
-
-func (q queue) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].place, q[j].place = i, j
-}
-
-// Push implements heap.Interface.
-func (q *queue) Push(x any) {
-	h := x.(*holding)
-	h.place = len(*q)
-	*q = append(*q, h)
-}
-
-// Pop implements heap.Interface.
-func (q *queue) Pop() any {
-	last := len(*q) - 1
-	h := (*q)[last]
-	(*q)[last] = nil
-	*q = (*q)[:last]
-	h.place = -1
-	return h
 }

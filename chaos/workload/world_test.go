@@ -108,7 +108,7 @@ func (w *world) start(name string, resume bool) *running {
 			},
 			Network: r.network, Address: w.cluster.Address, Clocks: r.clocks, Rand: rand.New(rand.NewPCG(seed, 2)),
 			Record: w.record, NextOp: func() uint64 { return w.ops.Add(1) },
-			Board: &w.board, Resources: w.guarded, Orders: r.orders, Healed: w.healed,
+			Board: &w.board, Act: w.guarded.act, Orders: r.orders, Healed: w.healed,
 			Crash: func() {
 				w.cluster.Net().Crash(r.host)
 				r.stop()

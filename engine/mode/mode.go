@@ -34,8 +34,7 @@ const Last = 6
 //   - the client: the constants, modeNames, rights and ParseMode in client/values.go, intent and excludes in
 //     client/nested.go, and the modes in the help of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
-//   - the simulated workload: Mode in chaos/plan, the workload that it draws, and modeOf in package
-//     chaos/workload
+//   - the simulated workload: Mode in chaos/plan, with the same number, and the workload that it draws
 //   - the specification: Modes, With, Covered and Intent in tla/LockEngine.tla, and modes in
 //     tla/locktrace.mjs
 //   - the matrix in docs/semantics.md

@@ -67,17 +67,17 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 	w := c.world
 	net := g.Network(host, w.delays.here)
 	err := workload.Run(ctx, cfg, workload.Deps{
-		Open:      func(ctx context.Context) (*client.Client, error) { return c.open(ctx, g, net, uint64(cfg.Incarnation)) },
-		Network:   net,
-		Address:   w.address,
-		Clocks:    c.clocks.Clocks(g),
-		Rand:      random.New(w.plan.Seed, random.ForClients, c.number<<16+2*uint64(cfg.Incarnation)),
-		Record:    w.deps.Record,
-		NextOp:    func() uint64 { return w.ops.Add(1) },
-		Board:     &w.board,
-		Resources: w.resources,
-		Orders:    orders,
-		Healed:    w.healed,
+		Open:    func(ctx context.Context) (*client.Client, error) { return c.open(ctx, g, net, uint64(cfg.Incarnation)) },
+		Network: net,
+		Address: w.address,
+		Clocks:  c.clocks.Clocks(g),
+		Rand:    random.New(w.plan.Seed, random.ForClients, c.number<<16+2*uint64(cfg.Incarnation)),
+		Record:  w.deps.Record,
+		NextOp:  func() uint64 { return w.ops.Add(1) },
+		Board:   &w.board,
+		Act:     w.resources.Act(w.deps.Record.Record),
+		Orders:  orders,
+		Healed:  w.healed,
 		Crash: func() {
 			if w.Crash(c.name, fault.UnsyncedKept) == nil {
 				runtime.Goexit()

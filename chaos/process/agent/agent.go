@@ -130,17 +130,17 @@ func (a *agent) work(ctx context.Context) error {
 				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.begin.now),
 			})
 		},
-		Network:   network,
-		Address:   func(node string) string { return a.begin.Nodes[node] },
-		Clocks:    clocks,
-		Rand:      random.New(a.plan.Seed, random.ForClients, chance(0)),
-		Record:    a.pen,
-		NextOp:    func() uint64 { return a.ops.Add(1) },
-		Board:     a.shared,
-		Resources: a.shared,
-		Orders:    a.orders,
-		Healed:    a.healed,
-		Crash:     crash,
+		Network: network,
+		Address: func(node string) string { return a.begin.Nodes[node] },
+		Clocks:  clocks,
+		Rand:    random.New(a.plan.Seed, random.ForClients, chance(0)),
+		Record:  a.pen,
+		NextOp:  func() uint64 { return a.ops.Add(1) },
+		Board:   a.shared,
+		Act:     a.shared.Act,
+		Orders:  a.orders,
+		Healed:  a.healed,
+		Crash:   crash,
 	})
 	if errors.Is(err, errStopped) {
 		return nil

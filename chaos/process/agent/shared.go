@@ -4,7 +4,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"lockstep/chaos/workload"
@@ -22,10 +21,7 @@ type shared struct {
 	pending map[uint64]chan Answer
 }
 
-var (
-	_ workload.Board     = (*shared)(nil)
-	_ workload.Elsewhere = (*shared)(nil)
-)
+var _ workload.Board = (*shared)(nil)
 
 func newShared(p *pen) *shared { return &shared{pen: p, pending: map[uint64]chan Answer{}} }
 
@@ -73,15 +69,7 @@ func (s *shared) Workers(process string) []string {
 	return a.Workers
 }
 
-// errElsewhere is returned by Write, because Act records the writes at the resource.
-var errElsewhere = errors.New("agent: resources are written to by Act")
-
-// Write implements workload.Resources.
-func (s *shared) Write(context.Context, string, client.Token, client.Token, func()) (bool, error) {
-	return false, errElsewhere
-}
-
-// Act implements workload.Elsewhere. It lets the resource decide, and reports whether the grant is
+// Act is a workload.Act. It lets the resource decide, and reports whether the grant is
 // still valid afterwards.
 func (s *shared) Act(ctx context.Context, act history.Act, still func() bool) error {
 	valid := act.Valid
