@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"runtime"
 	"slices"
 	"text/tabwriter"
@@ -84,10 +85,7 @@ by its target. Other load on the machine lowers the figures.`,
 			if err != nil {
 				return err
 			}
-			if *format != render.Table {
-				return render.Document(a.stdout, *format, b)
-			}
-			return a.writeBenchmark(b)
+			return a.show(format, b, b.write)
 		})
 	}
 	return cmd
@@ -134,9 +132,9 @@ func figure(j *judge.Judged, scene plan.Scene) measured {
 	return m
 }
 
-func (a *app) writeBenchmark(b benchmark) error {
-	fmt.Fprintf(a.stdout, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.Go, b.Runs)
-	w := tabwriter.NewWriter(a.stdout, 0, 8, 2, ' ', tabwriter.AlignRight)
+func (b benchmark) write(out io.Writer) error {
+	fmt.Fprintf(out, "one core of %d, %s, medians of %d runs\n\n", b.CPUs, b.Go, b.Runs)
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "WHAT\tFIGURE\tUNIT\tTARGET\tRATIO\tORACLES\tWITNESS\t")
 	for _, m := range b.Figures {
 		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n", m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle["WIT"])
@@ -144,6 +142,6 @@ func (a *app) writeBenchmark(b benchmark) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.stdout, "\ntargets: every ratio at least 1, and the WIT oracle below %.0f %% of a run\n", 100*mostShare)
+	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the WIT oracle below %.0f %% of a run\n", 100*mostShare)
 	return err
 }

@@ -3,8 +3,7 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -94,13 +93,9 @@ func (r *realRun) choose(cmd *cobra.Command) (plan.Plan, error) {
 		return plan.Plan{}, err
 	}
 	if r.plan != "" {
-		text, err := os.ReadFile(r.plan)
+		p, err := readPlan(r.plan)
 		if err != nil {
-			return plan.Plan{}, err
-		}
-		p, err := plan.Parse(string(text))
-		if err != nil {
-			return plan.Plan{}, fmt.Errorf("%s: %w", r.plan, err)
+			return p, err
 		}
 		p = process.Fit(p)
 		r.seed = p.Seed
@@ -124,8 +119,8 @@ func (r *realRun) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	daemon := cmp.Or(r.lockstepd, filepath.Join(filepath.Dir(self), "chaos", "lockstepd"))
-	if _, err := os.Stat(daemon); err != nil {
+	daemon, err := beside(r.lockstepd, filepath.Join("chaos", "lockstepd"))
+	if err != nil {
 		return fmt.Errorf("%w: build it with `make chaos`, or name it with --lockstepd", err)
 	}
 	dir, err := os.MkdirTemp("", "lockstep-chaos-*")
@@ -203,20 +198,11 @@ func writeReal(w io.Writer, j *judge.Judged) error {
 // keepFailure stores the history, the plan and the logs of a failure, and prints where.
 func (r *realRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
 	to := filepath.Join(r.out, fmt.Sprintf("seed-%d", r.seed))
-	if err := os.RemoveAll(to); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(to, 0o755); err != nil {
-		return err
-	}
-	if err := os.CopyFS(filepath.Join(to, "logs"), os.DirFS(filepath.Join(dir, "logs"))); err != nil {
-		return err
-	}
-	if err := os.WriteFile(filepath.Join(to, "plan"), []byte(j.Plan.String()), 0o644); err != nil {
-		return err
-	}
 	file := filepath.Join(to, "history.jsonl")
-	if err := writeHistory(file, j.History); err != nil {
+	if err := errors.Join(
+		os.RemoveAll(to), os.CopyFS(filepath.Join(to, "logs"), os.DirFS(filepath.Join(dir, "logs"))),
+		os.WriteFile(filepath.Join(to, "plan"), []byte(j.Plan.String()), 0o644), writeHistory(file, j.History),
+	); err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "stored the history, the plan and the logs in %s\nto check the history again: lockstep-sim check %s\nto run the plan again: lockstep-sim chaos --plan %s\n",
@@ -225,16 +211,12 @@ func (r *realRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
 }
 
 func writeHistory(path string, log *history.Log) error {
-	file, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	buffered := bufio.NewWriter(file)
-	writer := history.NewWriter(buffered)
+	var text bytes.Buffer
+	writer := history.NewWriter(&text)
 	for _, l := range log.Lines {
 		if err := writer.Take(l); err != nil {
-			return errors.Join(err, file.Close())
+			return err
 		}
 	}
-	return errors.Join(buffered.Flush(), file.Close())
+	return os.WriteFile(path, text.Bytes(), 0o644)
 }

@@ -106,7 +106,8 @@ func (c *checking) run() error {
 			return err
 		}
 	}
-	if err := c.write(checked{File: c.file, Report: j.Report(), Page: c.page}); err != nil {
+	result := checked{File: c.file, Report: j.Report(), Page: c.page}
+	if err := c.app.show(c.format, result, func(w io.Writer) error { return result.text(w, c.name()) }); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.app.told(c.format), "verdict=%v\n", j.Verdict)
@@ -138,15 +139,11 @@ func (c *checking) read() (*history.Log, error) {
 	return log, nil
 }
 
-func (c *checking) write(result checked) error {
-	if *c.format != render.Table {
-		return render.Document(c.app.stdout, *c.format, result)
+// text prints the result for people. name is that of the history.
+func (c checked) text(w io.Writer, name string) error {
+	err := c.WriteText(w, name)
+	if c.Page != "" {
+		fmt.Fprintf(w, "drawn in %s\n", c.Page)
 	}
-	if err := result.WriteText(c.app.stdout, c.name()); err != nil {
-		return err
-	}
-	if c.page != "" {
-		fmt.Fprintf(c.app.stdout, "drawn in %s\n", c.page)
-	}
-	return nil
+	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -66,15 +67,10 @@ failing plan found so far.`,
 			}
 			fmt.Fprint(a.stdout, swarm.Told(run, o.replay))
 			if run.Verdict.Shrinkable() {
-				_, err = swarm.LookInto(cmd.Context(), a.deps(play, a.stdout), cfg, swarm.Case{
-					Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Finds), Replay: o.replay, Options: opts,
-				})
+				_, err = swarm.LookInto(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
 			}
 			fmt.Fprintln(a.stdout, run.Line())
-			if err != nil {
-				return err
-			}
-			return came(run.Verdict)
+			return cmp.Or(err, came(run.Verdict))
 		})
 	}
 	return cmd

@@ -49,6 +49,7 @@ var errLives = errors.New("check failed")
 func report(w io.Writer, err error) int {
 	var verdict verdictError
 	var wrong suggest.UsageError
+	var damage *history.DamageError
 	switch {
 	case err == nil:
 		return 0
@@ -64,13 +65,9 @@ func report(w io.Writer, err error) int {
 		return exitInterrupted
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoGuest):
 		return exitMissing
-	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig), errors.Is(err, swarm.ErrChosen), errors.Is(err, regression.ErrExpectation), isDamage(err):
+	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig), errors.Is(err, swarm.ErrChosen),
+		errors.Is(err, regression.ErrExpectation), errors.As(err, &damage):
 		return exitUsage
 	}
 	return exitFailure
-}
-
-func isDamage(err error) bool {
-	var damage *history.DamageError
-	return errors.As(err, &damage)
 }

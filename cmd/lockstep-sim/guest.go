@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,55 +23,31 @@ const (
 
 var errNoGuest = errors.New("the guest program is missing")
 
-// findGuest returns the path of the guest program: from the flag, from the environment, or beside
-// this program.
-func (a *app) findGuest() (string, error) {
-	path := a.guest
-	if path == "" {
-		path = os.Getenv(guestVariable)
-	}
+// beside returns path or, if that is empty, the path of a file in the directory of this program. It returns an error if
+// there is no such file.
+func beside(path, file string) (string, error) {
 	if path == "" {
 		self, err := os.Executable()
 		if err != nil {
 			return "", err
 		}
-		path = filepath.Join(filepath.Dir(self), guestFile)
+		path = filepath.Join(filepath.Dir(self), file)
 	}
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("%w: %s; run `make guest`, or name it with --guest or %s", errNoGuest, path, guestVariable)
-	}
-	return path, nil
-}
-
-// cacheDir returns the directory for compiled guests, or "" to disable the cache if the user has no
-// cache directory.
-func (a *app) cacheDir() string {
-	if a.cache != "" {
-		return a.cache
-	}
-	if dir := os.Getenv(cacheVariable); dir != "" {
-		return dir
-	}
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "lockstep-sim")
+	_, err := os.Stat(path)
+	return path, err
 }
 
 // host returns a host for the guest program. It compiles the guest unless the cache has it.
 func (a *app) host(ctx context.Context) (*host.Host, error) {
-	path, err := a.findGuest()
-	if err != nil {
+	path, err := beside(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %s; run `make guest`, or name it with --guest or %s", errNoGuest, path, guestVariable)
+	}
+	code, unread := os.ReadFile(path)
+	if err := cmp.Or(err, unread); err != nil {
 		return nil, err
 	}
-	code, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	cfg := host.DefaultConfig()
-	cfg.CacheDir = a.cacheDir()
-	return host.New(ctx, code, cfg)
+	return host.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), host.CacheDir()))
 }
 
 // playing calls do with a function that runs plans: natively with --native, else in the guest.

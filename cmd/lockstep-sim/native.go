@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -47,15 +45,8 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) 
 // fastPlay returns a function that runs plans natively. An error says why the native program cannot
 // be used.
 func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
-	program := a.native
-	if program == "" {
-		self, err := os.Executable()
-		if err != nil {
-			return nil, err
-		}
-		program = filepath.Join(filepath.Dir(self), nativeFile)
-	}
-	if _, err := os.Stat(program); errors.Is(err, fs.ErrNotExist) {
+	program, err := beside(a.native, nativeFile)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errNoNative
 	}
 	info, err := buildinfo.ReadFile(program)

@@ -110,7 +110,7 @@ func known(cmd *cobra.Command, flag string, words, of []string) error {
 
 func scenes() []string {
 	var names []string
-	for s := plan.SceneMixed; s <= plan.SceneRatesBeyond; s++ {
+	for s := plan.SceneMixed; s <= plan.SceneFailover; s++ {
 		names = append(names, s.String())
 	}
 	return names

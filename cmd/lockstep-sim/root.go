@@ -114,3 +114,11 @@ func (a *app) told(f *render.Format) io.Writer {
 	}
 	return a.stderr
 }
+
+// show prints a result to standard output: as JSON or YAML, or by calling text.
+func (a *app) show(f *render.Format, result any, text func(io.Writer) error) error {
+	if *f != render.Table {
+		return render.Document(a.stdout, *f, result)
+	}
+	return text(a.stdout)
+}

@@ -63,19 +63,31 @@ func (s *source) one() (one, error) {
 			plan: recipe.Draw(s.seed), replay: recipe.Command(s.seed),
 		}, nil
 	}
-	text, err := os.ReadFile(s.plan)
+	p, err := readPlan(s.plan)
 	if err != nil {
 		return one{}, err
 	}
-	p, err := plan.Parse(string(text))
-	if err == nil {
-		err = p.Validate()
-	}
-	if err != nil {
-		return one{}, fmt.Errorf("%s: %w", s.plan, err)
-	}
 	name := strings.TrimSuffix(filepath.Base(s.plan), filepath.Ext(s.plan))
 	return one{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: recipe.CommandOf(s.plan), fromFile: true}, nil
+}
+
+// readPlan reads a valid plan from a file.
+func readPlan(file string) (plan.Plan, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return plan.Plan{}, err
+	}
+	p, err := plan.Parse(string(text))
+	if err := cmp.Or(err, p.Validate()); err != nil {
+		return p, fmt.Errorf("%s: %w", file, err)
+	}
+	return p, nil
+}
+
+// failure returns the case of a failed run of the plan.
+func (o one) failure(run swarm.Run, opts judge.Options) swarm.Case {
+	opts.Log = nil
+	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Finds), Replay: o.replay, Options: opts}
 }
 
 func (a *app) runCommand() *cobra.Command {
@@ -128,10 +140,7 @@ logs of nodes and clients.`,
 			fmt.Fprint(out, swarm.Told(run, o.replay))
 			var failure *swarm.Failure
 			if run.Verdict.Shrinkable() && !noShrink {
-				opts.Log = nil
-				f, err := swarm.LookInto(cmd.Context(), a.deps(play, out), cfg, swarm.Case{
-					Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Finds), Replay: o.replay, Options: opts,
-				})
+				f, err := swarm.LookInto(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
 				if err != nil {
 					return err
 				}
@@ -175,19 +184,15 @@ func (a *app) writeRun(format *render.Format, run swarm.Run, j *judge.Judged, fa
 			r.Marks[m.Mark] = m.Times
 		}
 	}
-	if *format != render.Table {
-		if err := render.Document(a.stdout, *format, r); err != nil {
-			return err
-		}
-	} else {
-		writeSummary(a.stdout, r)
+	if err := a.show(format, r, r.writeSummary); err != nil {
+		return err
 	}
 	fmt.Fprintln(a.told(format), run.Line())
 	return came(run.Verdict)
 }
 
 // writeSummary prints how much happened in a run.
-func writeSummary(w io.Writer, r ran) {
+func (r ran) writeSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n", c.Grants, c.Expiries, c.Waits, c.Leaderships, len(r.Marks))
 	var fired []string
@@ -196,5 +201,6 @@ func writeSummary(w io.Writer, r ran) {
 			fired = append(fired, fmt.Sprintf("%s %d", t.Kind, t.Fired))
 		}
 	}
-	fmt.Fprintf(w, "    faults: %s\n", cmp.Or(strings.Join(fired, ", "), "none"))
+	_, err := fmt.Fprintf(w, "    faults: %s\n", cmp.Or(strings.Join(fired, ", "), "none"))
+	return err
 }

@@ -120,11 +120,7 @@ func (a *app) playSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, f
 	if err != nil {
 		return err
 	}
-	if *format != render.Table {
-		if err := render.Document(a.stdout, *format, r); err != nil {
-			return err
-		}
-	} else if err := r.WriteTable(a.stdout); err != nil {
+	if err := a.show(format, r, r.WriteTable); err != nil {
 		return err
 	}
 	return verdictOfSwarm(cmd.Context(), r, a.told(format))

@@ -1,14 +1,16 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"runtime"
 	"time"
 
@@ -28,6 +30,8 @@ const (
 	epoch = 1_767_225_600
 	// pageBytes is the size of a WebAssembly memory page.
 	pageBytes = 64 << 10
+	// maxMemory bounds a guest's memory, in bytes.
+	maxMemory = 2 << 30
 )
 
 // ErrCrashed means that a guest did not exit by itself with status 0.
@@ -35,18 +39,6 @@ var ErrCrashed = errors.New("host: the guest crashed")
 
 // ErrStopped is returned by Run if its context ended before the guest.
 var ErrStopped = errors.New("host: the guest was stopped")
-
-// Config configures a Host.
-type Config struct {
-	// CacheDir caches compiled guests between processes. If it is empty, the cache is in memory
-	// only.
-	CacheDir string
-	// MaxMemory bounds a guest's memory, in bytes.
-	MaxMemory uint64
-}
-
-// DefaultConfig returns a Config without a cache on disk.
-func DefaultConfig() Config { return Config{MaxMemory: 2 << 30} }
 
 // Host is a compiled guest that can be run any number of times. Run may be called from any
 // goroutine; each run occupies one core.
@@ -56,19 +48,28 @@ type Host struct {
 	module  wazero.CompiledModule
 }
 
-// New compiles a guest.
-func New(ctx context.Context, guest []byte, cfg Config) (*Host, error) {
+// CacheDir returns the user's directory for compiled guests, or "" if the user has no cache directory.
+func CacheDir() string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, "lockstep-sim")
+}
+
+// New compiles a guest. cacheDir keeps compiled guests between processes. If it is empty, the cache is in memory only.
+func New(ctx context.Context, guest []byte, cacheDir string) (*Host, error) {
 	cache := wazero.NewCompilationCache()
-	if cfg.CacheDir != "" {
+	if cacheDir != "" {
 		var err error
-		if cache, err = wazero.NewCompilationCacheWithDir(cfg.CacheDir); err != nil {
-			return nil, fmt.Errorf("host: the cache in %s: %w", cfg.CacheDir, err)
+		if cache, err = wazero.NewCompilationCacheWithDir(cacheDir); err != nil {
+			return nil, fmt.Errorf("host: the cache in %s: %w", cacheDir, err)
 		}
 	}
 	h := &Host{cache: cache}
 	h.runtime = wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfig().
 		WithCompilationCache(cache).
-		WithMemoryLimitPages(uint32(cfg.MaxMemory/pageBytes)))
+		WithMemoryLimitPages(maxMemory/pageBytes))
 	if _, err := wasi_snapshot_preview1.Instantiate(ctx, h.runtime); err != nil {
 		return nil, errors.Join(fmt.Errorf("host: %w", err), h.Close())
 	}
@@ -100,22 +101,19 @@ type Run struct {
 type Outcome struct {
 	// Digest is the hash of the guest's standard output.
 	Digest [sha256.Size]byte
-	// Virtual is the virtual time that passed in the guest. Bytes is the size of its output.
+	// Virtual is the virtual time that passed in the guest.
 	Virtual time.Duration
-	Bytes   int64
-	// Exit is the guest's exit status.
-	Exit uint32
 }
 
 // Run runs the guest once. If the guest exits with a status other than 0, Run returns the Outcome
 // so far and an error that wraps ErrCrashed.
 func (h *Host) Run(ctx context.Context, r Run) (Outcome, error) {
 	w := &world{now: dawn, over: ctx.Done()}
-	out := &tally{to: r.Stdout, sum: sha256.New()}
+	sum := sha256.New()
 	cfg := wazero.NewModuleConfig().
 		WithName("").
 		WithArgs(append([]string{"guest"}, r.Args...)...).
-		WithStdin(r.Stdin).WithStdout(out).WithStderr(r.Stderr).
+		WithStdin(r.Stdin).WithStdout(io.MultiWriter(sum, cmp.Or(r.Stdout, io.Discard))).WithStderr(r.Stderr).
 		WithRandSource(rand.NewChaCha8(key(r.Seed))).
 		WithNanotime(w.nanotime, sys.ClockResolution(1)).
 		WithWalltime(w.walltime, sys.ClockResolution(1)).
@@ -124,8 +122,8 @@ func (h *Host) Run(ctx context.Context, r Run) (Outcome, error) {
 	if module != nil {
 		defer module.Close(context.Background())
 	}
-	o := Outcome{Virtual: time.Duration(w.now - dawn), Bytes: out.bytes}
-	out.sum.Sum(o.Digest[:0])
+	o := Outcome{Virtual: time.Duration(w.now - dawn)}
+	sum.Sum(o.Digest[:0])
 	var exit *sys.ExitError
 	switch {
 	case ctx.Err() != nil:
@@ -133,7 +131,6 @@ func (h *Host) Run(ctx context.Context, r Run) (Outcome, error) {
 	case errors.As(err, &exit) && exit.ExitCode() == 0, err == nil:
 		return o, nil
 	case errors.As(err, &exit):
-		o.Exit = exit.ExitCode()
 		return o, fmt.Errorf("%w: exit status %d", ErrCrashed, exit.ExitCode())
 	default:
 		return o, fmt.Errorf("%w: %w", ErrCrashed, err)
@@ -184,22 +181,4 @@ func (w *world) nanosleep(ns int64) {
 func key(seed uint64) (k [32]byte) {
 	binary.LittleEndian.PutUint64(k[:], seed)
 	return k
-}
-
-// tally forwards output, and counts and hashes it.
-type tally struct {
-	to    io.Writer
-	sum   hash.Hash
-	bytes int64
-}
-
-func (t *tally) Write(p []byte) (int, error) {
-	if t.sum != nil {
-		t.sum.Write(p)
-	}
-	t.bytes += int64(len(p))
-	if t.to == nil {
-		return len(p), nil
-	}
-	return t.to.Write(p)
 }

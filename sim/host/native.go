@@ -28,17 +28,14 @@ type Native struct {
 func (n Native) Run(ctx context.Context, r Run) (Outcome, error) {
 	c := exec.CommandContext(ctx, n.Program, "-test.run=^TestBubble$")
 	c.Env = append(os.Environ(), BubbleVariable+"="+strings.Join(r.Args, " "), "GOMAXPROCS=1")
-	out := &tally{to: r.Stdout}
-	c.Stdin, c.Stdout, c.Stderr = r.Stdin, out, r.Stderr
+	c.Stdin, c.Stdout, c.Stderr = r.Stdin, r.Stdout, r.Stderr
 	err := c.Run()
-	o := Outcome{Bytes: out.bytes}
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return o, fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
+		return Outcome{}, fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
 	case errors.As(err, &exit):
-		o.Exit = uint32(exit.ExitCode())
-		return o, fmt.Errorf("%w: %w", ErrCrashed, err)
+		return Outcome{}, fmt.Errorf("%w: %w", ErrCrashed, err)
 	}
-	return o, err
+	return Outcome{}, err
 }

@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -109,10 +108,7 @@ func read(text, report []byte) (*history.Log, program.RunResult, error) {
 // on, or the last lines if there is no panic.
 func lastWords(log string) string {
 	const most = 40
-	var lines []string
-	for scanner := bufio.NewScanner(strings.NewReader(log)); scanner.Scan(); {
-		lines = append(lines, scanner.Text())
-	}
+	lines := strings.Split(strings.TrimSuffix(log, "\n"), "\n")
 	for i, line := range lines {
 		if strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") {
 			return strings.Join(lines[i:min(len(lines), i+most)], "\n")

@@ -31,7 +31,7 @@ func Host(t testing.TB) *host.Host {
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.host == nil {
-		shared.host = Fresh(t, cacheDir())
+		shared.host = Fresh(t, host.CacheDir())
 	}
 	return shared.host
 }
@@ -42,9 +42,7 @@ func Fresh(t testing.TB, cache string) *host.Host {
 	t.Helper()
 	code, err := os.ReadFile(Guest(t))
 	require.NoError(t, err)
-	cfg := host.DefaultConfig()
-	cfg.CacheDir = cache
-	h, err := host.New(context.Background(), code, cfg)
+	h, err := host.New(context.Background(), code, cache)
 	require.NoError(t, err)
 	return h
 }
@@ -74,15 +72,6 @@ func Guest(t testing.TB) string {
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return path
-}
-
-// cacheDir returns the cache folder of lockstep-sim, so that each guest is compiled only once.
-func cacheDir() string {
-	dir, err := os.UserCacheDir()
-	if err != nil {
-		return ""
-	}
-	return filepath.Join(dir, "lockstep-sim")
 }
 
 // Play plays a plan on the shared host.

@@ -54,6 +54,11 @@ func DefaultConfig(cores int) Config {
 	}
 }
 
+// Options returns the options with which each run is played and judged.
+func (c Config) Options() judge.Options {
+	return judge.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Patience: c.Patience}
+}
+
 // ErrConfig is wrapped by the errors of Config.Validate.
 var ErrConfig = errors.New("swarm: the configuration makes no sense")
 

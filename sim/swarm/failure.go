@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,17 +64,21 @@ func (s *Swarm) lookInto(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		class := ClassOf(run.Verdict, run.Finds)
-		if run.once() {
-			if s.cfg.ShrinkRuns > 0 {
-				s.lookIntoOnce(ctx, run, class)
-			}
-			continue
+		deps, c := s.deps, Case{
+			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Draw(run.Seed), Class: ClassOf(run.Verdict, run.Finds),
+			Replay: s.cfg.Command(run.Seed), Options: s.cfg.Options(),
 		}
-		p := s.cfg.Draw(run.Seed)
-		f, err := LookInto(ctx, s.deps, s.cfg, Case{
-			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: p, Class: class, Replay: s.cfg.Command(run.Seed), Options: s.options(),
-		})
+		if run.once() { // the run cannot be repeated exactly
+			if s.cfg.ShrinkRuns == 0 {
+				continue
+			}
+			if deps.Play, c.Plan = s.reproduce(ctx, c.Plan, c.Class); deps.Play == nil || ctx.Err() != nil {
+				continue
+			}
+			c.Name += "-reproduced"
+			c.Replay = s.cfg.CommandOf(filepath.Join(s.cfg.Dir, c.Name, DrawnFile))
+		}
+		f, err := LookInto(ctx, deps, s.cfg, c)
 		f.Seed = run.Seed
 		if err != nil {
 			fmt.Fprintf(s.deps.Out, "    %v\n", err)
@@ -190,22 +193,26 @@ func (f Failure) smallest() string {
 
 // write writes the files of a failure.
 func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *judge.Judged) error {
-	if err := os.MkdirAll(f.Dir, 0o755); err != nil {
-		return fmt.Errorf("swarm: write the failure down: %w", err)
-	}
 	head := fmt.Sprintf("# %v\n# %s\n%s", f.Class, f.Replay, f.expects(j.Mutants))
-	problems := []error{
-		f.file(DrawnFile, writing(head+drawn.String())),
-		f.file(HistoryFile, func(w io.Writer) error { _, err := w.Write(history); return err }),
-		f.file(SummaryFile, writing(strings.Join(f.Summary, "\n")+"\n")),
+	files := map[string][]byte{
+		DrawnFile: []byte(head + drawn.String()), HistoryFile: history, SummaryFile: []byte(strings.Join(f.Summary, "\n") + "\n"),
 	}
 	if f.shrunk() {
-		problems = append(problems, f.file(ShrunkFile, writing(head+small.String())))
+		files[ShrunkFile] = []byte(head + small.String())
 	}
+	err := os.MkdirAll(f.Dir, 0o755)
 	if deps.Page != nil {
-		problems = append(problems, f.file(PictureFile, func(w io.Writer) error { return deps.Page(w, j) }))
+		var page bytes.Buffer
+		err = errors.Join(err, deps.Page(&page, j))
+		files[PictureFile] = page.Bytes()
 	}
-	return errors.Join(problems...)
+	for name, text := range files {
+		err = cmp.Or(err, os.WriteFile(filepath.Join(f.Dir, name), text, 0o644))
+	}
+	if err != nil {
+		return fmt.Errorf("swarm: write the failure down: %w", err)
+	}
+	return nil
 }
 
 // expects returns the comment that turns the plan into a regression plan: it must be OK once the
@@ -214,31 +221,9 @@ func (f Failure) expects(enabled []string) string {
 	if len(enabled) == 0 {
 		return "# expect ok\n"
 	}
-	return fmt.Sprintf("# mutant %s expect %s\n", strings.Join(enabled, " "), cmp.Or(f.oracle(), f.Class.Verdict.String()))
-}
-
-// oracle returns the oracle that found the failure, or "".
-func (f Failure) oracle() string {
-	if f.Class.Oracle == judge.Program {
-		return ""
+	found := f.Class.Oracle
+	if found == "" || found == judge.Program {
+		found = f.Class.Verdict.String()
 	}
-	return f.Class.Oracle
-}
-
-func writing(text string) func(io.Writer) error {
-	return func(w io.Writer) error {
-		_, err := io.WriteString(w, text)
-		return err
-	}
-}
-
-func (f Failure) file(name string, write func(io.Writer) error) error {
-	var b bytes.Buffer
-	if err := write(&b); err != nil {
-		return fmt.Errorf("swarm: %s: %w", name, err)
-	}
-	if err := os.WriteFile(filepath.Join(f.Dir, name), b.Bytes(), 0o644); err != nil {
-		return fmt.Errorf("swarm: write the failure down: %w", err)
-	}
-	return nil
+	return fmt.Sprintf("# mutant %s expect %s\n", strings.Join(enabled, " "), found)
 }

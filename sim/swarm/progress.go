@@ -62,14 +62,9 @@ func told(finds []judge.Finding) string {
 			fmt.Fprintf(&b, "    and %d more findings\n", len(finds)-i)
 			break
 		}
-		fmt.Fprintf(&b, "    %s\n", indented(f.String()))
+		fmt.Fprintf(&b, "    %s\n", strings.ReplaceAll(strings.TrimRight(f.String(), "\n"), "\n", "\n      "))
 	}
 	return b.String()
-}
-
-// indented indents all lines of a text except the first.
-func indented(text string) string {
-	return strings.ReplaceAll(strings.TrimRight(text, "\n"), "\n", "\n      ")
 }
 
 // span formats a duration with about three digits.

@@ -55,7 +55,7 @@ type KindTally struct {
 }
 
 // Share returns the fraction of possible runs in which the fault was injected.
-func (k KindTally) Share() float64 { return share(k.Fired, k.Possible) }
+func (k KindTally) Share() float64 { return ratio(k.Fired, k.Possible) }
 
 // MarkTally counts how often a coverage mark was reached.
 type MarkTally struct {
@@ -213,14 +213,7 @@ func (r *Report) OracleShare() float64 {
 	return ratio(took, r.Wall)
 }
 
-func share(part, of int) float64 {
-	if of == 0 {
-		return 0
-	}
-	return float64(part) / float64(of)
-}
-
-func ratio(a, b time.Duration) float64 {
+func ratio[T int | time.Duration](a, b T) float64 {
 	if b == 0 {
 		return 0
 	}

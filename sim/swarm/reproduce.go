@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"golang.org/x/sync/errgroup"
 
@@ -26,21 +25,24 @@ var errReproduced = errors.New("swarm: reproduced")
 
 // reproduce looks for a way to make a plan fail in the same way repeatedly. It first tries
 // Deps.Exact with other seeds, since those runs are repeatable, and then several runs with
-// Deps.Play. It returns the way to play and the plan to play. The last result is false if the
+// Deps.Play. It returns the way to play and the plan to play. The way is nil if the
 // failure did not recur.
-func (s *Swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan, bool) {
+func (s *Swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan) {
 	fmt.Fprintf(s.deps.Out, "\n%v: looking for a play in which it comes back\n", class)
 	if s.deps.Exact != nil {
 		if found, _ := s.firstToFail(ctx, s.deps.Exact, p, class, exactPlays, true); found != nil {
-			return s.deps.Exact, *found, true
+			return s.deps.Exact, *found
 		}
 	}
 	found, plays := s.firstToFail(ctx, s.deps.Play, p, class, fastPlays, false)
 	if found == nil {
-		return nil, p, false
+		if ctx.Err() == nil {
+			fmt.Fprintf(s.deps.Out, "    it did not come back; what was recorded of it is kept\n")
+		}
+		return nil, p
 	}
 	fmt.Fprintf(s.deps.Out, "    it came back after %d plays, none of which can be repeated exactly\n", plays)
-	return patient(s.deps.Play, class, min(2*plays, fastPlays)), p, true
+	return patient(s.deps.Play, class, min(2*plays, fastPlays)), p
 }
 
 // firstToFail plays a plan up to most times and returns the first run that fails in the same way,
@@ -59,7 +61,7 @@ func (s *Swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 			if reseed {
 				p.Seed += uint64(i)
 			}
-			opts := s.options()
+			opts := s.cfg.Options()
 			opts.SmallIsFine = true
 			j, err := play(ctx, p, opts)
 			if err != nil || !class.has(j) {
@@ -99,29 +101,4 @@ func patient(play Play, class Class, most int) Play {
 			return j, err
 		}
 	}
-}
-
-// lookIntoOnce investigates the failure of a run that cannot be repeated exactly.
-func (s *Swarm) lookIntoOnce(ctx context.Context, run Run, class Class) {
-	p := s.cfg.Draw(run.Seed)
-	play, again, found := s.reproduce(ctx, p, class)
-	if ctx.Err() != nil {
-		return // the search was interrupted
-	}
-	if !found {
-		fmt.Fprintf(s.deps.Out, "    it did not come back; what was recorded of it is kept\n")
-		return
-	}
-	deps := s.deps
-	deps.Play = play
-	name := fmt.Sprintf("seed-%d-reproduced", run.Seed)
-	f, err := LookInto(ctx, deps, s.cfg, Case{
-		Name: name, Plan: again, Class: class, Options: s.options(),
-		Replay: s.cfg.CommandOf(filepath.Join(s.cfg.Dir, name, DrawnFile)),
-	})
-	f.Seed = run.Seed
-	if err != nil {
-		fmt.Fprintf(s.deps.Out, "    %v\n", err)
-	}
-	s.report.Failures = append(s.report.Failures, f)
 }

@@ -9,7 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/plan"
 	"lockstep/sim/judge"
@@ -23,11 +26,8 @@ type Swarm struct {
 	began  time.Time
 	told   time.Time // time of the last progress line of a brief swarm
 	mu     sync.Mutex
-	next   int
 	done   int
 	report *Report
-	// broken is the reason why the swarm cannot continue.
-	broken error
 }
 
 // New prepares a swarm. If cfg is invalid, the error wraps ErrConfig.
@@ -47,24 +47,23 @@ func New(cfg Config, deps Deps) (*Swarm, error) {
 func (s *Swarm) Run(ctx context.Context) (*Report, error) {
 	s.began = s.deps.Now()
 	s.told = s.began
-	playing, stop := context.WithCancel(ctx)
-	defer stop()
-	var workers sync.WaitGroup
+	workers, playing := errgroup.WithContext(ctx)
+	var taken atomic.Int64
 	for range min(s.cfg.Workers, len(s.cfg.Seeds)) {
-		workers.Go(func() {
-			for i, more := s.take(playing); more; i, more = s.take(playing) {
+		workers.Go(func() error {
+			for i := int(taken.Add(1)) - 1; i < len(s.cfg.Seeds) && playing.Err() == nil && !s.over(); i = int(taken.Add(1)) - 1 {
 				if err := s.seed(playing, i); err != nil {
-					s.breaks(err)
-					stop()
+					return err
 				}
 			}
+			return nil
 		})
 	}
-	workers.Wait()
+	err := workers.Wait()
 	s.report.Elapsed = s.deps.Now().Sub(s.began)
 	s.report.finish(s.cfg, ctx.Err() != nil)
-	if s.broken != nil {
-		return s.report, s.broken
+	if err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
+		return s.report, err
 	}
 	if ctx.Err() == nil {
 		s.lookInto(ctx)
@@ -72,25 +71,8 @@ func (s *Swarm) Run(ctx context.Context) (*Report, error) {
 	return s.report, nil
 }
 
-// take returns the position of the next seed.
-func (s *Swarm) take(ctx context.Context) (int, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	over := s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within
-	if s.next == len(s.cfg.Seeds) || over || ctx.Err() != nil {
-		return 0, false
-	}
-	s.next++
-	return s.next - 1, true
-}
-
-func (s *Swarm) breaks(err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.broken == nil && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) {
-		s.broken = err
-	}
-}
+// over reports whether the time for new runs is over.
+func (s *Swarm) over() bool { return s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within }
 
 // seed plays the seed at a position. It plays it a second time if the run failed or was selected
 // for a repetition.
@@ -98,7 +80,7 @@ func (s *Swarm) seed(ctx context.Context, i int) error {
 	seed := s.cfg.Seeds[i]
 	p := s.cfg.Draw(seed)
 	twice := s.cfg.Again > 0 && i%s.cfg.Again == 0
-	opts := s.options()
+	opts := s.cfg.Options()
 	var history bytes.Buffer
 	opts.Keep = &history
 	j, run, err := PlayOne(ctx, s.deps.Play, seed, p, opts, twice)
@@ -120,19 +102,18 @@ func (s *Swarm) seed(ctx context.Context, i int) error {
 }
 
 // writeDown saves a failed run that may never fail again, without shrinking it.
-func (s *Swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged) error {
+func (s *Swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
 	n := len(p.Decisions())
 	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Finds), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
 	if s.deps.Summary != nil {
 		f.Summary = s.deps.Summary(j)
 	}
-	s.report.Failures = append(s.report.Failures, f)
-	if s.cfg.Dir == "" {
-		return nil
+	if s.cfg.Dir != "" {
+		f.Dir = filepath.Join(s.cfg.Dir, fmt.Sprintf("seed-%d", run.Seed))
+		err = f.write(s.deps, p, p, history, j)
 	}
-	last := &s.report.Failures[len(s.report.Failures)-1]
-	last.Dir = filepath.Join(s.cfg.Dir, fmt.Sprintf("seed-%d", run.Seed))
-	return last.write(s.deps, p, p, history, j)
+	s.report.Failures = append(s.report.Failures, f)
+	return err
 }
 
 // keep saves the history of a seed.
@@ -141,10 +122,6 @@ func (s *Swarm) keep(seed uint64, history []byte) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed)), history, 0o644)
-}
-
-func (s *Swarm) options() judge.Options {
-	return judge.Options{Mutants: s.cfg.Mutants, Silent: s.cfg.Silent, Steps: s.cfg.Steps, Patience: s.cfg.Patience}
 }
 
 // PlayOne plays the plan of a seed. It plays the plan a second time if the run failed or if twice

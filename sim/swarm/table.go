@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -108,10 +109,8 @@ func (r *Report) writeFailed(b *strings.Builder) {
 // Oracles returns the names of the oracles with findings, in the order of the findings.
 func Oracles(finds []judge.Finding) []string {
 	var names []string
-	seen := map[string]bool{}
 	for _, f := range finds {
-		if !seen[f.Oracle] {
-			seen[f.Oracle] = true
+		if !slices.Contains(names, f.Oracle) {
 			names = append(names, f.Oracle)
 		}
 	}

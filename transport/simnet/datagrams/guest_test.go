@@ -35,7 +35,7 @@ func buildGuest(tb testing.TB) *host.Host {
 	require.NoError(tb, err, "%s", out)
 	program, err := os.ReadFile(path)
 	require.NoError(tb, err)
-	h, err := host.New(tb.Context(), program, host.DefaultConfig())
+	h, err := host.New(tb.Context(), program, "" /* cacheDir */)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, h.Close()) })
 	return h
