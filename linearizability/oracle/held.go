@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"maps"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -105,7 +106,7 @@ func (k *keeping) line(l history.Line) {
 	k.quiet.line(l)
 	switch e := l.Event.(type) {
 	case history.Clock:
-		k.wall(e.Name).set(l.At, e.By)
+		made(k.walls, e.Name).set(l.At, e.By)
 	case history.Process:
 		if e.Fate == history.ProcessStarted {
 			k.forget(e.Name)
@@ -144,16 +145,8 @@ func (k *keeping) line(l history.Line) {
 
 // forget drops the state of an earlier process with that name.
 func (k *keeping) forget(client string) {
-	for t := range k.tenants {
-		if t.client == client {
-			delete(k.tenants, t)
-		}
-	}
-	for t := range k.gaveUp {
-		if t.client == client {
-			delete(k.gaveUp, t)
-		}
-	}
+	maps.DeleteFunc(k.tenants, func(t tenant, _ *keptSession) bool { return t.client == client })
+	maps.DeleteFunc(k.gaveUp, func(t tenant, _ bool) bool { return t.client == client })
 }
 
 // called records what a client is about to give up by itself.
@@ -223,22 +216,19 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 	}
 }
 
-func (k *keeping) life(session uint64) *life {
-	s := k.lives[session]
-	if s == nil {
-		s = &life{}
-		k.lives[session] = s
+func (k *keeping) life(session uint64) *life { return made(k.lives, session) }
+
+// made returns the value of a key. It adds a zero value if there is none.
+func made[K comparable, V any](all map[K]*V, key K) *V {
+	if all[key] == nil {
+		all[key] = new(V)
 	}
-	return s
+	return all[key]
 }
 
 // leave drops the processes that used a session, and what they reported about its grants.
 func (k *keeping) leave(session uint64) {
-	for t := range k.tenants {
-		if t.session == session {
-			delete(k.tenants, t)
-		}
-	}
+	maps.DeleteFunc(k.tenants, func(t tenant, _ *keptSession) bool { return t.session == session })
 	for _, g := range k.grants {
 		if g.session == session {
 			clear(g.had)

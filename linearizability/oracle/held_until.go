@@ -51,20 +51,11 @@ func (w *wall) leapt(since, lag time.Duration) time.Duration {
 	return most - before
 }
 
-func (k *keeping) wall(client string) *wall {
-	w := k.walls[client]
-	if w == nil {
-		w = &wall{}
-		k.walls[client] = w
-	}
-	return w
-}
-
 // left returns the minimum time, by the client's clocks, for which something is still valid at a
 // true time.
 func (k *keeping) left(client string, v validity, now time.Duration) time.Duration {
 	passed := time.Duration(float64(now-v.sent) * k.rate)
-	return v.length - passed - k.wall(client).leapt(v.sent, k.lag)
+	return v.length - passed - made(k.walls, client).leapt(v.sent, k.lag)
 }
 
 // keptSession is a session that a client must consider valid.

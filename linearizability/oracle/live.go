@@ -57,11 +57,7 @@ func (l *living) fate(e history.Process) {
 		return
 	}
 	delete(l.granted, e.Name)
-	for op, o := range l.open {
-		if o.call.Client == e.Name {
-			delete(l.open, op)
-		}
-	}
+	maps.DeleteFunc(l.open, func(_ uint64, o opened) bool { return o.call.Client == e.Name })
 }
 
 // grant checks how long the client has waited for a grant since its last one.

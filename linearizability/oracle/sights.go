@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/linearizability/history"
@@ -107,9 +108,4 @@ func (s *sights) known(asked uint64) (index uint64) {
 }
 
 // pathOr returns the path that a change is about. Those of sessions are about everything.
-func pathOr(path string) string {
-	if path == "" {
-		return "/"
-	}
-	return path
-}
+func pathOr(path string) string { return cmp.Or(path, everything) }

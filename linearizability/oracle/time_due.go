@@ -68,7 +68,6 @@ func (d *delays) epoch() {
 // asked records the lock delay of a request that was just granted or queued.
 func (d *delays) asked(index uint64, c history.Command, r history.Result) {
 	switch {
-	case c.Kind != history.CommandAcquire:
 	case r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
 		for _, g := range r.Grants() {
 			d.byToken[g.Token] = c.Delay
@@ -166,27 +165,14 @@ func (d *delays) expect(name deadlineName, at time.Duration, seq uint64) {
 	}
 }
 
-// deadlineKind is what ends at a deadline.
-type deadlineKind uint8
+// deadlineKind is what ends at a deadline, as findings name it.
+type deadlineKind string
 
 const (
-	waits deadlineKind = iota + 1
-	holds
-	closings
+	waits    deadlineKind = "the wait of waiter"
+	holds    deadlineKind = "the hold of token"
+	closings deadlineKind = "the lock-delay of token"
 )
-
-// String returns the kind as findings name it.
-func (k deadlineKind) String() string {
-	switch k {
-	case waits:
-		return "the wait of waiter"
-	case holds:
-		return "the hold of token"
-	case closings:
-		return "the lock-delay of token"
-	}
-	return "?"
-}
 
 type deadlineName struct {
 	what deadlineKind

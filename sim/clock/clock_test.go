@@ -1,6 +1,7 @@
 package clock
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -107,11 +108,25 @@ type deadlined struct {
 func (d *deadlined) SetReadDeadline(t time.Time) error  { d.read = t; return nil }
 func (d *deadlined) SetWriteDeadline(t time.Time) error { d.write = t; return nil }
 
+// toStream is a network whose connections open one stream.
+type toStream struct {
+	transport.Network
+	transport.Conn
+	stream transport.Stream
+}
+
+func (n toStream) Dial(context.Context, string) (transport.Conn, error) { return n, nil }
+func (n toStream) OpenStream(context.Context, transport.Purpose) (transport.Stream, error) {
+	return n.stream, nil
+}
+
 func TestDeadlinesAreOnTheClock(t *testing.T) {
 	inTime(t, Million, func(t *testing.T, _ *Process, c clocks.Clocks) {
 		inner := new(deadlined)
-		n := OnClock(nil, c.Mono).(*network)
-		s := &stream{inner, n.deadlines}
+		conn, err := OnClock(toStream{stream: inner}, c.Mono).Dial(t.Context(), "")
+		require.NoError(t, err)
+		s, err := conn.OpenStream(t.Context(), transport.PurposeOps)
+		require.NoError(t, err)
 		require.NoError(t, s.SetReadDeadline(c.Mono.Now().Add(time.Second)))
 		require.NoError(t, s.SetWriteDeadline(c.Mono.Now().Add(time.Minute)))
 		assert.Equal(t, time.Second, time.Until(inner.read))  //nolint:forbidigo // virtual time

@@ -1,8 +1,8 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
-	"log/slog"
 	"math/rand/v2"
 	"sync"
 
@@ -33,9 +33,6 @@ type Process struct {
 	// Pass, if not nil, is called when a call of this process enters the disk, and again before the
 	// call returns. It blocks while the process is paused, and may end the calling goroutine.
 	Pass func()
-	// Logger receives messages of the log's code. It may be nil. It must not block, because the
-	// log's code holds locks while it calls the logger.
-	Logger *slog.Logger
 }
 
 // New returns an empty disk. clock must show true time, not the clock of a process. No one else may
@@ -44,9 +41,7 @@ func New(cfg Config, clock clockwork.Clock, chance *rand.Rand) (*Disk, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.SegmentSize == 0 {
-		cfg.SegmentSize = defaultSegment
-	}
+	cfg.SegmentSize = cmp.Or(cfg.SegmentSize, defaultSegment)
 	dev := &device{cfg: cfg, clock: clock, chance: chance}
 	return &Disk{device: dev, medium: newMedium(dev)}, nil
 }
@@ -56,9 +51,6 @@ func New(cfg Config, clock clockwork.Clock, chance *rand.Rand) (*Disk, error) {
 // returns ErrInUse if another process has the disk open, or an error about invalid data on the
 // disk.
 func (d *Disk) Open(p Process) (*Life, error) {
-	if p.Logger == nil {
-		p.Logger = slog.New(slog.DiscardHandler)
-	}
 	l := &Life{disk: d, pass: p.Pass, ended: make(chan struct{})}
 	d.mu.Lock()
 	if d.life != nil {
@@ -69,8 +61,8 @@ func (d *Disk) Open(p Process) (*Life, error) {
 	medium := d.medium
 	d.mu.Unlock()
 
-	l.enter()
-	inner, err := medium.open(l, p)
+	l.check()
+	inner, err := medium.open(l)
 	if err == nil {
 		l.adopt(inner)
 	} else {
@@ -79,7 +71,7 @@ func (d *Disk) Open(p Process) (*Life, error) {
 	if !errors.Is(err, errEnded) && err != nil {
 		return nil, err
 	}
-	l.leave()
+	l.check()
 	return l, nil
 }
 

@@ -26,16 +26,16 @@ type logStore interface {
 
 // through executes a call of the process.
 func through[T any](l *Life, call func() (T, error)) (T, error) {
-	l.enter()
+	l.check()
 	value, err := call()
-	l.leave()
+	l.check()
 	return value, err
 }
 
 func (l *Life) do(call func() error) error {
-	l.enter()
+	l.check()
 	err := call()
-	l.leave()
+	l.check()
 	return err
 }
 
@@ -107,9 +107,9 @@ func (d *snapshotDoor) List() ([]*raft.SnapshotMeta, error) {
 }
 
 func (d *snapshotDoor) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
-	d.life.enter()
+	d.life.check()
 	meta, data, err = d.inner.Open(id)
-	d.life.leave()
+	d.life.check()
 	if err != nil {
 		return nil, nil, err
 	}

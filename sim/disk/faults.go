@@ -5,28 +5,6 @@ import (
 	"time"
 )
 
-// Faults injects disk faults. Restore ends all of them except Rot.
-type Faults interface {
-	// SlowSync prolongs each sync that begins from now on.
-	SlowSync(more time.Duration)
-	// FailSyncs makes each sync fail. The affected data stays visible, and any part of it may be
-	// durable. No later sync makes the rest durable. Linux behaves the same.
-	FailSyncs()
-	// Full takes all free space. Space that is freed later can be used again.
-	Full()
-	// Stall blocks all calls until Restore.
-	Stall()
-	// Rot permanently damages a stored byte and describes which. It returns "" if nothing is
-	// stored.
-	Rot(part Part) string
-	// OnCrash sets what a crash does to unsynced writes.
-	OnCrash(kind Crash)
-	// Restore ends all faults.
-	Restore()
-}
-
-var _ Faults = (*Disk)(nil)
-
 // Crash says what a crash does to unsynced writes.
 type Crash uint8
 
@@ -65,28 +43,29 @@ const (
 	PartSnapshots
 )
 
-// SlowSync implements Faults.
+// SlowSync prolongs each sync that begins from now on.
 func (d *Disk) SlowSync(more time.Duration) {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.slow = more
 }
 
-// FailSyncs implements Faults.
+// FailSyncs makes each sync fail. The affected data stays visible, and any part of it may be
+// durable. No later sync makes the rest durable. Linux behaves the same.
 func (d *Disk) FailSyncs() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.failing = true
 }
 
-// Full implements Faults.
+// Full takes all free space. Space that is freed later can be used again.
 func (d *Disk) Full() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.limit = max(1, d.device.used)
 }
 
-// Stall implements Faults.
+// Stall blocks all calls until Restore.
 func (d *Disk) Stall() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
@@ -95,7 +74,8 @@ func (d *Disk) Stall() {
 	}
 }
 
-// Rot implements Faults.
+// Rot permanently damages a stored byte and describes which. It returns "" if nothing is
+// stored.
 func (d *Disk) Rot(part Part) string {
 	on := d.on()
 	d.device.mu.Lock()
@@ -107,14 +87,14 @@ func (d *Disk) Rot(part Part) string {
 	return what
 }
 
-// OnCrash implements Faults.
+// OnCrash sets what a crash does to unsynced writes.
 func (d *Disk) OnCrash(kind Crash) {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
 	d.device.kind = kind
 }
 
-// Restore implements Faults.
+// Restore ends all faults except Rot.
 func (d *Disk) Restore() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()

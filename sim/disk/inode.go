@@ -3,6 +3,7 @@ package disk
 import (
 	"bytes"
 	"math/rand/v2"
+	"slices"
 )
 
 // sector is the number of bytes that a disk writes atomically.
@@ -61,19 +62,10 @@ func (f *inode) endSync(done []*flush, chance *rand.Rand, failed bool) {
 		} else {
 			f.keep(one)
 		}
-		f.forget(one)
+		f.flushes = slices.DeleteFunc(f.flushes, func(have *flush) bool { return have == one })
 	}
 	if !failed {
 		f.makeDurable(span{int64(len(f.seen)), int64(len(f.seen))}) // makes the length durable
-	}
-}
-
-func (f *inode) forget(one *flush) {
-	for i, have := range f.flushes {
-		if have == one {
-			f.flushes = append(f.flushes[:i:i], f.flushes[i+1:]...)
-			return
-		}
 	}
 }
 

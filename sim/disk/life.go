@@ -81,12 +81,7 @@ func (l *Life) over() bool {
 	}
 }
 
-// enter begins a call of the process.
-func (l *Life) enter() { l.check() }
-
-// leave ends a call of the process.
-func (l *Life) leave() { l.check() }
-
+// check begins or ends a call of the process.
 func (l *Life) check() {
 	if l.over() {
 		runtime.Goexit()

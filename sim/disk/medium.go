@@ -2,6 +2,7 @@ package disk
 
 import (
 	"fmt"
+	"log/slog"
 
 	"lockstep/nodes/disk/stores"
 )
@@ -27,14 +28,14 @@ func newMedium(dev *device) *medium {
 }
 
 // open begins a life, and opens the stores as nodes/disk does.
-func (m *medium) open(l *Life, p Process) (lifeStores, error) {
+func (m *medium) open(l *Life) (lifeStores, error) {
 	opened, err := stores.Open(stores.Config{
 		LogDir: logDir, SnapshotDir: snapshotDir,
 		Files:       &files{m, l},
 		Meta:        &metaStore{medium: m, life: l},
 		SegmentSize: m.cfg.SegmentSize,
 		Clock:       m.clock,
-		Logger:      p.Logger,
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 	if l.over() {
 		err = errEnded

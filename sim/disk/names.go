@@ -66,13 +66,7 @@ func (r *renaming) apply(to map[place]*inode) {
 
 // unsynced returns the changes of a directory that a sync beginning now covers.
 func (n *names) unsynced(dir string) []*renaming {
-	var all []*renaming
-	for _, r := range n.changes {
-		if r.dir == dir {
-			all = append(all, r)
-		}
-	}
-	return all
+	return slices.DeleteFunc(slices.Clone(n.changes), func(r *renaming) bool { return r.dir != dir })
 }
 
 // settle makes changes durable, or a random subset of them if the sync failed.

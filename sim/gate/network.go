@@ -18,6 +18,8 @@ type Network struct {
 type entrance struct {
 	*Gate
 	before func()
+	// deadline converts the deadlines of streams.
+	deadline func(time.Time) time.Time
 }
 
 func (e *entrance) passSlowly() {
@@ -36,7 +38,12 @@ var (
 // Network wraps net with the gate. before is called before each write and after each read, and may
 // sleep.
 func (g *Gate) Network(net transport.Network, before func()) *Network {
-	return &Network{gate: &entrance{g, before}, net: net}
+	return &Network{gate: &entrance{g, before, func(t time.Time) time.Time { return t }}, net: net}
+}
+
+// Deadlines wraps net with a gate that is always open, and converts the deadlines of its streams.
+func Deadlines(net transport.Network, convert func(time.Time) time.Time) *Network {
+	return &Network{gate: &entrance{New(), func() {}, convert}, net: net}
 }
 
 // Listen implements transport.Network.
@@ -151,11 +158,11 @@ func (s *stream) Reset() {
 // SetReadDeadline implements transport.Stream.
 func (s *stream) SetReadDeadline(t time.Time) error {
 	s.gate.Pass()
-	return s.Stream.SetReadDeadline(t)
+	return s.Stream.SetReadDeadline(s.gate.deadline(t))
 }
 
 // SetWriteDeadline implements transport.Stream.
 func (s *stream) SetWriteDeadline(t time.Time) error {
 	s.gate.Pass()
-	return s.Stream.SetWriteDeadline(t)
+	return s.Stream.SetWriteDeadline(s.gate.deadline(t))
 }
