@@ -40,7 +40,7 @@ type active struct {
 type Tally struct {
 	Kind string
 	// Planned counts the faults within the safety phase, and Fired those that took effect. Missed
-	// ones found no process to affect, or waited for their event in vain; Unable ones lacked a capability of the target.
+	// ones found no process to affect, or their event never came; Unable ones lacked a capability of the target.
 	Planned, Fired, Missed, Unable int
 }
 
