@@ -100,7 +100,7 @@ func (a *app) control(ctx context.Context, q socket.Request, format render.Forma
 		return err
 	}
 	if format != render.Table {
-		return render.Value(a.stdout, format, answer)
+		return render.Document(a.stdout, format, answer)
 	}
 	words := make([]string, 0, 1+len(answer.And))
 	named := namedPaths()

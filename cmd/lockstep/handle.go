@@ -226,7 +226,7 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 			}
 		}
 	case format != render.Table:
-		return render.Value(a.stdout, format, got)
+		return render.Document(a.stdout, format, got)
 	case !inFile:
 		text.WriteString(got.Handle + "\n")
 	}

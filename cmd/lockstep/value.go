@@ -55,7 +55,7 @@ it has no value. -o json also prints the version, for "lockstep set --if-version
 			var err error
 			switch {
 			case *flags.format != render.Table:
-				err = render.Value(a.stdout, *flags.format, answer)
+				err = render.Document(a.stdout, *flags.format, answer)
 			case answer.Value != nil:
 				err = printData(a.stdout, answer.Value.Data)
 			default:
@@ -167,6 +167,6 @@ func (a *app) set(ctx context.Context, path string, data []byte, format render.F
 		if version != 0 {
 			answer.Value = &client.Value{Data: data, Version: version}
 		}
-		return render.Value(a.stdout, format, answer)
+		return render.Document(a.stdout, format, answer)
 	})
 }

@@ -22,83 +22,50 @@ type Access struct {
 
 // NewAccess returns what to print about an access control list.
 func NewAccess(a *client.Access) Access {
-	out := Access{ACL: a.ACL, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
-	if out.Rules == nil {
-		out.Rules = []client.AccessRule{}
-	}
-	if out.Quotas == nil {
-		out.Quotas = []client.Quota{}
-	}
-	if out.Revoked == nil {
-		out.Revoked = []client.RevokedCertificate{}
-	}
-	return out
+	acl := client.ACL{Rules: listed(a.Rules), Quotas: listed(a.Quotas), Revoked: listed(a.Revoked)}
+	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
 }
 
 // WriteAccess prints who may do what.
 func WriteAccess(w io.Writer, f Format, a Access) error {
 	if f != Table {
-		return document(w, f, a)
+		return Document(w, f, a)
 	}
 	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
 		return nothing("There are no rules, so every client may do everything. To see how to begin:\n  lockstep acl allow --help\n")
 	}
-	var b strings.Builder
+	var p page
 	switch {
 	case len(a.Rules) == 0 && a.Operator:
-		b.WriteString("There are no rules, so every client may do everything.\n")
+		p.WriteString("There are no rules, so every client may do everything.\n")
 	case len(a.Rules) == 0:
-		say(&b, "%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
+		p.say("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
 	default:
 		if !a.Operator {
-			say(&b, "These rules give rights to %s:\n\n", a.Principal)
+			p.say("These rules give rights to %s:\n\n", a.Principal)
 		}
 		t := newTable("PRINCIPAL", "PATH", "RIGHTS")
 		for _, r := range a.Rules {
 			t.add(r.Principal, r.Path, r.Rights.String())
 		}
-		if err := t.write(&b); err != nil {
-			return err
-		}
+		p.table(t)
 		for _, idle := range access.List(a.ACL).Idle() {
-			say(&b, "\nThe rule %q gives nothing beyond the rule %q.\n", idle.Rule, idle.By)
+			p.say("\nThe rule %q gives nothing beyond the rule %q.\n", idle.Rule, idle.By)
 		}
 	}
-	if len(a.Quotas) > 0 {
-		b.WriteString("\n")
-		t := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
-		for _, q := range a.Quotas {
-			t.add(q.Principal+q.Namespace, bound(q.Sessions), bound(q.Locks), bound(q.Waiters), bound(q.Watches), bound(q.Requests), bound(q.PriorityBelow))
-		}
-		if err := t.write(&b); err != nil {
-			return err
-		}
+	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
+	for _, q := range a.Quotas {
+		quotas.add(q.Principal+q.Namespace, unlessZero(q.Sessions), unlessZero(q.Locks), unlessZero(q.Waiters), unlessZero(q.Watches),
+			unlessZero(q.Requests), unlessZero(q.PriorityBelow))
 	}
-	if len(a.Revoked) > 0 {
-		b.WriteString("\n")
-		t := newTable("REVOKED CERTIFICATES OF", "SERIAL", "ISSUED BEFORE")
-		for _, r := range a.Revoked {
-			before := ""
-			if !r.Before.IsZero() {
-				before = r.Before.Format(time.RFC3339)
-			}
-			t.add(r.Principal, r.Serial, before)
-		}
-		if err := t.write(&b); err != nil {
-			return err
-		}
+	p.section("\n", quotas)
+	revoked := newTable("REVOKED CERTIFICATES OF", "SERIAL", "ISSUED BEFORE")
+	for _, r := range a.Revoked {
+		revoked.add(r.Principal, r.Serial, onlyIf(!r.Before.IsZero(), r.Before.Format(time.RFC3339)))
 	}
-	if err := say(w, "%s", Lines(b.String())); err != nil {
-		return err
-	}
-	return age(w, a.Read)
-}
-
-func bound(n uint32) string {
-	if n == 0 {
-		return ""
-	}
-	return number(uint64(n))
+	p.section("\n", revoked)
+	p.age(a.Read)
+	return p.print(w)
 }
 
 // AccessChange is the output of the commands that change the access control list.
@@ -122,38 +89,38 @@ type AccessChange struct {
 func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 	c.Losses = listed(c.Losses)
 	if f != Table {
-		return document(w, f, c)
+		return Document(w, f, c)
 	}
-	var b strings.Builder
+	var p page
 	for _, r := range c.Removed {
-		say(&b, "- %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
+		p.say("- %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
 	}
 	for _, r := range c.Added {
-		say(&b, "+ %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
+		p.say("+ %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
 	}
 	for _, q := range c.RemovedQuotas {
-		say(&b, "- %s\n", quota(q))
+		p.say("- %s\n", quota(q))
 	}
 	for _, q := range c.AddedQuotas {
-		say(&b, "+ %s\n", quota(q))
+		p.say("+ %s\n", quota(q))
 	}
 	for _, r := range c.Revoked {
-		say(&b, "+ %s are revoked\n", Certificates(r))
+		p.say("+ %s are revoked\n", Certificates(r))
 	}
 	for _, r := range c.Readmitted {
-		say(&b, "- %s are revoked\n", Certificates(r))
+		p.say("- %s are revoked\n", Certificates(r))
 	}
-	b.WriteString(Losses(c.Losses))
+	p.WriteString(Losses(c.Losses))
 	if c.Refusal != "" {
-		say(&b, "The cluster would refuse this: %s.\n", quote.Text(c.Refusal))
+		p.say("The cluster would refuse this: %s.\n", quote.Text(c.Refusal))
 	}
 	switch {
 	case !c.Changed:
-		b.WriteString("Nothing has been changed.\n")
-	case b.Len() == 0:
-		b.WriteString("Changed.\n")
+		p.WriteString("Nothing has been changed.\n")
+	case p.Len() == 0:
+		p.WriteString("Changed.\n")
 	}
-	return say(w, "%s", Lines(b.String()))
+	return p.print(w)
 }
 
 // quota describes a quota in the words of `lockstep acl`.
@@ -164,7 +131,7 @@ func quota(q client.Quota) string {
 		most uint32
 	}{{"sessions", q.Sessions}, {"locks", q.Locks}, {"waiters", q.Waiters}, {"watches", q.Watches}, {"requests/s", q.Requests}, {"priority below", q.PriorityBelow}} {
 		if bound.most > 0 {
-			parts = append(parts, bound.name+" "+number(uint64(bound.most)))
+			parts = append(parts, bound.name+" "+number(bound.most))
 		}
 	}
 	return fmt.Sprintf("quota of %s: %s", quote.Text(q.Principal+q.Namespace), strings.Join(parts, ", "))
@@ -172,10 +139,7 @@ func quota(q client.Quota) string {
 
 // Certificates names the certificates that a revocation is about.
 func Certificates(r client.RevokedCertificate) string {
-	of := ""
-	if r.Principal != "" {
-		of = " of " + quote.Text(r.Principal)
-	}
+	of := onlyIf(r.Principal != "", " of "+quote.Text(r.Principal))
 	if r.Serial != "" {
 		return fmt.Sprintf("certificates%s with serial number %s", of, quote.Text(r.Serial))
 	}
@@ -184,30 +148,27 @@ func Certificates(r client.RevokedCertificate) string {
 
 // Losses describes what principals lose, one a line.
 func Losses(losses []access.Loss) string {
-	var b strings.Builder
+	var p page
 	for _, l := range losses {
 		var parts []string
 		if l.Everything {
 			parts = append(parts, "has no right left")
 		}
 		if len(l.Held) > 0 {
-			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(uint64(len(l.Held)), "lock"), some(l.Held)))
+			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), some(l.Held)))
 		}
 		if len(l.Waiting) > 0 {
-			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(uint64(len(l.Waiting)), "waiting request"), some(l.Waiting)))
+			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.Waiting), "waiting request"), some(l.Waiting)))
 		}
-		say(&b, "%s %s.\n", quote.Text(l.Principal), strings.Join(parts, ", "))
+		p.say("%s %s.\n", quote.Text(l.Principal), strings.Join(parts, ", "))
 	}
-	return b.String()
+	return p.String()
 }
 
 // some lists the first of many paths.
 func some(paths []string) string {
 	const most = 3
-	if len(paths) > most {
-		return quote.Text(strings.Join(paths[:most], ", ")) + ", ..."
-	}
-	return quote.Text(strings.Join(paths, ", "))
+	return quote.Text(strings.Join(paths[:min(most, len(paths))], ", ")) + onlyIf(len(paths) > most, ", ...")
 }
 
 // AccessTest is the output of `lockstep acl test`.
@@ -223,16 +184,16 @@ type AccessTest struct {
 // WriteAccessTest prints whether a principal may do something, and why.
 func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
 	if f != Table {
-		return document(w, f, t)
+		return Document(w, f, t)
 	}
 	what := fmt.Sprintf("%s has the right %v at %s", quote.Text(t.Principal), t.Right, quote.Text(t.Path))
 	switch {
 	case !t.Allowed:
-		return say(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
+		return Say(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
 			quote.Text(t.Principal), t.Right, quote.Text(t.Path), quote.Arg(t.Principal), quote.Arg(t.Path))
 	case t.Rule.Principal == "":
-		return say(w, "Yes: %s, because there are no rules.\n", what)
+		return Say(w, "Yes: %s, because there are no rules.\n", what)
 	default:
-		return say(w, "Yes: %s, because %s may %v at %s.\n", what, quote.Text(t.Rule.Principal), t.Rule.Rights, quote.Text(t.Rule.Path))
+		return Say(w, "Yes: %s, because %s may %v at %s.\n", what, quote.Text(t.Rule.Principal), t.Rule.Rights, quote.Text(t.Rule.Path))
 	}
 }

@@ -90,72 +90,48 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 // WriteBackup prints what a backup contains. A table has at most most rows.
 func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error {
 	if f != Table {
-		return document(w, f, b)
+		return Document(w, f, b)
 	}
 	h := b.Backup
-	if err := say(w, "%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
+	var p page
+	p.say("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
 		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
-		counted(h.Sessions, "session"), counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(uint64(len(b.Rules)), "namespace"),
-		counted(uint64(len(b.ACL.Rules)), "rule"), counted(uint64(len(b.ACL.Quotas)), "quota"), counted(uint64(len(b.ACL.Revoked)), "revocation")); err != nil {
-		return err
-	}
+		counted(h.Sessions, "session"), counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
+		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
 	for _, l := range b.Locks {
-		value, mode := "", ""
+		value := ""
 		if l.Value != nil {
 			value = Size(int64(len(*l.Value)))
 		}
-		if l.Delayed {
-			mode = "lock delay"
-		}
 		if len(l.Holders) == 0 {
-			locks.add(l.Path, mode, "", "", "", value)
+			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
 		}
 		for _, g := range l.Holders {
-			session, holder := number(g.Session), g.Label
-			if g.Session == 0 {
-				session = ""
-			}
+			holder := g.Label
 			if g.Persistent {
 				holder = strings.TrimSpace("persistent " + holder)
 			}
-			locks.add(l.Path, g.Mode, number(uint64(g.Token)), session, holder, value)
+			locks.add(l.Path, g.Mode, number(g.Token), unlessZero(g.Session), holder, value)
 		}
 	}
 	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
 	for _, r := range b.Rules {
-		hierarchy := "off"
-		if r.Hierarchy {
-			hierarchy = "on"
-		}
-		rules.add(r.Path, r.Queue, hierarchy, r.Deadlocks)
+		rules.add(r.Path, r.Queue, onOff(r.Hierarchy), r.Deadlocks)
 	}
 	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
 	for _, s := range b.Sessions {
-		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(uint64(s.Grants)), number(uint64(s.Waiters)))
+		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(s.Grants), number(s.Waiters))
 	}
 	for _, t := range []*table{locks, sessions, rules} {
-		if err := part(w, t, most); err != nil {
-			return err
+		more := len(t.rows) - most
+		t.rows = t.rows[:min(len(t.rows), most)]
+		p.section("\n", t)
+		if more > 0 {
+			p.say("... and %d more; to see all: -o json\n", more)
 		}
 	}
-	return nil
-}
-
-// part prints the first rows of a table after an empty line, unless it has none.
-func part(w io.Writer, t *table, most int) error {
-	all := len(t.rows)
-	if all == 0 {
-		return nil
-	}
-	t.rows = t.rows[:min(all, most)]
-	if err := say(w, "\n"); err != nil {
-		return err
-	}
-	if err := t.write(w); err != nil || all <= most {
-		return err
-	}
-	return say(w, "... and %d more; to see all: -o json\n", all-most)
+	return p.print(w)
 }
 
 // BackupLine describes a backup in a sentence.
@@ -171,11 +147,7 @@ func BackupLine(file string, bytes int64, h backup.Header, now time.Time) string
 func members(all []backup.Member) string {
 	var texts []string
 	for _, m := range all {
-		text := m.Node + " at " + m.Address
-		if !m.Voter {
-			text += " (no vote)"
-		}
-		texts = append(texts, text)
+		texts = append(texts, m.Node+" at "+m.Address+onlyIf(!m.Voter, " (no vote)"))
 	}
 	return strings.Join(texts, ", ")
 }

@@ -3,13 +3,11 @@ package render
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
 )
 
 // early is how long before a certificate expires the warnings begin.
@@ -90,30 +88,23 @@ func validity(c *client.Certificates) string {
 	return "until " + c.ValidUntil.Format(time.DateOnly)
 }
 
-// writeCertificates prints the authorities if there are several, and the warnings.
-func writeCertificates(w io.Writer, c Cluster) error {
+// certificates prints the authorities if there are several, and the warnings.
+func (p *page) certificates(c Cluster) {
 	if len(c.Authorities) > 1 {
 		t := newTable("AUTHORITY", "VALID UNTIL", "TRUSTED BY", "CERTIFICATES OF", "CLIENTS>")
 		for _, a := range c.Authorities {
 			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), number(a.Clients))
 		}
-		if err := t.write(w); err != nil {
-			return err
-		}
-		if err := say(w, "\n"); err != nil {
-			return err
-		}
+		p.table(t)
+		p.say("\n")
 	}
 	for _, warning := range c.Warnings {
-		if err := say(w, "Warning: %s.\n", quote.Text(warning)); err != nil {
-			return err
-		}
+		p.say("Warning: %s.\n", warning)
 	}
 	if slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, "certificate") }) {
-		return say(w, "To renew certificates: lockstepd certs --help\n\n")
+		p.say("To renew certificates: lockstepd certs --help\n")
 	}
 	if len(c.Warnings) > 0 {
-		return say(w, "\n")
+		p.say("\n")
 	}
-	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/cmd/quote"
 	"lockstep/internal/locate"
 )
 
@@ -68,33 +67,21 @@ type ConfiguredCluster struct {
 // Config.Problem, which commands report as an error.
 func WriteConfig(w io.Writer, f Format, c Config) error {
 	if f != Table {
-		return document(w, f, c)
+		return Document(w, f, c)
 	}
+	var p page
 	if c.Used != nil {
-		if err := writeConnection(w, *c.Used); err != nil {
-			return err
-		}
-	}
-	if len(c.Clusters) == 0 {
-		return nil
-	}
-	if c.Used != nil {
-		if err := say(w, "\n"); err != nil {
-			return err
-		}
+		p.connection(*c.Used)
 	}
 	t := newTable("CLUSTER", "DEFAULT", "CERTIFICATE", "ENDPOINTS", "FROM")
 	for _, one := range c.Clusters {
-		isDefault := ""
-		if one.Default {
-			isDefault = "yes"
-		}
-		t.add(one.Name, isDefault, one.Certificate.short(), strings.Join(one.Endpoints, ","), one.From)
+		t.add(one.Name, onlyIf(one.Default, "yes"), one.Certificate.short(), strings.Join(one.Endpoints, ","), one.From)
 	}
-	return t.write(w)
+	p.section(onlyIf(c.Used != nil, "\n"), t)
+	return p.print(w)
 }
 
-func writeConnection(w io.Writer, c Connection) error {
+func (p *page) connection(c Connection) {
 	t := newTable("USED", "VALUE", "FROM")
 	if c.Cluster.Value == "" {
 		c.Cluster = locate.Value{Value: "any"}
@@ -104,11 +91,12 @@ func writeConnection(w io.Writer, c Connection) error {
 	t.add("ca", c.CA.Value, c.CA.From)
 	t.add("cert", c.Cert.Value, c.Cert.From)
 	t.add("key", c.Key.Value, c.Key.From)
-	if err := t.write(w); err != nil || c.Certificate.Problem != "" {
-		return err
+	p.table(t)
+	if c.Certificate.Problem != "" {
+		return
 	}
-	if err := say(w, "\nThe certificate is that of %s and is valid until %s.\n", c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339)); err != nil || c.Certificate.Warning == "" {
-		return err
+	p.say("\nThe certificate is that of %s and is valid until %s.\n", c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
+	if c.Certificate.Warning != "" {
+		p.say("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)
 	}
-	return say(w, "Warning: %s. Ask the operator of the cluster for a new one.\n", quote.Text(c.Certificate.Warning))
 }

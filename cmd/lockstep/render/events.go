@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
 )
 
 // WriteEvent prints one event of a watch: one line in a table, one object per line in JSON, one
@@ -17,17 +16,20 @@ func WriteEvent(w io.Writer, f Format, e client.Event) error {
 		return line(w, f, e, clockOf(e.Time, e.Clock))
 	}
 	if e.Kind == client.EventListing {
-		if err := say(w, "%-12s %-29s %-15s %s\n", e.Position, clock(e.Clock), e.Kind, counted(uint64(len(e.Locks)), "lock")); err != nil {
-			return err
-		}
-		for _, l := range e.Locks {
-			if err := say(w, "%-12s %-29s %-15s %s\n", "", "", "  "+strings.ToLower(l.State.String()), quote.Text(lockLine(l))); err != nil {
-				return err
-			}
-		}
-		return nil
+		return printEvent(w, e.Position, e.Clock, e.Kind.String(), counted(len(e.Locks), "lock"), e.Locks)
 	}
-	return say(w, "%-12s %-29s %-15s %s\n", e.Position, clock(e.Clock), e.Kind, quote.Text(eventLine(e)))
+	return printEvent(w, e.Position, e.Clock, e.Kind.String(), eventLine(e), nil)
+}
+
+// printEvent prints the line of an event, and one for each lock that it lists.
+func printEvent(w io.Writer, position client.Position, at time.Time, kind, text string, locks []client.LockInfo) error {
+	const columns = "%-12s %-29s %-15s %s\n"
+	var p page
+	p.say(columns, position, clock(at), kind, text)
+	for _, l := range locks {
+		p.say(columns, "", "", "  "+strings.ToLower(l.State.String()), lockLine(l))
+	}
+	return p.print(w)
 }
 
 // clock formats a time like those in other logs. It returns "-" if the node did not know it.
@@ -58,15 +60,8 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 			Locks    []client.LockInfo `json:"locks"`
 		}{"history gone", gap.Oldest, gap.Position, gap.Locks}, clockOf(gap.Time, gap.Clock))
 	}
-	if err := say(w, "%-12s %-29s %-15s events before %v are no longer kept; what is held at %v:\n", gap.Position, clock(gap.Clock), "history gone", gap.Oldest, gap.Position); err != nil {
-		return err
-	}
-	for _, l := range gap.Locks {
-		if err := say(w, "%-12s %-29s %-15s %s\n", "", "", "  "+strings.ToLower(l.State.String()), quote.Text(lockLine(l))); err != nil {
-			return err
-		}
-	}
-	return nil
+	text := fmt.Sprintf("events before %v are no longer kept; what is held at %v:", gap.Oldest, gap.Position)
+	return printEvent(w, gap.Position, gap.Clock, "history gone", text, gap.Locks)
 }
 
 func lockLine(l client.LockInfo) string {
@@ -78,7 +73,7 @@ func lockLine(l client.LockInfo) string {
 		parts = append(parts, "value "+Text(l.Value))
 	}
 	if l.Waiters > 0 {
-		parts = append(parts, counted(uint64(l.Waiters), "waiter"))
+		parts = append(parts, counted(l.Waiters, "waiter"))
 	}
 	return strings.Join(parts, ", ")
 }
@@ -86,51 +81,26 @@ func lockLine(l client.LockInfo) string {
 // eventLine returns the rest of an event's line: the path or another subject, then the fields that
 // this kind of event sets.
 func eventLine(e client.Event) string {
-	var b strings.Builder
-	word := func(format string, args ...any) {
-		if b.Len() > 0 {
-			b.WriteByte(' ')
+	var words []string
+	word := func(isSet bool, format string, args ...any) {
+		if isSet {
+			words = append(words, fmt.Sprintf(format, args...))
 		}
-		say(&b, format, args...)
 	}
-	if e.Path != "" {
-		word("%s", e.Path)
-	}
-	if e.Mode != 0 {
-		word("%v", e.Mode)
-	}
-	if e.Node != "" {
-		word("on %s in term %d", e.Node, e.Term)
-	}
-	if e.Session != 0 {
-		word("session=%d", e.Session)
-	}
-	if e.Incarnation > 1 {
-		word("incarnation=%d", e.Incarnation)
-	}
-	if e.Principal != "" {
-		word("principal=%s", e.Principal)
-	}
-	if e.Waiter != 0 {
-		word("waiter=%d", e.Waiter)
-	}
-	if e.Token != 0 {
-		word("token=%v", e.Token)
-	}
-	if e.Kind == client.EventGranted {
-		word("floor=%v", e.Floor)
-	}
-	if e.Kind == client.EventReentered || e.Kind == client.EventLeftOnce {
-		word("count=%d", e.Count)
-	}
+	word(e.Path != "", "%s", e.Path)
+	word(e.Mode != 0, "%v", e.Mode)
+	word(e.Node != "", "on %s in term %d", e.Node, e.Term)
+	word(e.Session != 0, "session=%d", e.Session)
+	word(e.Incarnation > 1, "incarnation=%d", e.Incarnation)
+	word(e.Principal != "", "principal=%s", e.Principal)
+	word(e.Waiter != 0, "waiter=%d", e.Waiter)
+	word(e.Token != 0, "token=%v", e.Token)
+	word(e.Kind == client.EventGranted, "floor=%v", e.Floor)
+	word(e.Kind == client.EventReentered || e.Kind == client.EventLeftOnce, "count=%d", e.Count)
 	if e.Value != nil {
-		word("version=%v %s", e.Value.Version, Text(e.Value))
+		words = append(words, fmt.Sprintf("version=%v %s", e.Value.Version, Text(e.Value)))
 	}
-	if e.Until != 0 {
-		word("ends %s", until(e.Until, e.Time))
-	}
-	if e.Reason != 0 {
-		word("(%v)", e.Reason)
-	}
-	return b.String()
+	word(e.Until != 0, "ends %s", until(e.Until, e.Time))
+	word(e.Reason != 0, "(%v)", e.Reason)
+	return strings.Join(words, " ")
 }

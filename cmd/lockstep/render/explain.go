@@ -2,7 +2,6 @@ package render
 
 import (
 	"io"
-	"strings"
 	"time"
 
 	"lockstep/client"
@@ -77,47 +76,45 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 	if f != Table {
 		return dated(w, f, x, x.Read.At)
 	}
-	var b strings.Builder
-	say(&b, "%s %s.\n", x.Path, x.Now)
+	var p page
+	p.say("%s %s.\n", x.Path, x.Now)
 	if len(x.Waiters) > 0 {
-		say(&b, "%s.\n", x.Order)
+		p.say("%s.\n", x.Order)
 	}
 	if len(x.Holders) > 0 {
-		b.WriteString("\nHeld by:\n")
+		p.say("\nHeld by:\n")
 	}
 	for _, h := range x.Holders {
-		say(&b, "   - %s\n", h.Says)
+		p.say("   - %s\n", h.Says)
 	}
 	for i, q := range x.Waiters {
-		say(&b, "\n%d. %s, because\n", i+1, q.Says)
+		p.say("\n%d. %s, because\n", i+1, q.Says)
 		for _, why := range q.Because {
-			say(&b, "   - %s\n", why)
+			p.say("   - %s\n", why)
 		}
 	}
 	if more := int(x.Facts.Lock.Waiters) - len(x.Waiters); more > 0 {
-		say(&b, "\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
+		p.say("\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Taken) > 0 {
-		b.WriteString("\nTaken away by operators lately:\n")
+		p.say("\nTaken away by operators lately:\n")
 		for i := range x.Taken {
-			say(&b, "   - %s\n", taken(&x.Taken[i], time.Now()))
+			p.say("   - %s\n", taken(&x.Taken[i], time.Now()))
 		}
 	}
 	if x.Unknown != "" {
-		say(&b, "\nWhether an operator has taken it away lately is not known: %s.\n", x.Unknown)
+		p.say("\nWhether an operator has taken it away lately is not known: %s.\n", x.Unknown)
 	}
 	if len(x.Do) > 0 {
-		b.WriteString("\nWhat you can do:\n")
+		p.say("\nWhat you can do:\n")
 		width := 0
 		for _, a := range x.Do {
 			width = max(width, len(a.Command))
 		}
 		for _, a := range x.Do {
-			say(&b, "  %-*s  # %s\n", width, a.Command, a.Does)
+			p.say("  %-*s  # %s\n", width, a.Command, a.Does)
 		}
 	}
-	if err := say(w, "%s", Lines(b.String())); err != nil {
-		return err
-	}
-	return age(w, x.Read)
+	p.age(x.Read)
+	return p.print(w)
 }

@@ -58,42 +58,32 @@ func (f *Format) String() string { return string(*f) }
 // Type implements pflag.Value.
 func (f *Format) Type() string { return "format" }
 
-// Value writes v in any format except Table.
-func Value(w io.Writer, f Format, v any) error { return document(w, f, v) }
-
-// document writes v as indented JSON or as YAML.
-func document(w io.Writer, f Format, v any) error {
-	data, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	return raw(w, f, data)
-}
-
-// raw writes indented JSON, or the same as YAML.
-func raw(w io.Writer, f Format, data []byte) (err error) {
-	if f == YAML {
-		if data, err = toYAML(data); err != nil {
-			return err
-		}
-		_, err = w.Write(data)
-		return err
-	}
-	_, err = w.Write(append(quote.JSON(data), '\n'))
-	return err
+// Document writes v as one indented JSON document, or as YAML.
+func Document(w io.Writer, f Format, v any) error {
+	return dated(w, f, v, func(client.LogTime) time.Time { return time.Time{} })
 }
 
 // logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. Texts have no line breaks.
 var logTimes = regexp.MustCompile(`(?m)^( *)"(since|until|deadline|opened|now|takeover_wait|time)_ns": (\d+)`)
 
-// dated is like document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
+// dated is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
 // and returns zero for what it does not know.
 func dated(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
-	return raw(w, f, addTimes(data, at))
+	return encode(w, f, "", addTimes(data, at))
+}
+
+// encode writes JSON, or the same as a YAML document that begins with start.
+func encode(w io.Writer, f Format, start string, data []byte) (err error) {
+	if f != YAML {
+		_, err = w.Write(append(quote.JSON(data), '\n'))
+	} else if data, err = toYAML(data); err == nil {
+		_, err = w.Write(append([]byte(start), data...))
+	}
+	return err
 }
 
 func addTimes(data []byte, at func(client.LogTime) time.Time) []byte {
@@ -110,27 +100,6 @@ func addTimes(data []byte, at func(client.LogTime) time.Time) []byte {
 		}
 		return fmt.Appendf(nil, "%s\"%s\": %q,\n%s", parts[1], name, clock.UTC().Format(time.RFC3339Nano), found)
 	})
-}
-
-// NothingError is returned for a table without rows. Its text is for people: it belongs on standard error, because
-// scripts take whatever is on standard output for an entry.
-type NothingError struct{ text string }
-
-// Error implements error.
-func (e *NothingError) Error() string { return e.text }
-
-func nothing(format string, args ...any) error {
-	var b strings.Builder
-	say(&b, format, args...)
-	return &NothingError{b.String()}
-}
-
-// noneIn is nothing for an answer of the service. An empty one of unknown age proves little, so the text says how old it is.
-func noneIn(read client.ReadInfo, format string, args ...any) error {
-	var b strings.Builder
-	say(&b, format, args...)
-	_ = age(&b, read) // a strings.Builder never fails
-	return &NothingError{b.String()}
 }
 
 // listed returns a list that JSON shows as [] if it is empty, because programs cannot go through null.
@@ -151,17 +120,7 @@ func line(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error
 	if err := json.Compact(&short, addTimes(data, at)); err != nil {
 		return err
 	}
-	data = short.Bytes()
-	if f == YAML {
-		if data, err = toYAML(data); err != nil {
-			return err
-		}
-		data = append([]byte("---\n"), data...)
-	} else {
-		data = append(quote.JSON(data), '\n')
-	}
-	_, err = w.Write(data)
-	return err
+	return encode(w, f, "---\n", short.Bytes())
 }
 
 // toYAML converts JSON to YAML and keeps the names and order of the fields.
@@ -197,6 +156,3 @@ func block(node *yaml.Node) {
 		block(child)
 	}
 }
-
-// Document writes v as one JSON or YAML document.
-func Document(w io.Writer, f Format, v any) error { return document(w, f, v) }

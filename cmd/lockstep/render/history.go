@@ -26,46 +26,31 @@ type HistoryView struct {
 // WriteHistory prints what the audit log says, the latest first.
 func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error {
 	if f != Table {
-		return document(w, f, h)
+		return Document(w, f, h)
 	}
 	if len(h.Records) == 0 {
 		return nothing("The audit log has no such record%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
 	}
-	// Rows without a path read as rows about the prefix.
-	paths := slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix })
-	row := func(cells ...string) []string {
-		if paths {
-			return cells
-		}
-		return slices.Delete(cells, 2, 3)
-	}
-	t := newTable(row("WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")...)
+	t := newTable("WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
 	epoch := v.Epoch
 	for i := range h.Records {
 		r := &h.Records[i]
 		if r.Node == "" { // a node also writes records of its own before it has learned the epoch
 			if r.Epoch < epoch {
-				t.add(row("", "new epoch", "", "", "", "", "", "the cluster was restored or recovered: grants below this line may have no end")...)
+				t.add("", "new epoch", "", "", "", "", "", "the cluster was restored or recovered: grants below this line may have no end")
 			}
 			epoch = r.Epoch
 		}
-		held, token := "", ""
-		if r.HeldMS > 0 {
-			held = span(time.Duration(r.HeldMS) * time.Millisecond)
-		}
-		if r.Token != 0 {
-			token = r.Token.String()
-		}
-		what := r.Action
-		if r.By != "" { // the principal is the one who lost the lock
-			what += ", held by"
-		}
-		t.add(row(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(r.Client, r.Host), held, token, why(r))...)
+		what := r.Action + onlyIf(r.By != "", ", held by") // the principal is the one who lost the lock
+		held := onlyIf(r.HeldMS > 0, span(time.Duration(r.HeldMS)*time.Millisecond))
+		t.add(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(r.Client, r.Host), held, unlessZero(r.Token), why(r))
 	}
-	if err := t.write(w); err != nil {
-		return err
-	}
-	return say(w, "%s", Lines(v.notes(h)))
+	// Rows without a path read as rows about the prefix.
+	t.column("PATH", slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
+	var p page
+	p.table(t)
+	p.WriteString(v.notes(h))
+	return p.print(w)
 }
 
 // Unknown says why an answer without records does not mean that there are none, or returns "".
@@ -128,10 +113,7 @@ func (v HistoryView) notes(h *client.History) string {
 			notes = append(notes, quote.Text(n.Node+" contributed nothing: "+n.Problem+"."))
 		}
 	}
-	if len(notes) == 0 {
-		return ""
-	}
-	return "\n" + strings.Join(notes, "\n") + "\n"
+	return onlyIf(len(notes) > 0, "\n"+strings.Join(notes, "\n")+"\n")
 }
 
 // leftOut says which records are missing, and how many.
@@ -140,13 +122,7 @@ func leftOut(gap client.HistoryGap) string {
 	if gap.Lost > 0 {
 		text = fmt.Sprintf("Up to %d records", gap.Lost)
 	}
-	if gap.Of != "use" {
-		text += " (" + gap.Of + ")"
-	}
-	if gap.Principal != "" {
-		text += " of " + quote.Text(gap.Principal)
-	}
-	return text
+	return text + onlyIf(gap.Of != "use", " ("+gap.Of+")") + onlyIf(gap.Principal != "", " of "+quote.Text(gap.Principal))
 }
 
 // TakenAway says which operator took a lock away, and why.
@@ -162,8 +138,5 @@ func taken(r *client.HistoryRecord, now time.Time) string {
 	}
 	by := client.Revoker{Principal: r.By, Label: r.ByClient}
 	words := fmt.Sprintf("%s ago, %v "+did, span(now.Sub(r.Time)), by, from, r.Path)
-	if r.Reason != "" {
-		words += ": " + r.Reason
-	}
-	return quote.Text(words)
+	return quote.Text(words + onlyIf(r.Reason != "", ": "+r.Reason))
 }

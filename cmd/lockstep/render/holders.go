@@ -45,12 +45,7 @@ func (t *teller) holder(g *client.GrantInfo) HolderInWords {
 	if g.Session != 0 {
 		who = cmp.Or(quote.Text(s.Label), fmt.Sprintf("session %d", g.Session))
 	}
-	if s.Principal != "" {
-		who += ", principal " + s.Principal
-	}
-	if s.Address != "" {
-		who += ", from " + s.Address
-	}
+	who += onlyIf(s.Principal != "", ", principal "+s.Principal) + onlyIf(s.Address != "", ", from "+s.Address)
 	when := "for " + t.ago(g.SinceTime)
 	if !h.Since.IsZero() {
 		when = fmt.Sprintf("since %s (%s)", h.Since.Local().Format(time.DateTime), t.ago(g.SinceTime))

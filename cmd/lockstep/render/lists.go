@@ -68,30 +68,19 @@ type Waiters struct {
 // WriteLocks prints locks. prefix is the requested prefix.
 func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 	if f != Table {
-		if l.Locks == nil {
-			l.Locks = []client.LockInfo{}
-		}
+		l.Locks = listed(l.Locks)
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Locks) == 0 {
 		return noneIn(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n", below(prefix), quote.Arg(example(prefix)))
 	}
-	head := []string{"PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>"}
-	valued := slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil })
-	if valued {
-		head = append(head, "VALUE")
-	}
-	t := newTable(head...)
+	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "VALUE")
 	who := labelsOf(l.Sessions)
 	for _, lock := range l.Locks {
 		// Properties of the lock itself appear only in its first row.
-		waiters, value := number(uint64(lock.Waiters)), Text(lock.Value)
+		waiters, value := number(lock.Waiters), Text(lock.Value)
 		row := func(cells ...string) {
-			cells = append(cells, waiters)
-			if valued {
-				cells = append(cells, value)
-			}
-			t.add(cells...)
+			t.add(append(cells, waiters, value)...)
 			waiters, value = "", ""
 		}
 		for _, h := range lock.Holders {
@@ -105,6 +94,7 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 			row(lock.Path, lock.State.String(), "", "", "", "", "", "")
 		}
 	}
+	t.column("VALUE", slices.ContainsFunc(l.Locks, func(l client.LockInfo) bool { return l.Value != nil }))
 	return withAge(w, t, l.Read)
 }
 
@@ -130,10 +120,7 @@ func (l labels) of(id client.SessionID) string {
 // WriteSessions prints sessions.
 func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	if f != Table {
-		if l.Sessions == nil {
-			l.Sessions = []client.SessionInfo{}
-		}
-		l.Principals = listed(l.Principals)
+		l.Sessions, l.Principals = listed(l.Sessions), listed(l.Principals)
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Sessions) == 0 {
@@ -142,25 +129,20 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "SILENT>")
 	for i := range l.Sessions {
 		s := &l.Sessions[i]
-		t.add(number(uint64(s.Session)), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.Requests), span(s.TTL), span(s.Grace),
-			number(uint64(s.Grants)), number(uint64(s.Waiters)), silent(s))
+		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.Requests), span(s.TTL), span(s.Grace),
+			number(s.Grants), number(s.Waiters), onlyIf(s.Silence != 0, span(max(s.Silence, s.Heard))))
 	}
-	if err := t.write(w); err != nil {
-		return err
-	}
-	if len(l.Principals) > 0 && len(l.Sessions) > 1 {
+	var p page
+	p.table(t)
+	if len(l.Sessions) > 1 {
 		sums := newTable("PRINCIPAL", "SESSIONS>", "REQUESTS/S>", "LOCKS>", "WAITING>")
-		for _, p := range l.Principals {
-			sums.add(p.Principal, number(uint64(p.Sessions)), perSecond(p.Requests), number(uint64(p.Grants)), number(uint64(p.Waiters)))
+		for _, sum := range l.Principals {
+			sums.add(sum.Principal, number(sum.Sessions), perSecond(sum.Requests), number(sum.Grants), number(sum.Waiters))
 		}
-		if err := say(w, "\n"); err != nil {
-			return err
-		}
-		if err := sums.write(w); err != nil {
-			return err
-		}
+		p.section("\n", sums)
 	}
-	return age(w, l.Read)
+	p.age(l.Read)
+	return p.print(w)
 }
 
 // stateOf returns the state of a session for a table. Nobody uses a session that was left for the next step of a pipeline.
@@ -172,14 +154,6 @@ func stateOf(s *client.SessionInfo) string {
 		return "LEFT"
 	}
 	return s.State.String()
-}
-
-// silent returns how long a session has been silent, if that is long.
-func silent(s *client.SessionInfo) string {
-	if s.Silence == 0 {
-		return ""
-	}
-	return span(max(s.Silence, s.Heard))
 }
 
 // perSecond formats a rate.
@@ -196,20 +170,13 @@ func perSecond(n float64) string {
 // WriteWaiters prints waiting requests in the order in which they will be served.
 func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 	if f != Table {
-		if l.Waiters == nil {
-			l.Waiters = []client.WaiterInfo{}
-		}
+		l.Waiters = listed(l.Waiters)
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Waiters) == 0 {
 		return noneIn(l.Read, "No request is waiting for a lock%s.\n", below(prefix))
 	}
-	head := []string{"PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "GIVES UP"}
-	several := slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.And) > 0 })
-	if several {
-		head = append(head, "TOGETHER WITH")
-	}
-	t := newTable(head...)
+	t := newTable("PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "GIVES UP", "TOGETHER WITH")
 	who := labelsOf(l.Sessions)
 	for _, q := range l.Waiters {
 		waiting, ends := "", ""
@@ -219,12 +186,9 @@ func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 		if q.Deadline == 0 {
 			ends = "never"
 		}
-		cells := []string{q.Path, number(uint64(q.Ahead)), q.Mode.String(), who.of(q.Session), number(uint64(q.Waiter)), waiting, ends}
-		if several {
-			cells = append(cells, together(q.And))
-		}
-		t.add(cells...)
+		t.add(q.Path, number(q.Ahead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, together(q.And))
 	}
+	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.And) > 0 }))
 	return withAge(w, t, l.Read)
 }
 
@@ -240,26 +204,6 @@ func together(and []client.LockRequest) string {
 		names = append(names, w.Path)
 	}
 	return strings.Join(names, ", ")
-}
-
-// withAge prints the table, and below it the age of the answer unless it is up to date.
-func withAge(w io.Writer, t *table, read client.ReadInfo) error {
-	if err := t.write(w); err != nil {
-		return err
-	}
-	return age(w, read)
-}
-
-// age prints how old the answer may be, unless it is up to date.
-func age(w io.Writer, read client.ReadInfo) error {
-	if read.Linearizable || read.Node == "" {
-		return nil
-	}
-	old := "of unknown age"
-	if read.Age >= 0 {
-		old = "at most " + span(read.Age) + " old"
-	}
-	return say(w, "\nRead from %s at position %v, %s.\n", read.Node, read.Position, old)
 }
 
 // until formats a log time relative to now.
@@ -290,41 +234,9 @@ func Text(v *client.Value) string {
 	return strconv.Quote(string(runes[:textRunes])) + "..."
 }
 
-func number(n uint64) string { return strconv.FormatUint(n, 10) }
-
 // below returns " at or below PREFIX", or "" if the prefix covers all paths.
 func below(prefix string) string {
-	if prefix == "" || prefix == "/" {
-		return ""
-	}
-	return " at or below " + prefix
+	return onlyIf(prefix != "" && prefix != "/", " at or below "+prefix)
 }
 
-func example(prefix string) string {
-	if prefix == "" || prefix == "/" {
-		return "/demo"
-	}
-	return strings.TrimSuffix(prefix, "/")
-}
-
-// Lines is a text of several lines whose parts Say has made, or that this program has made itself.
-type Lines string
-
-// Say prints a text for people. Each argument is a text of one line, unless it is of type Lines: whatever is in a name
-// or an error, it neither controls the terminal nor begins a line.
-func Say(w io.Writer, format string, args ...any) error {
-	for i, arg := range args {
-		switch arg := arg.(type) {
-		case Lines:
-			args[i] = quote.Lines(string(arg))
-		case string:
-			args[i] = quote.Text(arg)
-		case error:
-			args[i] = quote.Text(arg.Error())
-		}
-	}
-	_, err := fmt.Fprintf(w, format, args...)
-	return err
-}
-
-func say(w io.Writer, format string, args ...any) error { return Say(w, format, args...) }
+func example(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }

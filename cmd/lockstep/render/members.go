@@ -14,7 +14,7 @@ type Members struct {
 // WriteMembers prints the members of the cluster.
 func WriteMembers(w io.Writer, f Format, l Members) error {
 	if f != Table {
-		return document(w, f, l)
+		return Document(w, f, l)
 	}
 	t := newTable("NODE", "ADDRESS", "VOTE", "DISK", "STATE")
 	var plans []string
@@ -43,13 +43,10 @@ func WriteMembers(w io.Writer, f Format, l Members) error {
 		}
 		t.add(m.Node, m.Address, vote, disk, state)
 	}
-	if err := t.write(w); err != nil {
-		return err
-	}
+	var p page
+	p.table(t)
 	for _, plan := range plans {
-		if err := say(w, "\n%s once it is running and has caught up.\n", plan); err != nil {
-			return err
-		}
+		p.say("\n%s once it is running and has caught up.\n", plan)
 	}
-	return nil
+	return p.print(w)
 }

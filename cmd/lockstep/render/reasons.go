@@ -19,10 +19,8 @@ type teller struct {
 
 // who returns a session's ID and label.
 func (t *teller) who(id client.SessionID) string {
-	if label := quote.Text(t.sessions[id].Label); label != "" {
-		return fmt.Sprintf("session %d (%s)", id, label)
-	}
-	return fmt.Sprintf("session %d", id)
+	label := quote.Text(t.sessions[id].Label)
+	return "session " + number(id) + onlyIf(label != "", " ("+label+")")
 }
 
 // way describes the mode or permits of a grant or request.
@@ -109,10 +107,7 @@ func (t *teller) notFree() string {
 		}
 		why = append(why, subject(closed)+" closed by a lock delay that ends "+until(end, t.Lock.Now))
 	}
-	if len(why) == 0 {
-		return ""
-	}
-	return ", but nobody can take it exclusively, because " + strings.Join(why, ", and ")
+	return onlyIf(len(why) > 0, ", but nobody can take it exclusively, because "+strings.Join(why, ", and "))
 }
 
 // order describes the order in which requests are served.
@@ -136,10 +131,8 @@ func (t *teller) waits(at int, w *client.ExplainedWaiter) string {
 	if w.Deadline != 0 {
 		ends = "and gives up " + until(w.Deadline, t.Lock.Now)
 	}
-	next := ""
-	if at == 0 && !slices.ContainsFunc(w.Blockers, func(o client.Blocker) bool { return o.Ahead != nil }) {
-		next = ", the next to be served,"
-	}
+	ahead := slices.ContainsFunc(w.Blockers, func(o client.Blocker) bool { return o.Ahead != nil })
+	next := onlyIf(at == 0 && !ahead, ", the next to be served,")
 	return fmt.Sprintf("%s%s has waited %s %s, %s", upper(t.who(w.Session)), next, t.ago(w.SinceTime), what, ends)
 }
 
@@ -223,10 +216,7 @@ func (t *teller) behind(w *client.ExplainedWaiter, o *client.Blocker) string {
 	case t.Rules.Policy == client.PolicyRandom:
 		why = "the order is random"
 	}
-	wants := ""
-	if a.Path != t.path {
-		wants = ", which waits for " + a.Path + ","
-	}
+	wants := onlyIf(a.Path != t.path, ", which waits for "+a.Path+",")
 	return fmt.Sprintf("%s%s is ahead of it (%s): %s", t.who(a.Session), wants, way(a.Mode, a.Permits, a.Of), why)
 }
 

@@ -20,20 +20,16 @@ type Released struct {
 // WriteReleased prints the result of `lockstep release`.
 func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 	if f != Table {
-		if all == nil {
-			all = []Released{}
-		}
-		return document(w, f, struct {
-			Released []Released `json:"released"`
-		}{all})
+		return Document(w, f, map[string][]Released{"released": listed(all)})
 	}
 	if len(all) == 0 {
 		return nothing("Nobody holds %s.\n", path)
 	}
+	var p page
 	asked := false
 	for _, r := range all {
 		asked = asked || !r.Ended
-		whose := "of session " + number(uint64(r.Grant.Session))
+		whose := "of session " + number(r.Grant.Session)
 		if r.Grant.Session == 0 {
 			whose = "of an ended session"
 		}
@@ -41,12 +37,11 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 		if !r.Ended {
 			ends = "has not ended yet: its holder has been asked to release it, and loses it when its session expires at the latest"
 		}
-		if err := say(w, "%s: the grant %s (%v, token %v) %s.\n", path, whose, r.Grant.Mode, r.Grant.Token, ends); err != nil {
-			return err
-		}
+		p.say("%s: the grant %s (%v, token %v) %s.\n", path, whose, r.Grant.Mode, r.Grant.Token, ends)
 	}
 	if asked {
-		return say(w, "If the holder is gone, as after a pipeline that did not release its lock, do not ask it: lockstep release %s --force --now --reason \"...\"\n", quote.Arg(path))
+		p.say("If the holder is gone, as after a pipeline that did not release its lock, do not ask it: "+
+			"lockstep release %s --force --now --reason \"...\"\n", quote.Arg(path))
 	}
-	return nil
+	return p.print(w)
 }

@@ -1,9 +1,9 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"lockstep/client"
@@ -18,9 +18,7 @@ type Rules struct {
 // WriteRules prints the rules of namespaces.
 func WriteRules(w io.Writer, f Format, l Rules) error {
 	if f != Table {
-		if l.Rules == nil {
-			l.Rules = []client.Rules{}
-		}
+		l.Rules = listed(l.Rules)
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Rules) == 0 {
@@ -28,17 +26,8 @@ func WriteRules(w io.Writer, f Format, l Rules) error {
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
 	for _, r := range l.Rules {
-		path, hierarchy, step := r.Path, "off", ""
-		if path == "" {
-			path = "(default)"
-		}
-		if r.Hierarchy {
-			hierarchy = "on"
-		}
-		if r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline {
-			step = span(r.Step)
-		}
-		t.add(path, r.Policy.String(), hierarchy, r.Deadlocks.String(), step)
+		step := onlyIf(r.Policy == client.PolicyHybrid || r.Policy == client.PolicyDeadline, span(r.Step))
+		t.add(cmp.Or(r.Path, "(default)"), r.Policy.String(), onOff(r.Hierarchy), r.Deadlocks.String(), step)
 	}
 	return withAge(w, t, l.Read)
 }
@@ -54,14 +43,13 @@ type Deadlocks struct {
 // WriteDeadlocks prints the cycle of requests of each deadlock.
 func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 	if f != Table {
-		if l.Deadlocks == nil {
-			l.Deadlocks = []client.Deadlock{}
-		}
+		l.Deadlocks = listed(l.Deadlocks)
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Deadlocks) == 0 {
 		return noneIn(l.Read, "No deadlock was found. Namespaces detect deadlocks unless their rules say otherwise:\n  lockstep policy\n")
 	}
+	var p page
 	for _, d := range l.Deadlocks {
 		when := "At " + d.Position.String()
 		if at := l.Read.At(d.Time); !at.IsZero() {
@@ -71,16 +59,13 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 		if d.Length == 1 {
 			what = "a request waited for a lock under which its own command ran. It was refused"
 		}
-		if err := say(w, "%s: %s.\n", when, what); err != nil {
-			return err
-		}
+		p.say("%s: %s.\n", when, what)
 		for i, link := range d.Links {
-			if err := say(w, "  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, inTheWay(d, i)); err != nil {
-				return err
-			}
+			p.say("  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, inTheWay(d, i))
 		}
 	}
-	return age(w, l.Read)
+	p.age(l.Read)
+	return p.print(w)
 }
 
 // inTheWay says what kept a request of a deadlock waiting. The lock may be held by the command of the next request, or by one
@@ -99,20 +84,17 @@ func inTheWay(d client.Deadlock, i int) string {
 // DeadlocksDOT prints the deadlocks as a Graphviz graph. Arrows lead from a waiting owner to the
 // owner that blocks it.
 func DeadlocksDOT(w io.Writer, l Deadlocks) error {
-	var b strings.Builder
-	b.WriteString("digraph deadlocks {\n  node [shape=box fontname=\"sans-serif\"];\n  edge [fontname=\"sans-serif\"];\n")
+	var p page
+	p.say("digraph deadlocks {\n  node [shape=box fontname=\"sans-serif\"];\n  edge [fontname=\"sans-serif\"];\n")
 	for i, d := range l.Deadlocks {
-		say(&b, "  subgraph cluster_%d {\n    label=%q;\n", i, d.Position.String())
+		p.say("  subgraph cluster_%d {\n    label=%q;\n", i, d.Position.String())
 		for k, link := range d.Links {
-			style := ""
-			if k == 0 {
-				style = " style=dashed"
-			}
-			say(&b, "    d%d_%d [label=\"session %d\\nowner %d\"%s];\n", i, k, link.Session, link.Owner, style)
-			say(&b, "    d%d_%d -> d%d_%d [label=%q];\n", i, k, i, (k+1)%len(d.Links), link.Path)
+			style := onlyIf(k == 0, " style=dashed")
+			p.say("    d%d_%d [label=\"session %d\\nowner %d\"%s];\n", i, k, link.Session, link.Owner, style)
+			p.say("    d%d_%d -> d%d_%d [label=%q];\n", i, k, i, (k+1)%len(d.Links), link.Path)
 		}
-		b.WriteString("  }\n")
+		p.say("  }\n")
 	}
-	b.WriteString("}\n")
-	return say(w, "%s", Lines(b.String()))
+	p.say("}\n")
+	return p.print(w)
 }

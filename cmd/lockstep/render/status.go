@@ -100,7 +100,7 @@ func indexOf(s *client.Status) uint64 { return point.Point(s.Position).Index() }
 // WriteStatus prints the status of the cluster.
 func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	if f != Table {
-		return document(w, f, c)
+		return Document(w, f, c)
 	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
 	var leader *client.Status
@@ -111,7 +111,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			voters++
 		}
 		if s == nil {
-			t.add(n.Node, n.Address, "no answer", "", "", "", "", "", "", "")
+			t.add(n.Node, n.Address, "no answer")
 			continue
 		}
 		if !n.Replica {
@@ -129,55 +129,43 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		}
 		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.Lag), number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
 	}
-	if err := t.write(w); err != nil {
-		return err
-	}
-	if err := say(w, "\n"); err != nil {
-		return err
-	}
+	var p page
+	p.table(t)
+	p.say("\n")
 	for _, n := range c.Nodes {
-		problem := n.Problem
-		if n.Status == nil {
-			problem = n.Node + ": " + problem
-		}
-		if problem != "" {
-			if err := say(w, "%s\n", problem); err != nil {
-				return err
-			}
+		if problem := onlyIf(n.Status == nil, n.Node+": ") + n.Problem; problem != "" {
+			p.say("%s\n", problem)
 		}
 		if n.Status != nil && n.Status.Backups != nil {
-			if err := say(w, "%s\n", backupState(n.Node, n.Status.Backups, time.Now())); err != nil {
-				return err
-			}
+			p.say("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
 		}
 	}
-	if err := writeCertificates(w, c); err != nil {
-		return err
-	}
+	p.certificates(c)
 	switch {
 	case leader != nil && leader.CountsHidden:
-		return say(w, "Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. How much is locked is only shown to those who may read everything.\n",
+		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. How much is locked is only shown to those who may read everything.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case leader != nil:
-		return say(w, "Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
+		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
 			counted(leader.Waiters, "waiter"), leader.LastToken)
 	case c.Cluster == "":
-		return say(w, "No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n--endpoints or --data.\n")
+		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n--endpoints or --data.\n")
 	case c.ClusterID == "":
-		return say(w, "Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
+		p.say("Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
 	case 2*answering > voters && c.tooFar() != "":
-		return say(w, "No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. Until that is changed,\nlocks can be neither taken nor released.\n",
+		p.say("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. Until that is changed,\nlocks can be neither taken nor released.\n",
 			answering, voters)
 	case 2*answering > voters && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.Waits != "" }):
-		return say(w, "No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
+		p.say("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
 	case 2*answering > voters:
-		return say(w, "No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\nlocks can be neither taken nor released, and holders keep theirs while they are valid.\n",
+		p.say("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\nlocks can be neither taken nor released, and holders keep theirs while they are valid.\n",
 			answering, voters)
 	default:
-		return say(w, "No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\nand holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\nor let them reach each other again.\n",
+		p.say("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\nand holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\nor let them reach each other again.\n",
 			answering, voters)
 	}
+	return p.print(w)
 }
 
 // backupState says when a node wrote its last backup, and why it cannot write another one.
@@ -192,11 +180,4 @@ func backupState(node string, b *client.ScheduledBackups, now time.Time) string 
 		return fmt.Sprintf("%s CANNOT WRITE BACKUPS to %s: %s. The last one: %s.", node, b.Directory, quote.Text(b.Problem), last)
 	}
 	return fmt.Sprintf("%s writes backups to %s. The last one: %s.", node, b.Directory, last)
-}
-
-func counted(n uint64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return number(n) + " " + noun + "s"
 }

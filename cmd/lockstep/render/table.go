@@ -1,8 +1,10 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
-	"io"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -13,90 +15,108 @@ import (
 // none is the text of an empty cell.
 const none = "-"
 
-// table has rows of cells below a head. Numbers are aligned to the right.
+// table has rows of cells below a head. A title that ends in > aligns its column to the right, as numbers need.
 type table struct {
-	head  []string
-	right map[int]bool
-	rows  [][]string
+	head []string
+	rows [][]string
 }
 
-func newTable(head ...string) *table {
-	t := &table{right: map[int]bool{}}
-	for i, h := range head {
-		name, numeric := strings.CutSuffix(h, ">")
-		t.head = append(t.head, name)
-		t.right[i] = numeric
-	}
-	return t
-}
+func newTable(head ...string) *table { return &table{head: head} }
 
+// add adds a row. Cells that are left out at its end are empty.
 func (t *table) add(cells ...string) {
-	for i, c := range cells {
-		if c = quote.Text(c); c == "" {
-			c = none
+	row := make([]string, len(t.head))
+	for i := range row {
+		row[i] = none
+		if i < len(cells) && cells[i] != "" {
+			row[i] = quote.Text(cells[i])
 		}
-		cells[i] = c
 	}
-	t.rows = append(t.rows, cells)
+	t.rows = append(t.rows, row)
 }
 
-func (t *table) write(w io.Writer) error {
-	widths := make([]int, len(t.head))
-	all := append([][]string{t.head}, t.rows...)
-	for _, row := range all {
-		for i, c := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(c))
-		}
+// column removes a column unless it is needed.
+func (t *table) column(title string, needed bool) {
+	if needed {
+		return
 	}
-	var b strings.Builder
-	for _, row := range all {
-		var line strings.Builder
-		for i, c := range row {
-			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(c))
-			if i > 0 {
-				line.WriteString("  ")
-			}
-			if t.right[i] {
-				line.WriteString(pad + c)
-			} else {
-				line.WriteString(c + pad)
-			}
-		}
-		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
+	at := slices.Index(t.head, title)
+	t.head = slices.Delete(slices.Clone(t.head), at, at+1)
+	for i, row := range t.rows {
+		t.rows[i] = slices.Delete(row, at, at+1)
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
 }
+
+// section prints a text and a table, unless the table has no rows.
+func (p *page) section(before string, t *table) {
+	if len(t.rows) > 0 {
+		p.WriteString(before)
+		p.table(t)
+	}
+}
+
+func (p *page) table(t *table) {
+	titles, widths := make([]string, len(t.head)), make([]int, len(t.head))
+	all := append([][]string{titles}, t.rows...)
+	for i, title := range t.head {
+		titles[i] = strings.TrimSuffix(title, ">")
+		for _, row := range all {
+			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+		}
+		if titles[i] == title {
+			widths[i] = -widths[i] // fmt then aligns to the left
+		}
+	}
+	for _, row := range all {
+		line := ""
+		for i, c := range row {
+			line += fmt.Sprintf("%*s  ", widths[i], c)
+		}
+		p.WriteString(strings.TrimRight(line, " ") + "\n")
+	}
+}
+
+// onlyIf returns the text if the condition holds, and otherwise nothing.
+func onlyIf(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+// integer is any type in which answers count things.
+type integer interface{ ~int | ~uint32 | ~uint64 }
+
+func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
+
+// unlessZero formats a number for which 0 means that there is none.
+func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
+
+func counted[N integer](n N, noun string) string { return number(n) + " " + noun + onlyIf(n != 1, "s") }
+
+func onOff(on bool) string { return cmp.Or(onlyIf(on, "on"), "off") }
 
 // span formats a duration with its two largest units.
 func span(d time.Duration) string {
-	if d < 0 {
-		return "0s"
-	}
 	switch {
+	case d < 0:
+		return "0s"
 	case d < time.Second:
 		return fmt.Sprintf("%dms", d.Milliseconds())
 	case d < 10*time.Second:
 		return strings.Replace(fmt.Sprintf("%.1fs", d.Truncate(100*time.Millisecond).Seconds()), ".0s", "s", 1)
-	}
-	d = d.Truncate(time.Second)
-	days, rest := d/(24*time.Hour), d%(24*time.Hour)
-	hours, minutes, seconds := rest/time.Hour, rest%time.Hour/time.Minute, rest%time.Minute/time.Second
-	switch {
-	case days > 0:
-		return joined(int64(days), "d", int64(hours), "h")
-	case hours > 0:
-		return joined(int64(hours), "h", int64(minutes), "m")
-	case minutes > 0:
-		return joined(int64(minutes), "m", int64(seconds), "s")
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", d/time.Second)
+	case d < time.Hour:
+		return inUnits(d, time.Minute, "m", time.Second, "s")
+	case d < 24*time.Hour:
+		return inUnits(d, time.Hour, "h", time.Minute, "m")
 	default:
-		return fmt.Sprintf("%ds", int64(seconds))
+		return inUnits(d, 24*time.Hour, "d", time.Hour, "h")
 	}
 }
 
-func joined(a int64, unitA string, b int64, unitB string) string {
-	if b == 0 {
-		return fmt.Sprintf("%d%s", a, unitA)
-	}
-	return fmt.Sprintf("%d%s%d%s", a, unitA, b, unitB)
+func inUnits(d, large time.Duration, largeName string, small time.Duration, smallName string) string {
+	rest := int(d % large / small)
+	return number(int(d/large)) + largeName + onlyIf(rest > 0, number(rest)+smallName)
 }

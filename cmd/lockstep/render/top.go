@@ -186,82 +186,43 @@ func (t *Top) Cut(most int) {
 // WriteTop prints a sample.
 func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 	if f != Table {
-		return document(w, f, t)
+		return Document(w, f, t)
 	}
-	if err := say(w, "%s\n\n", t.headline()); err != nil {
-		return err
-	}
+	var p page
+	p.say("%s\n\n", t.headline())
 	nodes := newTable("NODE", "ROLE", "LAG>", "CLIENTS>", "REQUESTS/S>", "UP>", "VERSION")
 	for _, n := range t.Cluster.Nodes {
 		if n.Status == nil {
-			nodes.add(n.Node, "no answer", "", "", "", "", "")
+			nodes.add(n.Node, "no answer")
 			continue
 		}
-		rate := ""
-		if r, known := t.Requests[n.Node]; known {
-			rate = fmt.Sprintf("%.0f", r)
-		}
-		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), rate, span(n.Status.Uptime), n.Status.Version)
+		rate, known := t.Requests[n.Node]
+		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
+			span(n.Status.Uptime), n.Status.Version)
 	}
 	locks := newTable("LOCK", "WAITERS>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "HOLDER")
 	for _, l := range t.Locks {
-		holder, waited, held, mode := l.Holder, "", "", ""
-		if l.Holders > 1 {
-			holder = fmt.Sprintf("%s and %d more", holder, l.Holders-1)
-		}
-		if l.Waiter != "" {
-			waited = span(l.Waited)
-		}
-		if l.Holders > 0 {
-			held, mode = span(l.Held), l.Mode.String()
-		}
-		locks.add(l.Path, number(uint64(l.Waiters)), waited, l.Waiter, mode, held, holder)
+		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
+		locks.add(l.Path, number(l.Waiters), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
+			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), holder)
 	}
 	sessions := newTable("SESSION>", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
-		silent := ""
-		if s.Silence > 0 {
-			silent = span(s.Silence)
-		}
-		sessions.add(number(uint64(s.Session)), s.State.String(), number(uint64(s.Grants)), number(uint64(s.Waiters)), perSecond(s.Requests), silent, s.Label, s.Principal, s.Address)
+		sessions.add(number(s.Session), s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
+			onlyIf(s.Silence > 0, span(s.Silence)), s.Label, s.Principal, s.Address)
 	}
-	principals := newTable(usageTitles...)
-	for i := range t.Principals {
-		principals.add(t.Principals[i].row()...)
-	}
-	if err := nodes.write(w); err != nil {
-		return err
-	}
-	note, locksBy, sessionsBy, principalsBy := "", string(by), "locks", "memory"
-	if by == ByRequests {
-		locksBy, sessionsBy, principalsBy = string(ByQueue), string(by), string(by)
-	}
-	if t.Partial {
-		note = ", among those that were read"
-	}
-	parts := []struct {
-		title string
-		table *table
-	}{
-		{"Locks by " + locksBy + note, locks},
-		{"Sessions by " + sessionsBy + note, sessions},
-		{"Principals by " + principalsBy, principals},
-	}
+	p.table(nodes)
+	note := onlyIf(t.Partial, ", among those that were read") + ":\n"
 	if by == ByRequests { // a screen cuts off what comes last
-		parts = append(parts[1:], parts[0])
+		p.section("\nSessions by requests"+note, sessions)
+		p.section("\nPrincipals by requests:\n", usageTable(t.Principals))
+		p.section("\nLocks by queue"+note, locks)
+	} else {
+		p.section("\nLocks by "+string(by)+note, locks)
+		p.section("\nSessions by locks"+note, sessions)
+		p.section("\nPrincipals by memory:\n", usageTable(t.Principals))
 	}
-	for _, part := range parts {
-		if len(part.table.rows) == 0 {
-			continue
-		}
-		if err := say(w, "\n%s:\n", part.title); err != nil {
-			return err
-		}
-		if err := part.table.write(w); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.print(w)
 }
 
 // headline sums up the cluster in one line.

@@ -1,12 +1,11 @@
 package render
 
 import (
-	"fmt"
+	"cmp"
 	"io"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
-	"lockstep/cmd/quote"
 )
 
 // Usage is the output of `lockstep acl usage`.
@@ -34,34 +33,24 @@ func NewUsage(a *client.Access) Usage {
 // WriteUsage prints what principals use.
 func WriteUsage(w io.Writer, f Format, u Usage) error {
 	if f != Table {
-		return document(w, f, u)
+		return Document(w, f, u)
 	}
 	if len(u.Principals) == 0 {
 		return noneIn(u.Read, "No principal has an open session or has left anything behind.\n")
 	}
-	t := newTable(usageTitles...)
-	for _, p := range u.Principals {
-		t.add(p.row()...)
-	}
-	return withAge(w, t, u.Read)
+	return withAge(w, usageTable(u.Principals), u.Read)
 }
 
-var usageTitles = []string{"PRINCIPAL", "SESSIONS>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>", "REQUESTS/S>", "MOSTLY FROM"}
-
-// row returns the cells below usageTitles.
-func (p *PrincipalUsage) row() []string {
-	return []string{
-		p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
-		number(uint64(p.Left)), number(uint64(p.Values)), number(uint64(p.Rules)), Size(int64(p.Memory + p.ValueBytes)), perSecond(p.Requests), p.Busiest,
+func usageTable(principals []PrincipalUsage) *table {
+	t := newTable("PRINCIPAL", "SESSIONS>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>", "REQUESTS/S>", "MOSTLY FROM")
+	for _, p := range principals {
+		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
+			number(p.Left), number(p.Values), number(p.Rules), Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
+	return t
 }
 
-func ofQuota(n, quota uint32) string {
-	if quota == 0 {
-		return number(uint64(n))
-	}
-	return fmt.Sprintf("%d of %d", n, quota)
-}
+func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " of "+number(quota)) }
 
 // Left is the output of `lockstep acl left`.
 type Left struct {
@@ -81,21 +70,14 @@ type LeftThing struct {
 func WriteLeft(w io.Writer, f Format, l Left) error {
 	if f != Table {
 		l.Left = listed(l.Left)
-		return document(w, f, l)
+		return Document(w, f, l)
 	}
 	if len(l.Left) == 0 {
 		return noneIn(l.Read, "Nothing was left behind.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Left {
-		token, freed := "", quote.Text(x.Problem)
-		if x.Token != 0 {
-			token = x.Token.String()
-		}
-		if x.Freed {
-			freed = "freed"
-		}
-		t.add(x.Path, x.Kind.String(), token, x.Principal, freed)
+		t.add(x.Path, x.Kind.String(), unlessZero(x.Token), x.Principal, cmp.Or(onlyIf(x.Freed, "freed"), x.Problem))
 	}
 	return withAge(w, t, l.Read)
 }
