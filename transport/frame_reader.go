@@ -132,17 +132,6 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 	return payload, more, nil
 }
 
-// Ready reports whether the next Read returns immediately from buffered data. A server uses this to
-// respond at once to requests that arrived together.
-func (f *FrameReader) Ready() bool {
-	buffered := f.end - f.start
-	if buffered < FrameHeader {
-		return false
-	}
-	length, more := f.length()
-	return uint64(length) > uint64(f.max) || buffered-FrameHeader >= int(length) && !more
-}
-
 // Rest returns a reader of everything after the last frame that was read. It is for streams on
 // which raw bytes follow a header. The FrameReader must not be used afterwards.
 func (f *FrameReader) Rest() io.Reader { return (*rest)(f) }

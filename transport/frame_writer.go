@@ -30,8 +30,6 @@ type FrameWriter struct {
 	// be written either.
 	err    error
 	failed bool
-	// room is closed when pending bytes were taken. It is nil unless a caller waits.
-	room chan struct{}
 	// smallWrites counts consecutive writes for which the buffer was far too large.
 	smallWrites int
 	// held is told by how many the bytes that are pending or being written grow or shrink.
@@ -73,29 +71,6 @@ func (w *FrameWriter) TryEnqueueMessage(m proto.Message) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := w.admit(); err != nil {
-		return err
-	}
-	return w.putMessage(m)
-}
-
-// Enqueue accepts payload as a frame. It waits for space until ctx ends, and then returns the
-// context's cause. The caller may reuse payload afterwards.
-func (w *FrameWriter) Enqueue(ctx context.Context, payload []byte) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if err := w.await(ctx); err != nil {
-		return err
-	}
-	w.put(payload)
-	return nil
-}
-
-// EnqueueMessage accepts m as a frame. It waits for space until ctx ends, and then returns the
-// context's cause.
-func (w *FrameWriter) EnqueueMessage(ctx context.Context, m proto.Message) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if err := w.await(ctx); err != nil {
 		return err
 	}
 	return w.putMessage(m)
@@ -151,31 +126,6 @@ func (w *FrameWriter) admit() error {
 	return nil
 }
 
-// await waits until a frame can be accepted. The caller holds the lock, and holds it again when
-// await returns.
-func (w *FrameWriter) await(ctx context.Context) error {
-	for {
-		if w.err != nil {
-			return w.err
-		}
-		if len(w.pending) < w.limit {
-			return nil
-		}
-		if w.room == nil {
-			w.room = make(chan struct{})
-		}
-		room := w.room
-		w.mu.Unlock()
-		select {
-		case <-room:
-		case <-ctx.Done():
-			w.mu.Lock()
-			return context.Cause(ctx)
-		}
-		w.mu.Lock()
-	}
-}
-
 func (w *FrameWriter) put(payload []byte) {
 	before := len(w.pending)
 	w.pending = AppendFrame(w.pending, payload)
@@ -216,15 +166,7 @@ func (w *FrameWriter) stop(err error, failed bool) {
 			w.err = err
 		}
 	}
-	w.release()
 	w.signal()
-}
-
-func (w *FrameWriter) release() {
-	if w.room != nil {
-		close(w.room)
-		w.room = nil
-	}
 }
 
 // run swaps two buffers: one collects frames while the other is written.
@@ -271,6 +213,5 @@ func (w *FrameWriter) take(written []byte) (taken []byte, last bool) {
 		written = nil
 	}
 	taken, w.pending = w.pending, written[:0]
-	w.release()
 	return taken, w.err != nil
 }

@@ -63,10 +63,10 @@ func BenchmarkFrameWriter(b *testing.B) {
 		name string
 		put  func(w *transport.FrameWriter) error
 	}{
-		{"payload", func(w *transport.FrameWriter) error { return w.Enqueue(b.Context(), make([]byte, 60)) }},
+		{"payload", func(w *transport.FrameWriter) error { return w.TryEnqueue(make([]byte, 60)) }},
 		{"message", func() func(w *transport.FrameWriter) error {
 			m := acquire()
-			return func(w *transport.FrameWriter) error { return w.EnqueueMessage(b.Context(), m) }
+			return func(w *transport.FrameWriter) error { return w.TryEnqueueMessage(m) }
 		}()},
 	} {
 		b.Run(c.name, func(b *testing.B) {
@@ -75,7 +75,7 @@ func BenchmarkFrameWriter(b *testing.B) {
 			b.ReportAllocs()
 			b.RunParallel(func(pb *testing.PB) {
 				for pb.Next() {
-					if err := c.put(w); err != nil {
+					if err := persist(func() error { return c.put(w) }); err != nil {
 						b.Error(err)
 						return
 					}

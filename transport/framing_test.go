@@ -140,17 +140,15 @@ func TestFrameReader_FrameTornByAReset(t *testing.T) {
 	require.ErrorIs(t, err, transport.ErrReset)
 }
 
-func TestFrameReader_ReadyAndRest(t *testing.T) {
+func TestFrameReader_Rest(t *testing.T) {
 	wire := transport.AppendFrame(nil, []byte("one"))
 	wire = transport.AppendFrame(wire, []byte("two"))
 	wire = append(wire, "raw bytes"...)
 	frames := transport.NewFrameReader(bytes.NewReader(wire), limit)
 
-	require.False(t, frames.Ready(), "nothing was read yet")
 	one, err := frames.Read()
 	require.NoError(t, err)
 	require.Equal(t, "one", string(one))
-	require.True(t, frames.Ready(), "two came with one")
 	two, err := frames.Read()
 	require.NoError(t, err)
 	require.Equal(t, "two", string(two))
@@ -218,7 +216,6 @@ func FuzzFrameReader(f *testing.F) {
 		frames := transport.NewFrameReader(&chunks{data: wire, size: chunk}, 1000)
 		left := wire
 		for {
-			ready := frames.Ready()
 			got, err := frames.Read()
 			if err != nil {
 				assertEnd(t, left, err)
@@ -227,7 +224,6 @@ func FuzzFrameReader(f *testing.F) {
 			length := int(binary.BigEndian.Uint32(left))
 			require.True(t, bytes.Equal(left[4:4+length], got))
 			left = left[4+length:]
-			_ = ready
 		}
 	})
 }
@@ -284,7 +280,7 @@ func TestFrameWriter_GathersWhatCameDuringAWrite(t *testing.T) {
 	require.Equal(t, transport.AppendFrame(nil, []byte("first")), g.writes[0])
 	require.Equal(t, []byte("\x00\x00\x00\x01a\x00\x00\x00\x01b\x00\x00\x00\x00\x00\x00\x00\x02\x08\x01"), g.writes[1])
 	require.ErrorIs(t, w.TryEnqueue(nil), transport.ErrClosed)
-	require.ErrorIs(t, w.Enqueue(t.Context(), nil), transport.ErrClosed)
+	require.ErrorIs(t, w.TryEnqueueMessage(&lockstepv1.Hello{}), transport.ErrClosed)
 }
 
 func TestFrameWriter_IsBounded(t *testing.T) {
@@ -296,17 +292,9 @@ func TestFrameWriter_IsBounded(t *testing.T) {
 	require.ErrorIs(t, w.TryEnqueue([]byte("x")), transport.ErrFull)
 	require.ErrorIs(t, w.TryEnqueueMessage(&lockstepv1.Hello{}), transport.ErrFull)
 
-	gone, cancel := context.WithCancel(t.Context())
-	cancel()
-	require.ErrorIs(t, w.Enqueue(gone, []byte("x")), context.Canceled)
-
-	entered := make(chan error, 2)
-	go func() { entered <- w.Enqueue(t.Context(), []byte("waits")) }()
-	go func() { entered <- w.EnqueueMessage(t.Context(), &lockstepv1.Hello{}) }()
 	g.leave <- nil
 	<-g.enter
-	require.NoError(t, <-entered)
-	require.NoError(t, <-entered)
+	require.NoError(t, w.TryEnqueue([]byte("has room again")))
 	g.leave <- nil
 	<-g.enter
 	g.leave <- nil
@@ -320,12 +308,9 @@ func TestFrameWriter_ErrorsStay(t *testing.T) {
 	require.NoError(t, w.TryEnqueue(nil))
 	<-g.enter
 	require.NoError(t, w.TryEnqueue(nil))
-	waiting := make(chan error, 1)
-	go func() { waiting <- w.Enqueue(t.Context(), nil) }()
 	g.leave <- broken
 	<-w.Done()
 
-	require.ErrorIs(t, <-waiting, broken)
 	require.ErrorIs(t, w.TryEnqueue(nil), broken)
 	require.ErrorIs(t, w.Err(), broken)
 	require.ErrorIs(t, w.Close(t.Context()), broken)
@@ -365,6 +350,16 @@ func TestFrameWriter_RefusesWhatCannotBeFramed(t *testing.T) {
 	require.Equal(t, transport.AppendFrame(nil, []byte("fine")), out.Bytes())
 }
 
+// persist repeats enqueue while the writer is full.
+func persist(enqueue func() error) error {
+	for {
+		if err := enqueue(); !errors.Is(err, transport.ErrFull) {
+			return err
+		}
+		runtime.Gosched()
+	}
+}
+
 func TestFrameWriter_KeepsEachGoroutinesOrder(t *testing.T) {
 	const writers, each = 8, 500
 	pr, pw := io.Pipe()
@@ -373,7 +368,7 @@ func TestFrameWriter_KeepsEachGoroutinesOrder(t *testing.T) {
 	for id := range byte(writers) {
 		group.Go(func() {
 			for i := range each {
-				assert.NoError(t, w.Enqueue(t.Context(), binary.BigEndian.AppendUint32([]byte{id}, uint32(i))))
+				assert.NoError(t, persist(func() error { return w.TryEnqueue(binary.BigEndian.AppendUint32([]byte{id}, uint32(i))) }))
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package clocks
 
 import (
+	"context"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -17,4 +18,15 @@ type Clocks struct {
 	Boot func() time.Duration
 	// Wall returns the time of day. It may jump forwards or backwards.
 	Wall func() time.Time
+}
+
+// WithTimeout is like context.WithTimeoutCause on the given clock. The context has no deadline, because that would be a time of
+// the system's clock.
+func WithTimeout(parent context.Context, clock clockwork.Clock, d time.Duration, cause error) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	timer := clock.AfterFunc(d, func() { cancel(cause) })
+	return ctx, func() {
+		timer.Stop()
+		cancel(nil)
+	}
 }

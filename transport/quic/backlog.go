@@ -13,28 +13,17 @@ const (
 
 // backlogs counts the connections of clients on which many streams wait to be accepted.
 type backlogs struct {
-	mu  sync.Mutex
-	all int
-	of  map[string]int
+	mu sync.Mutex
+	tally[string]
 }
 
-// begin counts a connection. It returns false if the principal has too many.
-func (b *backlogs) begin(principal string) bool {
+// change counts a connection for n = 1, and no longer for n = -1. It returns false if the principal has too many.
+func (b *backlogs) change(principal string, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.of[principal]+1 > 2*maxBacklogs-(b.all+1) {
+	if n > 0 && !b.fits(principal, n, maxBacklogs) {
 		return false
 	}
-	b.all++
-	b.of[principal]++
+	b.add(principal, n)
 	return true
-}
-
-func (b *backlogs) end(principal string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.all--
-	if b.of[principal]--; b.of[principal] == 0 {
-		delete(b.of, principal)
-	}
 }

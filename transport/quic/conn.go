@@ -75,10 +75,8 @@ func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (trans
 
 // AcceptStream implements transport.Conn.
 func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
-	select {
-	case <-c.ctx.Done():
+	if c.ctx.Err() != nil {
 		return nil, context.Cause(c.ctx)
-	default:
 	}
 	select {
 	case s := <-c.incoming:
@@ -127,11 +125,11 @@ func (c *conn) reserve() bool {
 		return true
 	default:
 	}
-	if !c.backlogs.begin(c.peer.Principal) {
+	if !c.backlogs.change(c.peer.Principal, 1) {
 		_ = c.Close("too many streams wait to be accepted")
 		return false
 	}
-	defer c.backlogs.end(c.peer.Principal)
+	defer c.backlogs.change(c.peer.Principal, -1)
 	select {
 	case c.announced <- struct{}{}:
 		return true

@@ -1,6 +1,7 @@
 package quic
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -33,14 +34,11 @@ func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, err
 		return nil, err
 	}
 	var c *conn
-	if ip, err := netip.ParseAddr(host); err == nil {
+	if ip, notIP := netip.ParseAddr(host); notIP == nil {
 		c, err = n.dialOne(ctx, from, address, netip.AddrPortFrom(ip, port))
-		if err != nil {
-			return nil, err
-		}
-		return c, nil
+	} else {
+		c, err = (&race{network: n, from: from, address: address, port: port}).run(ctx, host)
 	}
-	c, err = (&race{network: n, from: from, address: address, port: port}).run(ctx, host)
 	if err != nil {
 		return nil, err
 	}
@@ -82,23 +80,16 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 func awaitGreeting(ctx context.Context, quicConn *quicgo.Conn) error {
 	stream, err := quicConn.AcceptUniStream(ctx)
 	if err != nil {
-		return causeOf(ctx, err)
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	stop := context.AfterFunc(ctx, func() { stream.CancelRead(codeReset) })
 	defer stop()
 	var got [1]byte
 	if n, err := stream.Read(got[:]); n == 0 {
-		return causeOf(ctx, err)
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	if got[0] != greeting {
 		return fmt.Errorf("greeted with %d instead of %d", got[0], greeting)
 	}
 	return nil
-}
-
-func causeOf(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
 }

@@ -60,16 +60,13 @@ var errHandshakeTimeout = errors.New("no answer within the handshake timeout")
 
 // connError converts the reason why a connection ended to an error of package transport.
 func connError(err error) error {
-	var closed *quicgo.ApplicationError
-	if errors.As(err, &closed) {
+	if closed, is := errors.AsType[*quicgo.ApplicationError](err); is {
 		return &transport.CloseError{Reason: closed.ErrorMessage, Remote: closed.Remote}
 	}
-	var idle *quicgo.IdleTimeoutError
-	if errors.As(err, &idle) {
+	if errors.As(err, new(*quicgo.IdleTimeoutError)) {
 		return fmt.Errorf("%w: the peer fell silent", transport.ErrLost)
 	}
-	var forgotten *quicgo.StatelessResetError
-	if errors.As(err, &forgotten) {
+	if errors.As(err, new(*quicgo.StatelessResetError)) {
 		return fmt.Errorf("%w: the peer was restarted", transport.ErrLost)
 	}
 	if errors.Is(err, quicgo.ErrTransportClosed) {
@@ -129,8 +126,7 @@ func dialError(ctx context.Context, address string, own *certs.Credentials, err 
 		}
 		return fmt.Errorf("%w: %s: %s", refused, address, closed.ErrorMessage)
 	}
-	var version *quicgo.VersionNegotiationError
-	if errors.As(err, &version) {
+	if errors.As(err, new(*quicgo.VersionNegotiationError)) {
 		return fmt.Errorf("%w: %s: %w", transport.ErrRefused, address, err)
 	}
 	if errors.Is(err, quicgo.ErrTransportClosed) {

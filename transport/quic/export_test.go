@@ -9,10 +9,10 @@ func Handshakes(n *Network) [2]int {
 	defer h.mu.Unlock()
 	h.forget()
 	open := 0
-	for _, connections := range h.open {
-		open += connections
+	for _, connections := range h.open.of {
+		open += int(connections)
 	}
-	return [2]int{h.all, open}
+	return [2]int{int(h.all), open}
 }
 
 // Full lets a Network that does not listen yet believe that it has no room for handshakes. They wait for the time of the clock.

@@ -47,16 +47,12 @@ type handshakes struct {
 	clock clockwork.Clock
 
 	mu sync.Mutex
-	// all and of count the handshakes, and open the accepted connections.
-	all  int
-	of   map[netip.Prefix]int
-	open map[netip.Prefix]int
+	// tally counts the handshakes, open the accepted connections, and waiting the handshakes that wait until they may begin.
+	tally[netip.Prefix]
+	open, waiting tally[netip.Prefix]
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun    []*handshake
 	suspects suspects
-	// allWaiting and waiting count those that wait until they may begin.
-	allWaiting int
-	waiting    map[netip.Prefix]int
 }
 
 type handshake struct {
@@ -66,10 +62,6 @@ type handshake struct {
 	node string
 	// counts is false while the client is connected, and once the handshake is old.
 	counts, old bool
-}
-
-func newHandshakes(clock clockwork.Clock) *handshakes {
-	return &handshakes{clock: clock, of: map[netip.Prefix]int{}, open: map[netip.Prefix]int{}, waiting: map[netip.Prefix]int{}}
 }
 
 // begin counts a handshake. It returns nil if the host has too many.
@@ -88,11 +80,10 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 // room reports whether a host may begin another handshake.
 func (h *handshakes) room(host netip.Prefix) bool {
 	h.forget()
-	most := maxHandshakes
 	if h.suspects.has(host, h.clock.Now()) {
-		most = min(maxHandshakes, maxSuspect+h.open[host]/4)
+		return h.fits(host, 1, min(maxHandshakes, maxSuspect+h.open.of[host]/4))
 	}
-	return h.of[host]+1 <= 2*most-(h.all+1)
+	return h.fits(host, 1, maxHandshakes)
 }
 
 // fail is called when a handshake has failed, or its peer was refused.
@@ -108,7 +99,7 @@ func (h *handshakes) succeed(s *handshake, node string) {
 	defer h.mu.Unlock()
 	h.forget()
 	h.drop(s)
-	h.open[s.host]++
+	h.open.add(s.host, 1)
 	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}
@@ -138,9 +129,7 @@ func (h *handshakes) begunBy(node string) (n int) {
 func (h *handshakes) end(s *handshake) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.open[s.host]--; h.open[s.host] == 0 {
-		delete(h.open, s.host)
-	}
+	h.open.add(s.host, -1)
 	if h.forget(); !s.old {
 		h.count(s)
 	}
@@ -148,18 +137,13 @@ func (h *handshakes) end(s *handshake) {
 
 func (h *handshakes) count(s *handshake) {
 	s.counts = true
-	h.all++
-	h.of[s.host]++
+	h.add(s.host, 1)
 }
 
 func (h *handshakes) drop(s *handshake) {
-	if !s.counts {
-		return
-	}
-	s.counts = false
-	h.all--
-	if h.of[s.host]--; h.of[s.host] == 0 {
-		delete(h.of, s.host)
+	if s.counts {
+		s.counts = false
+		h.add(s.host, -1)
 	}
 }
 
@@ -184,16 +168,13 @@ func (h *handshakes) many() bool {
 }
 
 // wait takes a place among the waiting handshakes, or returns false if the host has too many of them.
-func (h *handshakes) wait(host netip.Prefix, places int) bool {
+func (h *handshakes) wait(host netip.Prefix, places int64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if places > 0 && h.waiting[host]+places > 2*maxHandshakes-(h.allWaiting+places) {
+	if places > 0 && !h.waiting.fits(host, places, maxHandshakes) {
 		return false
 	}
-	h.allWaiting += places
-	if h.waiting[host] += places; h.waiting[host] == 0 {
-		delete(h.waiting, host)
-	}
+	h.waiting.add(host, places)
 	return true
 }
 

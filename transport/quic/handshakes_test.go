@@ -28,7 +28,7 @@ type flood struct {
 func newFlood(t *testing.T) flood {
 	t.Helper()
 	clock := clockwork.NewFakeClock()
-	return flood{newHandshakes(clock), t, clock}
+	return flood{&handshakes{clock: clock}, t, clock}
 }
 
 // begin begins a handshake. end ends the connection, or lets the handshake fail.
@@ -141,7 +141,7 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 			end()
 		}
 		synctest.Wait()
-		assert.Empty(t, f.open)
+		assert.Empty(t, f.open.of)
 	})
 }
 
@@ -216,8 +216,8 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		_, last := waits("192.0.2.1:1")
 		close(closed)
 		require.ErrorIs(t, <-last, errManyHandshakes)
-		assert.Empty(t, f.waiting)
-		assert.Zero(t, f.allWaiting)
+		assert.Empty(t, f.waiting.of)
+		assert.Zero(t, f.waiting.all)
 	})
 }
 

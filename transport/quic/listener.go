@@ -33,27 +33,18 @@ func newListener(n *Network, s *socket) *listener {
 
 // Accept implements transport.Listener.
 func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	for {
-		select {
-		case <-l.ctx.Done():
-			return nil, l.closedError()
-		default:
-		}
+	for l.ctx.Err() == nil {
 		select {
 		case c := <-l.ready:
 			if c.ctx.Err() == nil {
 				return c, nil
 			}
 		case <-l.ctx.Done():
-			return nil, l.closedError()
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
-}
-
-func (l *listener) closedError() error {
-	return fmt.Errorf("%w: listener of %s", transport.ErrClosed, l.Addr())
+	return nil, fmt.Errorf("%w: listener of %s", transport.ErrClosed, l.Addr())
 }
 
 // Addr implements transport.Listener.

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -46,7 +48,7 @@ type Network struct {
 	outdated *outdated
 	// handshakes counts those that others begin.
 	handshakes *handshakes
-	windows    *windows
+	windows    windows
 	backlogs   backlogs
 
 	mu     sync.Mutex
@@ -73,7 +75,11 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if deps.Resolver == nil {
 		deps.Resolver = net.DefaultResolver
 	}
-	return &Network{cfg: cfg, deps: deps, refusals: newRefusals(deps.Logger), outdated: newOutdated(deps.Logger), handshakes: newHandshakes(clockwork.NewRealClock()), windows: newWindows(), backlogs: backlogs{of: map[string]int{}}, conns: map[*conn]struct{}{}}, nil
+	clock := clockwork.NewRealClock()
+	return &Network{
+		cfg: cfg, deps: deps, handshakes: &handshakes{clock: clock}, conns: map[*conn]struct{}{},
+		refusals: &refusals{logger: deps.Logger, clock: clock}, outdated: &outdated{logger: deps.Logger, clock: clock},
+	}, nil
 }
 
 // OnPacketConn returns a Sockets that always returns the open socket packets, no matter which
@@ -130,10 +136,7 @@ func (n *Network) Close() error {
 			listeners = append(listeners, s.listener)
 		}
 	}
-	conns := make([]*conn, 0, len(n.conns))
-	for c := range n.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(n.conns))
 	n.mu.Unlock()
 	for _, l := range listeners {
 		_ = l.Close()

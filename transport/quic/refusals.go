@@ -24,10 +24,6 @@ type refusals struct {
 	unlogged int
 }
 
-func newRefusals(logger *slog.Logger) *refusals {
-	return &refusals{logger: logger, clock: clockwork.NewRealClock()}
-}
-
 func (r *refusals) note(remote net.Addr, why error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

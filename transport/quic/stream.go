@@ -32,11 +32,7 @@ func (s *stream) Purpose() transport.Purpose { return s.purpose }
 // Read implements transport.Stream.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.quic.Read(p)
-	if err == nil {
-		return n, nil
-	}
-	err = streamError("read", err)
-	if errors.Is(err, transport.ErrReset) {
+	if err = streamError("read", err); errors.Is(err, transport.ErrReset) {
 		s.Reset() // the peer abandoned both directions, so the stream no longer counts towards the limit
 	}
 	return n, err
@@ -48,10 +44,7 @@ func (s *stream) Write(p []byte) (int, error) {
 		return s.writeFirst(p)
 	}
 	n, err := s.quic.Write(p)
-	if err != nil {
-		err = streamError("write", err)
-	}
-	return n, err
+	return n, streamError("write", err)
 }
 
 // writeFirst sends the purpose and p, in one packet if they fit.

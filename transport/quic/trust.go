@@ -69,10 +69,6 @@ type outdated struct {
 	since time.Time
 }
 
-func newOutdated(logger *slog.Logger) *outdated {
-	return &outdated{logger: logger, clock: clockwork.NewRealClock()}
-}
-
 // note names a peer. formerly is the ID of the authority that is being replaced and has issued its certificate, or "".
 func (o *outdated) note(peer transport.Peer, formerly string, expires time.Time) {
 	o.mu.Lock()

@@ -24,11 +24,9 @@ const (
 type windows struct {
 	mu   sync.Mutex
 	open int
-	all  int64
-	of   map[string]int64
+	// tally counts by how much the windows of each principal have grown.
+	tally[string]
 }
-
-func newWindows() *windows { return &windows{of: map[string]int64{}} }
 
 // window is the window of an accepted connection. Its fields are guarded by windows.mu.
 type window struct {
@@ -77,10 +75,11 @@ func (s *windows) grow(ctx context.Context, change int64) bool {
 		return false
 	case w.node:
 		return true
-	case s.of[w.principal]+change > 2*maxGrowth-(s.all+change):
+	case !s.fits(w.principal, change, maxGrowth):
 		return false
 	}
-	s.count(w, change)
+	w.grown += change
+	s.add(w.principal, change)
 	return true
 }
 
@@ -89,13 +88,5 @@ func (s *windows) end(w *window) {
 	defer s.mu.Unlock()
 	s.open--
 	w.ended = true
-	s.count(w, -w.grown)
-}
-
-func (s *windows) count(w *window, change int64) {
-	w.grown += change
-	s.all += change
-	if s.of[w.principal] += change; s.of[w.principal] == 0 {
-		delete(s.of, w.principal)
-	}
+	s.add(w.principal, -w.grown)
 }

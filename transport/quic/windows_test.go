@@ -12,7 +12,7 @@ import (
 
 func TestWindowsOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newWindows()
+		s := new(windows)
 		open := func(peer transport.Peer) (connection context.Context, end func()) {
 			ctx, cancel := context.WithCancel(t.Context())
 			ctx = s.begin(ctx)
@@ -41,7 +41,7 @@ func TestWindowsOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 }
 
 func TestManyConnectionsHaveSmallWindows(t *testing.T) {
-	s, all := newWindows(), 0
+	s, all := new(windows), 0
 	assert.Equal(t, 1<<20, s.first(1<<20))
 	for range 32 << 10 {
 		all += s.first(1 << 20)

@@ -266,10 +266,10 @@ func testFrames(t *testing.T, factory Factory) {
 	p := connect(t, factory, Settings{})
 	client, server := p.stream(t)
 	sizes := []int{0, 1, 0, 0, 8 << 20, 0, 1 << 20, 100, 0}
-	w := transport.NewFrameWriter(client, 1<<20)
+	w := transport.NewFrameWriter(client, 16<<20)
 	go func() {
 		for i, size := range sizes {
-			assert.NoError(t, w.Enqueue(p.ctx, bytes.Repeat([]byte{byte(i)}, size)))
+			assert.NoError(t, w.TryEnqueue(bytes.Repeat([]byte{byte(i)}, size)))
 		}
 		assert.NoError(t, w.Close(p.ctx))
 		assert.NoError(t, client.CloseWrite())
