@@ -8,6 +8,7 @@ import (
 
 	"lockstep/nodes/peers"
 	"lockstep/transport"
+	"lockstep/transport/clocks"
 )
 
 // lane separates requests of different urgency into different streams.
@@ -26,6 +27,12 @@ type call struct {
 	timeout time.Duration
 }
 
+// route identifies the streams that a call may use.
+type route struct {
+	node string
+	lane lane
+}
+
 // pool keeps idle streams. A call uses its stream exclusively from request to response. The stream
 // of a failed call is reset, so that a late request does not reach Raft and a late response does
 // not reach the next call.
@@ -34,7 +41,7 @@ type pool struct {
 
 	mu     sync.Mutex
 	closed bool
-	idle   map[lane]map[string][]*callStream
+	idle   map[route][]*callStream
 	busy   map[*callStream]struct{}
 }
 
@@ -43,13 +50,13 @@ type callStream struct {
 	frame []byte
 }
 
-// call sends a request and passes the response to decode, on the caller's goroutine.
-func (p *pool) call(ctx context.Context, c call, encode func(dst []byte) []byte, decode func(frame []byte) error) error {
-	s, err := p.take(ctx, c)
+// call sends a request and decodes the answer into response, on the caller's goroutine.
+func (p *pool) call(c call, encode func(dst []byte) []byte, response any) error {
+	s, err := p.take(c)
 	if err != nil {
 		return err
 	}
-	if err := p.roundTrip(s, c, encode, decode); err != nil {
+	if err := p.roundTrip(s, c, encode, response); err != nil {
 		p.drop(s)
 		return fmt.Errorf("raftwire: call to %s: %w", c.node, err)
 	}
@@ -57,37 +64,45 @@ func (p *pool) call(ctx context.Context, c call, encode func(dst []byte) []byte,
 	return nil
 }
 
-func (p *pool) roundTrip(s *callStream, c call, encode func([]byte) []byte, decode func([]byte) error) error {
+func (p *pool) roundTrip(s *callStream, c call, encode func([]byte) []byte, response any) error {
 	deadline := p.t.after(c.timeout)
-	if err := s.out.Stream.SetWriteDeadline(deadline); err != nil {
-		return err
-	}
-	if err := s.out.Stream.SetReadDeadline(deadline); err != nil {
-		return err
-	}
 	s.frame = endFrame(encode(beginFrame(s.frame[:0])))
-	if len(s.frame)-transport.FrameHeader > transport.MaxFrame {
-		return transport.ErrFrameTooLarge
-	}
-	p.t.counts.sent.Add(1)
-	if _, err := s.out.Stream.Write(s.frame); err != nil {
+	if err := write(s.out.Stream, s.frame, deadline); err != nil {
 		return err
 	}
-	answer, err := s.out.Read()
+	answer, err := read(s.out, deadline)
 	if err != nil {
 		return err
 	}
-	return decode(answer)
+	return p.t.decode(answer, c.node, response)
+}
+
+// write writes a frame before a deadline.
+func write(stream transport.Stream, frame []byte, deadline time.Time) error {
+	if len(frame)-transport.FrameHeader > transport.MaxFrame {
+		return transport.ErrFrameTooLarge
+	}
+	if err := stream.SetWriteDeadline(deadline); err != nil {
+		return err
+	}
+	_, err := stream.Write(frame)
+	return err
+}
+
+// read reads a frame before a deadline.
+func read(out *peers.Outbound, deadline time.Time) ([]byte, error) {
+	if err := out.Stream.SetReadDeadline(deadline); err != nil {
+		return nil, err
+	}
+	return out.Read()
 }
 
 // take returns an idle stream, or opens a new one.
-func (p *pool) take(ctx context.Context, c call) (*callStream, error) {
+func (p *pool) take(c call) (*callStream, error) {
 	if s, err := p.reuse(c); s != nil || err != nil {
 		return s, err
 	}
-	ctx, cancel := p.t.withinOf(ctx, c.timeout)
-	defer cancel()
-	out, err := p.t.open(ctx, c.node, transport.PurposeRaft)
+	out, err := p.t.open(c.node, transport.PurposeRaft, c.timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -97,9 +112,6 @@ func (p *pool) take(ctx context.Context, c call) (*callStream, error) {
 	if p.closed {
 		out.Stream.Reset()
 		return nil, ErrStopped
-	}
-	if p.busy == nil {
-		p.busy = make(map[*callStream]struct{})
 	}
 	p.busy[s] = struct{}{}
 	return s, nil
@@ -111,10 +123,11 @@ func (p *pool) reuse(c call) (*callStream, error) {
 	if p.closed {
 		return nil, ErrStopped
 	}
-	for idle := p.idle[c.lane][c.node]; len(idle) > 0; {
+	at := route{c.node, c.lane}
+	for idle := p.idle[at]; len(idle) > 0; {
 		s := idle[len(idle)-1]
 		idle = idle[:len(idle)-1]
-		p.idle[c.lane][c.node] = idle
+		p.idle[at] = idle
 		if s.out.Alive() {
 			p.busy[s] = struct{}{}
 			return s, nil
@@ -127,17 +140,12 @@ func (p *pool) put(s *callStream, c call) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.busy, s)
-	if p.idle == nil {
-		p.idle = make(map[lane]map[string][]*callStream)
-	}
-	if p.idle[c.lane] == nil {
-		p.idle[c.lane] = make(map[string][]*callStream)
-	}
-	if p.closed || len(p.idle[c.lane][c.node]) >= maxIdleStreams {
+	at := route{c.node, c.lane}
+	if p.closed || len(p.idle[at]) >= maxIdleStreams {
 		s.out.Stream.Reset()
 		return
 	}
-	p.idle[c.lane][c.node] = append(p.idle[c.lane][c.node], s)
+	p.idle[at] = append(p.idle[at], s)
 }
 
 func (p *pool) drop(s *callStream) {
@@ -151,11 +159,9 @@ func (p *pool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, lanes := range p.idle {
-		for _, idle := range lanes {
-			for _, s := range idle {
-				s.out.Stream.Reset()
-			}
+	for _, idle := range p.idle {
+		for _, s := range idle {
+			s.out.Stream.Reset()
 		}
 	}
 	p.idle = nil
@@ -166,14 +172,10 @@ func (p *pool) close() {
 
 // within returns a context that ends after d, or earlier when the transport closes.
 func (t *Transport) within(d time.Duration) (context.Context, context.CancelFunc) {
-	return t.withinOf(t.life, d)
+	return clocks.WithTimeout(t.life, t.clock, d, lateError(d))
 }
 
-func (t *Transport) withinOf(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := t.clock.AfterFunc(d, func() { cancel(fmt.Errorf("no answer within %v", d)) })
-	return ctx, func() {
-		timer.Stop()
-		cancel(nil)
-	}
-}
+// lateError says for how long a node has not answered.
+type lateError time.Duration
+
+func (e lateError) Error() string { return fmt.Sprintf("no answer within %v", time.Duration(e)) }

@@ -98,8 +98,5 @@ func (r *Raft) agree(index uint64) {
 		r.stable.save(keyAgreed, binary.BigEndian.AppendUint64(nil, index))
 		r.log.changes.agreed.Store(index)
 	}
-	select {
-	case r.settled <- struct{}{}:
-	default:
-	}
+	wake(r.settled)
 }

@@ -1,6 +1,7 @@
 package raftwire
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/hashicorp/raft"
@@ -39,66 +40,42 @@ type remoteError struct{ text string }
 // Error includes the text that the other node sent.
 func (e *remoteError) Error() string { return "raftwire: the other node answered: " + e.text }
 
-// reply checks that a reply is of kind want, and returns a cursor positioned after the kind.
-func reply(frame []byte, want message) (cursor, error) {
+// decodeReply decodes a reply into the response of its kind, and returns its term, if it has one. A response of an unknown type
+// is a bug.
+func decodeReply(frame []byte, response any) (term uint64, err error) {
 	c := cursor{rest: frame}
-	switch kind := message(c.byte()); {
-	case c.err != nil:
-		return c, c.err
-	case kind == msgFailure:
+	kind := message(c.byte())
+	if kind == msgFailure {
 		text := string(c.bytes())
-		if err := c.end(); err != nil {
-			return c, err
+		return 0, cmp.Or(c.end(), error(&remoteError{text}))
+	}
+	want := func(expected message) {
+		if kind != expected {
+			c.fail("reply %d instead of %d", kind, expected)
 		}
-		return c, &remoteError{text}
-	case kind != want:
-		return c, fmt.Errorf("%w: reply %d instead of %d", errGarbage, kind, want)
 	}
-	return c, nil
-}
-
-func decodeAppendReply(frame []byte, r *raft.AppendEntriesResponse) error {
-	c, err := reply(frame, msgAppendReply)
-	if err != nil {
-		return err
+	switch r := response.(type) {
+	case *raft.AppendEntriesResponse:
+		want(msgAppendReply)
+		r.Term, r.LastLog = c.uint(), c.uint()
+		flags := c.flags(flagSuccess | flagNoRetryBackoff)
+		term, r.Success, r.NoRetryBackoff = r.Term, flags&flagSuccess != 0, flags&flagNoRetryBackoff != 0
+	case *raft.RequestVoteResponse:
+		want(msgVoteReply)
+		term = c.uint()
+		r.Term, r.Granted = term, c.flags(flagSuccess) != 0
+	case *raft.RequestPreVoteResponse:
+		want(msgPreVoteReply)
+		term = c.uint()
+		r.Term, r.Granted = term, c.flags(flagSuccess) != 0
+	case *raft.TimeoutNowResponse:
+		want(msgTimeoutNowReply)
+	case *raft.InstallSnapshotResponse:
+		want(msgInstallReply)
+		term = c.uint()
+		r.Term, r.Success = term, c.flags(flagSuccess) != 0
+	default:
+		panic(fmt.Sprintf("raftwire: Raft waits for a %T", r))
 	}
-	r.Term, r.LastLog = c.uint(), c.uint()
-	flags := c.flags(flagSuccess | flagNoRetryBackoff)
-	r.Success, r.NoRetryBackoff = flags&flagSuccess != 0, flags&flagNoRetryBackoff != 0
-	return c.end()
-}
-
-func decodeVoteReply(frame []byte, r *raft.RequestVoteResponse) error {
-	c, err := reply(frame, msgVoteReply)
-	if err != nil {
-		return err
-	}
-	r.Term, r.Granted = c.uint(), c.flags(flagSuccess) != 0
-	return c.end()
-}
-
-func decodePreVoteReply(frame []byte, r *raft.RequestPreVoteResponse) error {
-	c, err := reply(frame, msgPreVoteReply)
-	if err != nil {
-		return err
-	}
-	r.Term, r.Granted = c.uint(), c.flags(flagSuccess) != 0
-	return c.end()
-}
-
-func decodeTimeoutNowReply(frame []byte, _ *raft.TimeoutNowResponse) error {
-	c, err := reply(frame, msgTimeoutNowReply)
-	if err != nil {
-		return err
-	}
-	return c.end()
-}
-
-func decodeInstallReply(frame []byte, r *raft.InstallSnapshotResponse) error {
-	c, err := reply(frame, msgInstallReply)
-	if err != nil {
-		return err
-	}
-	r.Term, r.Success = c.uint(), c.flags(flagSuccess) != 0
-	return c.end()
+	return term, c.end()
 }

@@ -1,6 +1,8 @@
 package raftwire
 
 import (
+	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -92,33 +94,42 @@ func TestProp_RepliesSurviveTheWire(t *testing.T) {
 		term, yes, other := rapid.Uint64().Draw(t, "term"), rapid.Bool().Draw(t, "yes"), rapid.Bool().Draw(t, "other")
 		appended := &raft.AppendEntriesResponse{Term: term, LastLog: rapid.Uint64().Draw(t, "last"), Success: yes, NoRetryBackoff: other}
 		var gotAppended raft.AppendEntriesResponse
-		require.NoError(t, decodeAppendReply(encodeReply(nil, raft.RPCResponse{Response: appended}), &gotAppended))
+		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: appended}), &gotAppended))
 		require.Equal(t, *appended, gotAppended)
 
 		vote := &raft.RequestVoteResponse{Term: term, Granted: yes}
 		var gotVote raft.RequestVoteResponse
-		require.NoError(t, decodeVoteReply(encodeReply(nil, raft.RPCResponse{Response: vote}), &gotVote))
+		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: vote}), &gotVote))
 		require.Equal(t, *vote, gotVote)
 
 		pre := &raft.RequestPreVoteResponse{Term: term, Granted: yes}
 		var gotPre raft.RequestPreVoteResponse
-		require.NoError(t, decodePreVoteReply(encodeReply(nil, raft.RPCResponse{Response: pre}), &gotPre))
+		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: pre}), &gotPre))
 		require.Equal(t, *pre, gotPre)
 
 		installed := &raft.InstallSnapshotResponse{Term: term, Success: yes}
 		var gotInstalled raft.InstallSnapshotResponse
-		require.NoError(t, decodeInstallReply(encodeReply(nil, raft.RPCResponse{Response: installed}), &gotInstalled))
+		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: installed}), &gotInstalled))
 		require.Equal(t, *installed, gotInstalled)
 
 		var gotNow raft.TimeoutNowResponse
-		require.NoError(t, decodeTimeoutNowReply(encodeReply(nil, raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}), &gotNow))
+		require.NoError(t, decoded(encodeReply(nil, raft.RPCResponse{Response: &raft.TimeoutNowResponse{}}), &gotNow))
 	})
+}
+
+// decoded decodes a reply, and checks that decodeReply returns its term.
+func decoded(frame []byte, response any) error {
+	term, err := decodeReply(frame, response)
+	if field := reflect.ValueOf(response).Elem().FieldByName("Term"); err == nil && field.IsValid() && field.Uint() != term {
+		return fmt.Errorf("term %d instead of %d", term, field.Uint())
+	}
+	return err
 }
 
 func TestFailureBecomesARemoteError(t *testing.T) {
 	frame := encodeReply(nil, raft.RPCResponse{Error: errDisk})
 	var response raft.RequestVoteResponse
-	err := decodeVoteReply(frame, &response)
+	err := decoded(frame, &response)
 	var remote *remoteError
 	require.ErrorAs(t, err, &remote)
 	require.Equal(t, errDisk.Error(), remote.text)
@@ -197,11 +208,11 @@ func FuzzDecodeReply(f *testing.F) {
 	f.Add(encodeReply(nil, raft.RPCResponse{Error: errDisk}))
 	f.Add(encodeReply(nil, raft.RPCResponse{Response: &raft.AppendEntriesResponse{Term: 1, Success: true}}))
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		decodeAppendReply(frame, new(raft.AppendEntriesResponse))
-		decodeVoteReply(frame, new(raft.RequestVoteResponse))
-		decodePreVoteReply(frame, new(raft.RequestPreVoteResponse))
-		decodeTimeoutNowReply(frame, new(raft.TimeoutNowResponse))
-		decodeInstallReply(frame, new(raft.InstallSnapshotResponse))
+		decoded(frame, new(raft.AppendEntriesResponse))
+		decoded(frame, new(raft.RequestVoteResponse))
+		decoded(frame, new(raft.RequestPreVoteResponse))
+		decoded(frame, new(raft.TimeoutNowResponse))
+		decoded(frame, new(raft.InstallSnapshotResponse))
 	})
 }
 

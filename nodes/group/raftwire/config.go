@@ -48,7 +48,7 @@ type Config struct {
 	// MaxInstalls is how many times the same snapshot may arrive without the node accepting an
 	// entry after it. At this number the node halts.
 	MaxInstalls int
-	// WallTime adds the leader's time of day to each entry, for Timed machines.
+	// WallTime adds the leader's time of day to each entry, for Timed machines. The audit log uses it. Nodes need not agree on it.
 	WallTime bool
 }
 

@@ -14,11 +14,24 @@ import (
 	"lockstep/transport"
 )
 
+// handler returns the handler of the streams that serve reads. Close ends both the stream and the context of serve.
+func (t *Transport) handler(serve func(context.Context, *peers.Inbound) error) peers.Handler {
+	return func(ctx context.Context, in *peers.Inbound) {
+		defer in.Stream.Reset()
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(t.life, func() {
+			cancel(ErrStopped)
+			in.Stream.Reset()
+		})()
+		if err := serve(ctx, in); err != nil {
+			t.ended(in, err)
+		}
+	}
+}
+
 // serveRaft serves the requests of a stream, one at a time.
-func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) {
-	defer in.Stream.Reset()
-	ctx, leave := t.enter(ctx, in.Stream)
-	defer leave()
+func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 	node := []byte(in.Hello.GetFromNode())
 	// The stream reuses these for all its requests, so that an append allocates nothing here.
 	answers := make(chan raft.RPCResponse, 1)
@@ -26,93 +39,65 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) {
 	for {
 		received, err := in.Frames.Read()
 		if err != nil {
-			t.ended(in, err)
-			return
+			return err
 		}
 		request, err := decodeRequest(received, node)
 		if err == nil {
 			err = t.possible(in.Hello.GetFromNode(), termOf(request))
 		}
 		if err != nil {
-			t.ended(in, err)
-			return
+			return err
 		}
 		noteRequest(t.tracing, tracing.Received, request)
 		answer, err := t.gate.pass(ctx, request, answers)
 		if err != nil {
-			return
+			return nil //nolint:nilerr // the sender has given up, which is not worth a line in the log
 		}
-		t.counts.served.Add(1)
 		noteRequest(t.tracing, tracing.Answering, request)
 		if frame, err = t.answer(in.Stream, frame[:0], answer); err != nil {
-			t.ended(in, err)
-			return
+			return err
 		}
 	}
 }
 
 // serveBulk serves one snapshot installation.
-func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) {
-	defer in.Stream.Reset()
-	ctx, leave := t.enter(ctx, in.Stream)
-	defer leave()
+func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 	received, err := in.Frames.Read()
 	if err != nil {
-		t.ended(in, err)
-		return
+		return err
 	}
 	if len(received) == 0 || message(received[0]) != msgInstall {
-		t.ended(in, fmt.Errorf("%w: a bulk stream begins with the snapshot's head", errGarbage))
-		return
+		return fmt.Errorf("%w: a bulk stream begins with the snapshot's head", errGarbage)
 	}
 	request, err := decodeInstall(received[1:], []byte(in.Hello.GetFromNode()))
 	if err == nil {
 		err = t.possible(in.Hello.GetFromNode(), request.Term)
 	}
 	if err != nil {
-		t.ended(in, err)
-		return
+		return err
 	}
 	data := &chunks{stream: in.Stream, frames: in.Frames, left: request.Size, t: t}
 	answer, drained, err := t.gate.install(ctx, request, data)
 	if err != nil {
-		t.ended(in, err)
-		return
+		return err
 	}
 	t.counts.installs.Add(1)
 	if drained {
 		t.counts.drained.Add(1)
 	}
 	if _, err := t.answer(in.Stream, nil, answer); err != nil {
-		t.ended(in, err)
-		return
+		return err
 	}
 	// A reset now would overtake the response. The other side resets the stream after it has read
 	// the response.
 	in.Stream.SetReadDeadline(t.after(t.cfg.CallTimeout))
 	in.Frames.Read()
-}
-
-// enter makes Close end both the stream and the returned context.
-func (t *Transport) enter(ctx context.Context, stream transport.Stream) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(t.life, func() {
-		cancel(ErrStopped)
-		stream.Reset()
-	})
-	return ctx, func() {
-		stop()
-		cancel(nil)
-	}
+	return nil
 }
 
 func (t *Transport) answer(stream transport.Stream, frame []byte, answer raft.RPCResponse) ([]byte, error) {
 	frame = endFrame(encodeReply(beginFrame(frame), answer))
-	if err := stream.SetWriteDeadline(t.after(t.cfg.CallTimeout)); err != nil {
-		return frame, err
-	}
-	_, err := stream.Write(frame)
-	return frame, err
+	return frame, write(stream, frame, t.after(t.cfg.CallTimeout))
 }
 
 // ended logs why a stream of another node was closed, unless the reason is routine.

@@ -2,8 +2,6 @@ package raftwire
 
 import (
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"sync"
 	"time"
@@ -94,14 +92,6 @@ func (l *raftLogger) With(args ...any) hclog.Logger {
 
 // Named returns the logger itself, because slog attributes already name the source of a line.
 func (l *raftLogger) Named(string) hclog.Logger { return l }
-
-// ResetNamed returns the logger itself.
-func (l *raftLogger) ResetNamed(string) hclog.Logger { return l }
-
-// StandardLogger drops what is written to it.
-func (l *raftLogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(io.Discard, "", 0)
-}
 
 // plain converts hclog's lazily formatted values to text.
 func plain(args []any) []any {

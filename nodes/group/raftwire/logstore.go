@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
-	"github.com/jonboulle/clockwork"
 
 	"lockstep/internal/probe"
 	"lockstep/nodes/tracing"
@@ -23,17 +22,16 @@ var (
 type logStore struct {
 	inner raft.LogStore
 	guard *guard
-	clock clockwork.Clock
 	cache cache
 	// tracing may be nil.
 	tracing *tracing.Recorder
 	changes changes
 
-	writes, bytes, nanos, hits, misses atomic.Uint64
+	bytes atomic.Uint64
 }
 
 func newLogStore(inner raft.LogStore, g *guard) *logStore {
-	return &logStore{inner: inner, guard: g, clock: g.clock}
+	return &logStore{inner: inner, guard: g}
 }
 
 // IsMonotonic reports whether the wrapped store forbids gaps. If it does, Raft must empty the store
@@ -64,10 +62,8 @@ func (s *logStore) LastIndex() (uint64, error) {
 // GetLog reads an entry. Its only error is raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 	if s.cache.get(index, e) {
-		s.hits.Add(1)
 		return nil
 	}
-	s.misses.Add(1)
 	watch := s.guard.watch("reading from the log store")
 	err := s.inner.GetLog(index, e)
 	watch.Stop()
@@ -114,7 +110,6 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	}
 	s.changes.stored(entries)
 	note(s.tracing, tracing.Writing, entries)
-	begun := s.clock.Now()
 	watch := s.guard.watch("writing to the log store")
 	err := s.inner.StoreLogs(pointers)
 	watch.Stop()
@@ -122,9 +117,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 		probe.Reached(probe.RaftStoreFailed)
 		s.guard.failed("log store: writing %d entries: %w; the outcome is unknown until the restart", len(entries), err)
 	}
-	s.nanos.Add(uint64(s.clock.Since(begun)))
 	note(s.tracing, tracing.Written, entries)
-	s.writes.Add(1)
 	s.bytes.Add(uint64(size))
 	s.cache.put(entries)
 	return nil

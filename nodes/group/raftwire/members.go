@@ -3,6 +3,7 @@ package raftwire
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/raft"
@@ -61,13 +62,7 @@ func (r *Raft) Members() []Server {
 
 // Voters returns the members that have a vote.
 func (r *Raft) Voters() []Server {
-	var voters []Server
-	for _, s := range r.Members() {
-		if s.Voter {
-			voters = append(voters, s)
-		}
-	}
-	return voters
+	return slices.DeleteFunc(r.Members(), func(s Server) bool { return !s.Voter })
 }
 
 // Put adds a member, or changes its address, disk or vote. It does not take a vote away: use

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,9 +21,7 @@ var (
 // AppendEntriesPipeline opens a stream on which the leader sends appends without waiting for
 // earlier responses.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress) (raft.AppendPipeline, error) {
-	ctx, cancel := t.within(t.cfg.CallTimeout)
-	defer cancel()
-	out, err := t.open(ctx, string(id), transport.PurposeRaft)
+	out, err := t.open(string(id), transport.PurposeRaft, t.cfg.CallTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -72,22 +69,10 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 	}
 	note(p.t.tracing, tracing.Sending, request.Entries)
 	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
-	if err := p.send(f.start); err != nil {
+	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
 		p.out.Stream.Reset() // so that receive fails
 	}
 	return f, nil
-}
-
-func (p *pipeline) send(now time.Time) error {
-	if len(p.frame)-transport.FrameHeader > transport.MaxFrame {
-		return transport.ErrFrameTooLarge
-	}
-	if err := p.out.Stream.SetWriteDeadline(now.Add(p.t.cfg.AppendTimeout)); err != nil {
-		return err
-	}
-	p.t.counts.sent.Add(1)
-	_, err := p.out.Stream.Write(p.frame)
-	return err
 }
 
 // receive resolves the futures in order until the first error.
@@ -114,15 +99,12 @@ func (p *pipeline) receive() {
 }
 
 func (p *pipeline) await(f *appendFuture) error {
-	if err := p.out.Stream.SetReadDeadline(f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
-		return err
-	}
-	frame, err := p.out.Read()
+	frame, err := read(p.out, f.start.Add(p.t.cfg.AppendTimeout))
 	if err != nil {
 		return fmt.Errorf("raftwire: append to %s: %w", p.out.Node, err)
 	}
 	note(p.t.tracing, tracing.Agreed, f.request.Entries)
-	if err := p.t.judged(decodeAppendReply(frame, f.response), p.out.Node, &f.response.Term); err != nil {
+	if err := p.t.decode(frame, p.out.Node, f.response); err != nil {
 		return err
 	}
 	p.t.stored(p.out.Node, f.request, f.response)
@@ -145,19 +127,16 @@ type appendFuture struct {
 	request  *raft.AppendEntriesRequest
 	response *raft.AppendEntriesResponse
 	done     chan struct{}
-	once     sync.Once
 	err      error
 }
 
 func (f *appendFuture) resolve(err error) {
-	f.once.Do(func() {
-		if err != nil {
-			// Raft reads the response without checking the error first.
-			*f.response = raft.AppendEntriesResponse{}
-		}
-		f.err = err
-		close(f.done)
-	})
+	if err != nil {
+		// Raft reads the response without checking the error first.
+		*f.response = raft.AppendEntriesResponse{}
+	}
+	f.err = err
+	close(f.done)
 }
 
 // Error waits for the response.

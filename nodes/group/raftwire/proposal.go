@@ -42,7 +42,6 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 		p.settle(nil, 0, 0, fmt.Errorf("%w: %w", ErrNotLeader, ErrStopped))
 		return p
 	}
-	r.counts.proposals.Add(1)
 	future := r.raft.ApplyLog(raft.Log{Data: data, Extensions: r.extensions(note)}, 0 /* no timeout */)
 	endWith(future, r.pending.ended)
 	go r.await(p, future)
@@ -68,7 +67,6 @@ func (r *Raft) await(p *Proposal, future raft.ApplyFuture) {
 	r.transfers.note(errors.Is(err, raft.ErrLeadershipTransferInProgress))
 	r.pending.remove(p)
 	if err != nil {
-		r.counts.refused.Add(1)
 		p.settle(nil, 0, 0, proposalError(err))
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,8 +28,6 @@ type Raft struct {
 	// stopped ends the goroutine that reads Raft's observations.
 	stopped  chan struct{}
 	stopOnce sync.Once
-
-	counts struct{ proposals, refused atomic.Uint64 }
 }
 
 // Open connects the stores and the transport and starts Raft. It returns when the node's term,
@@ -150,15 +147,20 @@ func (r *Raft) observe() {
 						r.deps.Logger.Info("leader changed", "leader", leader, "term", r.Term())
 					}
 				}
-				select {
-				case r.changes <- struct{}{}:
-				default:
-				}
+				wake(r.changes)
 			case <-r.stopped:
 				return
 			}
 		}
 	}()
+}
+
+// wake sends a value on a channel unless one is waiting there.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }
 
 // Term returns the node's current term, which is already durable.

@@ -36,7 +36,6 @@ type stableStore struct {
 	vote   vote
 	begun  uint64
 	begins bool
-	writes uint64
 }
 
 type vote struct {
@@ -140,7 +139,6 @@ func (s *stableStore) save(key string, data []byte) {
 	if err != nil {
 		s.guard.failed("stable store: writing %s: %w", key, err)
 	}
-	s.writes++
 }
 
 // Load returns a value that Save wrote, or nil if the key is missing.
@@ -176,10 +174,4 @@ func (s *stableStore) Get(key []byte) ([]byte, error) {
 		s.guard.fatal("stable store: Raft reads an unknown key %q", key)
 	}
 	return s.vote.candidate, nil
-}
-
-func (s *stableStore) writeCount() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.writes
 }

@@ -1,6 +1,10 @@
 package raftwire
 
-import "github.com/hashicorp/raft"
+import (
+	"cmp"
+
+	"github.com/hashicorp/raft"
+)
 
 // Stats holds the counters and positions of a Raft node. The values are not read at one instant.
 type Stats struct {
@@ -8,24 +12,12 @@ type Stats struct {
 	Term                  uint64
 	FirstIndex, LastIndex uint64
 	CommitIndex           uint64
-	AppliedIndex          uint64
 	SnapshotIndex         uint64
-	SnapshotTerm          uint64
-	// Proposals counts entries handed to Raft. Refused counts those that were rejected or whose
-	// outcome is unknown.
-	Proposals, Refused uint64
 	// Installs counts snapshots received from other nodes. InstallsDrained counts those that were
 	// discarded because the node did not need them.
 	Installs, InstallsDrained uint64
-	// LogWrites counts writes of one or more entries, LogBytes the bytes written, and LogWriteNanos
-	// the time spent.
-	LogWrites, LogBytes, LogWriteNanos uint64
-	// StableWrites counts writes of the term and the vote.
-	StableWrites uint64
-	// CacheHits and CacheMisses count reads of log entries.
-	CacheHits, CacheMisses uint64
-	// CallsSent and CallsServed count requests to and from other nodes.
-	CallsSent, CallsServed uint64
+	// LogBytes counts the bytes that were written to the log.
+	LogBytes uint64
 	// Garbage counts streams that were closed because another node sent malformed data.
 	Garbage uint64
 }
@@ -33,28 +25,16 @@ type Stats struct {
 // Stats returns the node's counters and positions. It reads the log's bounds from the store.
 func (r *Raft) Stats() Stats {
 	first, _ := r.log.inner.FirstIndex() // the store may be closed already, which is no reason to halt
-	newest := r.snapshots.newest()
 	return Stats{
 		State:           stateOf(r.raft.State()),
 		Term:            r.Term(),
 		FirstIndex:      first,
 		LastIndex:       r.raft.LastIndex(),
 		CommitIndex:     r.CommitIndex(),
-		AppliedIndex:    r.fsm.applied.Load(),
-		SnapshotIndex:   newest.index,
-		SnapshotTerm:    newest.term,
-		Proposals:       r.counts.proposals.Load(),
-		Refused:         r.counts.refused.Load(),
+		SnapshotIndex:   r.snapshots.newest().index,
 		Installs:        r.transport.counts.installs.Load(),
 		InstallsDrained: r.transport.counts.drained.Load(),
-		LogWrites:       r.log.writes.Load(),
 		LogBytes:        r.log.bytes.Load(),
-		LogWriteNanos:   r.log.nanos.Load(),
-		StableWrites:    r.stable.writeCount(),
-		CacheHits:       r.log.hits.Load(),
-		CacheMisses:     r.log.misses.Load(),
-		CallsSent:       r.transport.counts.sent.Load(),
-		CallsServed:     r.transport.counts.served.Load(),
 		Garbage:         r.transport.counts.garbage.Load(),
 	}
 }
@@ -68,7 +48,6 @@ func stateOf(s raft.RaftState) State {
 	case raft.Leader:
 		return Leader
 	case raft.Shutdown:
-		return Stopped
 	}
 	return Stopped
 }
@@ -89,18 +68,10 @@ const (
 
 // String returns the state's name in lower case.
 func (s State) String() string {
-	switch s {
-	case Follower:
-		return "follower"
-	case Candidate:
-		return "candidate"
-	case Leader:
-		return "leader"
-	case Stopped:
-		return "stopped"
-	}
-	return "unknown"
+	return cmp.Or(stateNames[s], "unknown")
 }
+
+var stateNames = map[State]string{Follower: "follower", Candidate: "candidate", Leader: "leader", Stopped: "stopped"}
 
 // Glance is the part of a Raft node's status that needs no access to its stores.
 type Glance struct {

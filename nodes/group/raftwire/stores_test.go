@@ -31,9 +31,25 @@ func logOf(t *testing.T, h *halts, store raft.LogStore, first uint64, terms ...u
 	return s
 }
 
+// counting counts the entries that are read from a store, and the values that are written to it.
+type counting struct {
+	*memstore.Store
+	reads, writes int
+}
+
+func (c *counting) GetLog(index uint64, e *raft.Log) error {
+	c.reads++
+	return c.Store.GetLog(index, e)
+}
+
+func (c *counting) Set(key, value []byte) error {
+	c.writes++
+	return c.Store.Set(key, value)
+}
+
 func TestU8_WhatIsReadIsWhatWasWritten(t *testing.T) {
 	h := newHalts()
-	disk := memstore.New()
+	disk := &counting{Store: memstore.New()}
 	logOf(t, h, disk, 1, 1, 1, 2)
 	// A new wrapper has an empty cache, so it reads the store.
 	s := newLogStore(disk, testGuard(h))
@@ -44,7 +60,7 @@ func TestU8_WhatIsReadIsWhatWasWritten(t *testing.T) {
 		require.Equal(t, want.Term, got.Term)
 	}
 	require.ErrorIs(t, s.GetLog(4, new(raft.Log)), raft.ErrLogNotFound)
-	require.Zero(t, s.hits.Load())
+	require.Equal(t, 4, disk.reads)
 }
 
 func TestU8_EveryBadByteHalts(t *testing.T) {
@@ -281,12 +297,13 @@ func TestDamagedTermOrVoteIsRefusedAtTheStart(t *testing.T) {
 }
 
 func TestTermThatDidNotChangeIsNotWritten(t *testing.T) {
-	s, err := openStable(memstore.New(), testGuard(newHalts()))
+	disk := &counting{Store: memstore.New()}
+	s, err := openStable(disk, testGuard(newHalts()))
 	require.NoError(t, err)
 	for range 3 {
 		require.NoError(t, s.SetUint64([]byte(keyCurrentTerm), 9))
 	}
-	require.EqualValues(t, 1, s.writeCount())
+	require.Equal(t, 1, disk.writes)
 }
 
 func TestStableStoresThatSayNotFound(t *testing.T) {
@@ -300,7 +317,7 @@ func (sayingNotFound) Get([]byte) ([]byte, error) { return nil, errors.New("not 
 
 func TestCacheAnswersLikeTheStore(t *testing.T) {
 	h := newHalts()
-	disk := memstore.New()
+	disk := &counting{Store: memstore.New()}
 	s := newLogStore(disk, testGuard(h))
 	big := &raft.Log{Index: 1, Term: 1, Data: make([]byte, maxCachedEntry+1)}
 	require.NoError(t, s.StoreLog(big))
@@ -309,15 +326,15 @@ func TestCacheAnswersLikeTheStore(t *testing.T) {
 	}
 	require.NoError(t, s.DeleteRange(cacheEntries, cacheEntries+10))
 	require.NoError(t, s.StoreLogs(entries(cacheEntries, 2)))
-	plain := newLogStore(disk, testGuard(h))
+	plain := newLogStore(disk.Store, testGuard(h))
 	for index := uint64(0); index <= cacheEntries+11; index++ {
 		var cached, stored raft.Log
 		cachedErr, storedErr := s.GetLog(index, &cached), plain.GetLog(index, &stored)
 		require.Equal(t, storedErr, cachedErr, "index %d", index)
 		require.Equal(t, stored, cached, "index %d", index)
 	}
-	require.NotZero(t, s.hits.Load())
-	require.NotZero(t, s.misses.Load())
+	require.Less(t, disk.reads, cacheEntries, "the cache has answered")
+	require.NotZero(t, disk.reads, "the store has answered")
 }
 
 func TestU4_JoinAtTheStart(t *testing.T) {

@@ -20,12 +20,13 @@ func (t *Transport) possible(node string, term uint64) error {
 		errGarbage, node, term, running.CurrentTerm(), node, node)
 }
 
-// judged returns the error with which an answer was decoded, or that of possible.
-func (t *Transport) judged(err error, node string, term *uint64) error {
+// decode decodes the answer of another node into a response, and refuses it if its term is not possible.
+func (t *Transport) decode(frame []byte, node string, response any) error {
+	term, err := decodeReply(frame, response)
 	if err != nil {
 		return err
 	}
-	return t.possible(node, *term)
+	return t.possible(node, term)
 }
 
 // termOf returns the term of a request, or 0 if it has none.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/jonboulle/clockwork"
@@ -42,17 +43,15 @@ type Transport struct {
 	life context.Context
 	end  context.CancelFunc
 
-	counts struct {
-		sent, served, installs, drained, garbage atomic.Uint64
-	}
+	counts struct{ installs, drained, garbage atomic.Uint64 }
 }
 
 func newTransport(cfg Config, deps Deps, g *gate) *Transport {
 	t := &Transport{cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger, tracing: deps.Tracing, acknowledged: deps.Acknowledged, gate: g}
 	t.life, t.end = context.WithCancel(context.Background())
-	t.pool.t = t
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.serveRaft)
-	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.serveBulk)
+	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
+	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
+	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.handler(t.serveBulk))
 	return t
 }
 
@@ -76,19 +75,16 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 // that they do not wait behind large appends.
 func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
-	decode := func(frame []byte) error {
-		return t.judged(decodeAppendReply(frame, response), string(id), &response.Term)
-	}
 	if isHeartbeat(request) {
-		return t.pool.call(t.life, call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, decode)
+		return t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
 	}
 	ctx, cancel := t.within(connectWait)
 	defer cancel()
-	if err := t.connected(ctx, string(id)); err != nil {
-		return err
+	if err := t.peers.Await(ctx, string(id)); err != nil {
+		return fmt.Errorf("raftwire: %w", err)
 	}
 	note(t.tracing, tracing.Sending, request.Entries)
-	if err := t.pool.call(t.life, call{string(id), laneAppend, t.cfg.AppendTimeout}, encode, decode); err != nil {
+	if err := t.pool.call(call{string(id), laneAppend, t.cfg.AppendTimeout}, encode, response); err != nil {
 		return err
 	}
 	note(t.tracing, tracing.Agreed, request.Entries)
@@ -107,25 +103,14 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 	return len(r.Entries) == 0 && r.PrevLogEntry == 0 && r.LeaderCommitIndex == 0
 }
 
-// connected waits until node is connected.
-func (t *Transport) connected(ctx context.Context, node string) error {
-	if err := t.peers.Await(ctx, node); err != nil {
-		return fmt.Errorf("raftwire: %w", err)
-	}
-	return nil
-}
-
 // RequestVote asks a node for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
 	if answer, abstains := t.gate.abstains(request).(*raft.RequestVoteResponse); abstains {
 		*response = *answer
 		return nil
 	}
-	return t.pool.call(t.life, call{string(id), laneControl, t.cfg.CallTimeout},
-		func(dst []byte) []byte { return encodeVote(dst, request) },
-		func(frame []byte) error {
-			return t.judged(decodeVoteReply(frame, response), string(id), &response.Term)
-		})
+	return t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+		func(dst []byte) []byte { return encodeVote(dst, request) }, response)
 }
 
 // RequestPreVote asks a node whether it would grant its vote.
@@ -134,11 +119,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, reque
 		*response = *answer
 		return nil
 	}
-	err := t.pool.call(t.life, call{string(id), laneControl, t.cfg.CallTimeout},
-		func(dst []byte) []byte { return encodePreVote(dst, request) },
-		func(frame []byte) error {
-			return t.judged(decodePreVoteReply(frame, response), string(id), &response.Term)
-		})
+	err := t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
 	// Raft searches the error text for certain words and treats a match as a granted pre-vote. Text
 	// from another node must therefore not reach Raft.
 	if remote := (*remoteError)(nil); errors.As(err, &remote) {
@@ -150,16 +132,13 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, reque
 
 // TimeoutNow asks a node to start an election immediately.
 func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
-	return t.pool.call(t.life, call{string(id), laneControl, t.cfg.CallTimeout},
-		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) },
-		func(frame []byte) error { return decodeTimeoutNowReply(frame, response) })
+	return t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) }, response)
 }
 
 // InstallSnapshot sends a snapshot and waits until the node has restored it.
 func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
-	ctx, cancel := t.within(t.cfg.CallTimeout)
-	out, err := t.open(ctx, string(id), transport.PurposeBulk)
-	cancel()
+	out, err := t.open(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
 	if err != nil {
 		return err
 	}
@@ -169,27 +148,18 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, requ
 	if err := t.sendSnapshot(out, request, data); err != nil {
 		return fmt.Errorf("raftwire: snapshot to %s: %w", id, err)
 	}
-	if err := out.Stream.SetReadDeadline(t.after(t.cfg.RestoreTimeout)); err != nil {
-		return err
-	}
-	frame, err := out.Read()
+	frame, err := read(out, t.after(t.cfg.RestoreTimeout))
 	if err != nil {
 		return fmt.Errorf("raftwire: snapshot to %s: %w", id, err)
 	}
-	return t.judged(decodeInstallReply(frame, response), string(id), &response.Term)
+	return t.decode(frame, string(id), response)
 }
 
 func (t *Transport) sendSnapshot(out *peers.Outbound, request *raft.InstallSnapshotRequest, data io.Reader) error {
 	frame := endFrame(encodeInstall(beginFrame(nil), request))
 	for last := false; ; {
-		if err := out.Stream.SetWriteDeadline(t.after(t.cfg.ChunkTimeout)); err != nil {
+		if err := write(out.Stream, frame, t.after(t.cfg.ChunkTimeout)); err != nil || last {
 			return err
-		}
-		if _, err := out.Stream.Write(frame); err != nil {
-			return err
-		}
-		if last {
-			return nil
 		}
 		frame = append(beginFrame(frame[:0]), make([]byte, chunkSize)...)
 		n, err := io.ReadFull(data, frame[transport.FrameHeader:])
@@ -208,7 +178,9 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-func (t *Transport) open(ctx context.Context, node string, purpose transport.Purpose) (*peers.Outbound, error) {
+func (t *Transport) open(node string, purpose transport.Purpose, timeout time.Duration) (*peers.Outbound, error) {
+	ctx, cancel := t.within(timeout)
+	defer cancel()
 	out, err := t.peers.Open(ctx, node, lockstepv1.Hello_KIND_PEER, purpose, nil)
 	if err != nil {
 		return nil, fmt.Errorf("raftwire: %w", err)
