@@ -62,7 +62,7 @@ var rules = []rule{
 	{"nodes/peers", []string{"nodes/share", "api/...", "transport/...", "internal/probe"}, "connections between nodes know nothing of what they carry"},
 	{"nodes/peerrpc", []string{"nodes/peers", "api/...", "transport/...", "internal/probe"}, "it sends requests over connections between nodes"},
 	{"nodes/group/raftwire", []string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "internal/probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
-	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "internal/probe"}, "stores hold bytes for raftwire"},
+	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "internal/configfile", "internal/probe"}, "stores hold bytes for raftwire"},
 	{"nodes/disk/offline", []string{"nodes/disk", "nodes/group/epoch", "nodes/group/raftwire", "engine/..."}, "it begins epochs in the directories of stopped nodes"},
 	{"nodes/identity", []string{"nodes/group/raftwire", "api/...", "internal/probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
 	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "internal/probe"}, "it applies the log to the engine"},

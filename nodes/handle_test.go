@@ -236,7 +236,7 @@ func TestHandleAnswersManyGoroutinesAndLeavesNothing(t *testing.T) {
 }
 
 func TestCallersAreBoundedAndRevokedLikeConnections(t *testing.T) {
-	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.MaxConnections = 2 }}
+	few := nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.Shares[share.Connections] = 2 }}
 	atLeaderAndFollower(t, few, func(t *testing.T, c *nodestest.Cluster, node string) {
 		refused := func(peer transport.Peer) lockstepv1.Code {
 			_, err := c.Node(node).Admit(peer)

@@ -68,7 +68,7 @@ func together(g *guest, times int, f *lockstepv1.ClientFrame) (refused *lockstep
 
 var greeds = map[string]greed{
 	"connections": {
-		func(cfg *nodes.Config) { cfg.MaxConnections = 20 }, 20, "as many connections as you may",
+		func(cfg *nodes.Config) { cfg.Shares[share.Connections] = 20 }, 20, "as many connections as you may",
 		func(g *guest, _ int) *lockstepv1.Problem {
 			conn, err := g.network.Dial(g.t.Context(), g.c.Address(g.c.Leader()))
 			if err == nil {
@@ -255,7 +255,7 @@ func percentile99(g *guest) time.Duration {
 // before. Time is virtual here, so the test shows what waits in queues, not what takes processor time. See
 // BenchmarkAttacks in e2e for that.
 func TestHostileClientDoesNotDelayOthers(t *testing.T) {
-	tune := func(cfg *nodes.Config) { cfg.BatchCommands = 16 }
+	tune := func(cfg *nodes.Config) { cfg.Batches.BatchCommands = 16 }
 	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: tune}, func(t *testing.T, c *nodestest.Cluster) {
 		ops := newGuest(t, c, "ops", c.Leader())
 		acl := aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow("*", "/mine", rights.Acquire))

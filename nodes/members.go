@@ -151,12 +151,8 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 }
 
 // SetAddress moves a member, with its disk, to another address. It returns ErrNoQuorum if too few voters answer at
-// their addresses. The cluster would otherwise lose its quorum after several wrong addresses.
-func (n *Node) SetAddress(ctx context.Context, node, address string) error {
-	return n.setAddress(ctx, node, address, false /* force */)
-}
-
-func (n *Node) setAddress(ctx context.Context, node, address string, force bool) error {
+// their addresses, unless force is set. The cluster would otherwise lose its quorum after several wrong addresses.
+func (n *Node) SetAddress(ctx context.Context, node, address string, force bool) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		if _, err := member(r, node); err != nil {
 			return err
@@ -228,6 +224,16 @@ func memberOf(r *raftwire.Raft, node string) (member raftwire.Server, found bool
 		}
 	}
 	return raftwire.Server{}, false
+}
+
+// namesOf returns the names of the members, except that of one.
+func namesOf(members []raftwire.Server, except string) (names []string) {
+	for _, m := range members {
+		if m.Node != except {
+			names = append(names, m.Node)
+		}
+	}
+	return names
 }
 
 // change serializes changes, so that each one is decided on the current members. It tells the request behind ctx
@@ -302,11 +308,7 @@ func (n *Node) answering(nodes ...string) map[string]bool {
 func (n *Node) ListMembers() *lockstepv1.MemberList {
 	list := new(lockstepv1.MemberList)
 	members := n.Members()
-	var nodes []string
-	for _, m := range members {
-		nodes = append(nodes, m.Node)
-	}
-	runs := n.answering(nodes...)
+	runs := n.answering(namesOf(members, "")...)
 	for _, m := range members {
 		list.Members = append(list.Members, &lockstepv1.MemberInfo{
 			Member: &lockstepv1.Member{Node: m.Node, Address: m.Address, Voter: m.Voter}, Joining: m.Joining, Disk: m.Disk, Replaces: m.Replaces,
@@ -345,7 +347,7 @@ func (n *Node) changeMember(ctx context.Context, c *lockstepv1.ChangeMember) err
 		}
 		return n.Replace(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_SET_ADDRESS:
-		return n.setAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
+		return n.SetAddress(ctx, c.GetNode(), c.GetAddress(), c.GetForce())
 	case lockstepv1.ChangeMember_CHANGE_REMOVE:
 		return n.Remove(ctx, c.GetNode())
 	case lockstepv1.ChangeMember_CHANGE_TRANSFER:

@@ -371,9 +371,9 @@ func TestWrongAddressesDoNotCostTheQuorum(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, followers := c.Node(c.Leader()), c.Followers()
 		first, second := followers[0], followers[1]
-		require.NoError(t, leader.SetAddress(t.Context(), first, "wrong:1"))
+		require.NoError(t, leader.SetAddress(t.Context(), first, "wrong:1", false /* force */))
 		settle(c, 2*time.Second)
-		err := leader.SetAddress(t.Context(), second, "wrong:2")
+		err := leader.SetAddress(t.Context(), second, "wrong:2", false /* force */)
 		require.ErrorIs(t, err, nodes.ErrNoQuorum)
 		assert.ErrorContains(t, err, "neither does "+first+" at wrong:1")
 		assert.Equal(t, c.Address(second), memberOf(c, second).Address)
@@ -382,7 +382,7 @@ func TestWrongAddressesDoNotCostTheQuorum(t *testing.T) {
 		require.NoError(t, err)
 		assert.True(t, made)
 		for _, node := range followers { // corrections are always possible
-			require.NoError(t, leader.SetAddress(t.Context(), node, c.Address(node)))
+			require.NoError(t, leader.SetAddress(t.Context(), node, c.Address(node), false /* force */))
 		}
 	})
 }
@@ -393,8 +393,8 @@ func TestMemberMovesWithItsDisk(t *testing.T) {
 		token := g.acquire("/held").GetToken()
 		leader, moving := c.Node(c.Leader()), c.Followers()[0]
 		disk := memberOf(c, moving).Disk
-		require.ErrorIs(t, leader.SetAddress(t.Context(), moving, c.Address(c.Leader())), nodes.ErrMember)
-		require.ErrorIs(t, leader.SetAddress(t.Context(), "n9", "n9:1"), nodes.ErrNoMember)
+		require.ErrorIs(t, leader.SetAddress(t.Context(), moving, c.Address(c.Leader()), false /* force */), nodes.ErrMember)
+		require.ErrorIs(t, leader.SetAddress(t.Context(), "n9", "n9:1", false /* force */), nodes.ErrNoMember)
 		for _, node := range []string{moving, c.Leader()} {
 			host := "copy-of-" + node
 			c.Prepare(nodestest.Extra{Host: host, Node: node, Disk: c.Store(node).Clone()})
@@ -402,13 +402,13 @@ func TestMemberMovesWithItsDisk(t *testing.T) {
 			settle(c, time.Second)
 			gone, cancel := context.WithCancel(t.Context())
 			cancel()
-			require.ErrorIs(t, leader.SetAddress(gone, node, c.Address(host)), context.Canceled)
-			require.ErrorIs(t, leader.SetAddress(t.Context(), node, c.Address(host)), nodes.ErrTwice)
+			require.ErrorIs(t, leader.SetAddress(gone, node, c.Address(host), false /* force */), context.Canceled)
+			require.ErrorIs(t, leader.SetAddress(t.Context(), node, c.Address(host), false /* force */), nodes.ErrTwice)
 			assert.NotEqual(t, c.Address(host), memberOf(c, node).Address)
 			c.Crash(host)
 		}
 		for range 2 {
-			require.NoError(t, leader.SetAddress(t.Context(), moving, "elsewhere:1"))
+			require.NoError(t, leader.SetAddress(t.Context(), moving, "elsewhere:1", false /* force */))
 		}
 		require.NoError(t, c.Node(moving).Ready(), "it goes on until it is stopped")
 		c.Shutdown(moving)

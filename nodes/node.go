@@ -133,7 +133,7 @@ func (n *Node) build() error {
 	}); err != nil {
 		return err
 	}
-	n.tracker = leadership.New(cfg.Node, cfg.leaderships(), leadership.Deps{
+	n.tracker = leadership.New(cfg.Node, leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening}, leadership.Deps{
 		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Tracing: deps.Tracing, Observer: deps.Observer,
 		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,
 	})
@@ -150,7 +150,7 @@ func (n *Node) build() error {
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)
 	}
-	if n.hub, err = watch.New(cfg.watches()); err != nil {
+	if n.hub, err = watch.New(cfg.Watches); err != nil {
 		return err
 	}
 	n.replica.Subscribe(n.hub)

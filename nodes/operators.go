@@ -40,14 +40,11 @@ const understoodWithin = time.Second
 // Understood implements serve.Operators. A node that reads a command which it does not know has to
 // stop, so a leader writes a new kind of command only when every member has said that it knows it.
 func (n *Node) Understood(ctx context.Context, kind engine.CommandKind) error {
-	for _, m := range n.Members() {
-		if m.Node == n.cfg.Node {
-			continue
+	for _, node := range namesOf(n.Members(), n.cfg.Node) {
+		if !n.answers(node) {
+			return fmt.Errorf("%w: %w", ErrOldMember, &serve.OldMemberError{Node: node, Silent: true})
 		}
-		if !n.answers(m.Node) {
-			return fmt.Errorf("%w: %w", ErrOldMember, &serve.OldMemberError{Node: m.Node, Silent: true})
-		}
-		if err := n.understands(ctx, m.Node, kind); err != nil {
+		if err := n.understands(ctx, node, kind); err != nil {
 			return err
 		}
 	}
@@ -67,12 +64,7 @@ func (n *Node) understands(ctx context.Context, node string, kind engine.Command
 // configuration in which a node takes the place of another, and knows no access control lists either.
 // Silent members are not asked, because the lost node is usually one of them.
 func (n *Node) placesUnderstood(ctx context.Context, r *raftwire.Raft) error {
-	var others []string
-	for _, m := range r.Members() {
-		if m.Node != n.cfg.Node {
-			others = append(others, m.Node)
-		}
-	}
+	others := namesOf(r.Members(), n.cfg.Node)
 	runs := n.answering(others...)
 	for _, node := range others {
 		if !runs[node] {

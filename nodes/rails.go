@@ -23,11 +23,7 @@ func member(r *raftwire.Raft, node string) (raftwire.Server, error) {
 }
 
 func noMember(r *raftwire.Raft, node string) error {
-	var names []string
-	for _, m := range r.Members() {
-		names = append(names, m.Node)
-	}
-	return fmt.Errorf("%w: %s; the members are %s", ErrNoMember, node, strings.Join(names, ", "))
+	return fmt.Errorf("%w: %s; the members are %s", ErrNoMember, node, strings.Join(namesOf(r.Members(), ""), ", "))
 }
 
 // place returns the member with the name node, if there is one. It fails if the name or the address
@@ -126,12 +122,7 @@ func (n *Node) found(ctx context.Context, r *raftwire.Raft, m raftwire.Server, a
 
 // without returns how many voters there are besides node, and which of them do not answer.
 func (n *Node) without(r *raftwire.Raft, node string) (left int, silent []string) {
-	var others []string
-	for _, m := range r.Voters() {
-		if m.Node != node {
-			others = append(others, m.Node)
-		}
-	}
+	others := namesOf(r.Voters(), node)
 	runs := n.answering(others...)
 	return len(others), slices.DeleteFunc(others, func(other string) bool { return runs[other] })
 }

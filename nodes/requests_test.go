@@ -327,7 +327,7 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 
 func TestOverloadIsRefusedAndPasses(t *testing.T) {
 	inCluster(t, nodestest.Config{Latency: 5 * time.Millisecond, Tune: func(cfg *nodes.Config) {
-		cfg.ProposalQueue, cfg.BatchCommands = 4, 2
+		cfg.Batches.Queue, cfg.Batches.BatchCommands = 4, 2
 	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "g", c.Leader())
 		var answers []<-chan *lockstepv1.NodeFrame
@@ -356,7 +356,7 @@ func TestOverloadIsRefusedAndPasses(t *testing.T) {
 }
 
 func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
-	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: func(cfg *nodes.Config) { cfg.ProposalQueue = 1 }}, func(t *testing.T, c *nodestest.Cluster) {
+	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: func(cfg *nodes.Config) { cfg.Batches.Queue = 1 }}, func(t *testing.T, c *nodestest.Cluster) {
 		dying := newGuest(t, c, "dying", c.Leader())
 		dying.acquire("/d")
 		since := c.Clocks().Mono.Now()

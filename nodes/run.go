@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/identity"
+	"lockstep/transport/clocks"
 )
 
 // lookAtMembers is how often the node looks for members that joined or left, and updates its
@@ -31,7 +33,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("nodes: listen: %w", err)
 	}
-	raft, err := raftwire.Open(n.cfg.raft(), raftwire.Deps{
+	raft, err := raftwire.Open(n.cfg.Config, raftwire.Deps{
 		Peers: n.peers, Stores: n.deps.Stores, Machine: n.replica,
 		Clocks: n.deps.Clocks, Logger: n.deps.Logger, Tracing: n.deps.Tracing, Halt: n.deps.Halt,
 		Acknowledged: func(node string, term, index uint64) { n.identity.Load().Acknowledged(node, term, index) },
@@ -51,22 +53,12 @@ func (n *Node) Run(ctx context.Context) error {
 
 	group, serving := errgroup.WithContext(n.lifetime)
 	group.Go(func() error { return n.peers.Serve(serving, listener) })
-	group.Go(func() error {
-		n.tracker.Run(serving, n.electable(raft))
-		return nil
-	})
-	group.Go(func() error {
-		watcher.Run(serving)
-		return nil
-	})
-	group.Go(func() error {
-		n.followMembers(serving, raft)
-		return nil
-	})
-	group.Go(func() error {
-		n.keepMembers(serving, raft)
-		return nil
-	})
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { n.tracker.Run(serving, n.electable(raft)) })
+	loops.Go(func() { watcher.Run(serving) })
+	loops.Go(func() { n.followMembers(serving, raft) })
+	loops.Go(func() { n.keepMembers(serving, raft) })
 	n.running.Store(true)
 	n.deps.Logger.Info("node runs", "address", listener.Addr(), "term", raft.Term())
 	select {
@@ -136,12 +128,7 @@ func (n *Node) stop(ctx context.Context, raft *raftwire.Raft) error {
 
 // timeout returns a context that ends after d on the node's clock.
 func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	timer := n.deps.Clocks.Mono.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
-	return ctx, func() {
-		timer.Stop()
-		cancel(nil)
-	}
+	return clocks.WithTimeout(context.Background(), n.deps.Clocks.Mono, d, context.DeadlineExceeded)
 }
 
 // followMembers keeps this node connected to the members of the latest configuration. Before the
@@ -193,5 +180,3 @@ func (n *Node) members(raft *raftwire.Raft) map[string]string {
 	}
 	return addresses
 }
-
-func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/group/watch"
@@ -15,12 +14,9 @@ import (
 type Stats struct {
 	// Serving is set while this node serves as leader. Term is Raft's current term.
 	Serving bool
-	// Index is the index of the last applied entry. Counts, LastToken and Digest describe the
-	// state: its size, the last fencing token and the last recorded digest.
-	Index     uint64
-	Counts    engine.Counts
-	LastToken engine.Token
-	Digest    replica.Digest
+	// Index is the index of the last applied entry. Counts is the size of the state.
+	Index  uint64
+	Counts engine.Counts
 	// Clients is the number of open client connections to this node, and Relayed that of connections
 	// to other nodes that relay to this one. Requests counts the requests on the former.
 	Clients, Relayed int
@@ -31,8 +27,6 @@ type Stats struct {
 	FailedValidations uint64
 	// AuditLost counts the records that this node could not write to its audit log.
 	AuditLost uint64
-	// Proposals are the proposer's counters in the current leadership.
-	Proposals propose.Stats
 	// Behind is the longest time that acknowledging a heartbeat took recently.
 	Behind  time.Duration
 	Raft    raftwire.Stats
@@ -43,15 +37,13 @@ type Stats struct {
 // Stats returns the node's counters. Raft's counters are missing before Run has opened Raft.
 func (n *Node) Stats() Stats {
 	stats := Stats{
-		Digest: n.replica.Digest(), Requests: n.server.Requests(), Bugs: n.server.Bugs(), FailedValidations: n.server.FailedValidations(),
+		Requests: n.server.Requests(), Bugs: n.server.Bugs(), FailedValidations: n.server.FailedValidations(),
 		AuditLost: n.server.AuditLost(), Peers: n.peers.Stats(), Watches: n.hub.Stats(),
 	}
 	stats.Clients, stats.Relayed = n.server.Connections()
-	n.replica.Read(func(e *engine.Engine) {
-		stats.Index, stats.Counts, stats.LastToken = e.Index(), e.Counts(), e.LastToken()
-	})
+	n.replica.Read(func(e *engine.Engine) { stats.Index, stats.Counts = e.Index(), e.Counts() })
 	if t := n.tracker.Current(); t != nil {
-		stats.Serving, stats.Proposals, stats.Behind = true, t.Stats(), t.Behind()
+		stats.Serving, stats.Behind = true, t.Behind()
 	}
 	if raft := n.raft.Load(); raft != nil {
 		stats.Raft = raft.Stats()

@@ -16,6 +16,7 @@ import (
 	"lockstep/client/validity"
 	"lockstep/engine"
 	"lockstep/nodes"
+	"lockstep/nodes/share"
 	"lockstep/transport/simnet"
 )
 
@@ -70,9 +71,11 @@ func TestDrawnSettingsAreAcceptedByEverybody(t *testing.T) {
 			HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 			DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
 		}
-		cfg.ProposalQueue, cfg.BatchCommands, cfg.BatchBytes, cfg.BatchLinger = s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger
-		cfg.RoundLinger, cfg.RoundAgain, cfg.RoundTimeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
-		cfg.WatchEvents, cfg.WatchBytes, cfg.WatchesPerStream, cfg.MaxConnections = s.WatchEvents, s.WatchBytes, s.WatchesPerStream, s.MaxConnections
+		cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
+		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
+		cfg.Rounds.Linger, cfg.Rounds.Again, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+		cfg.Shares[share.Connections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
 
 		cl := client.DefaultConfig("n1:1")

@@ -112,12 +112,10 @@ func (s *search) miss(m Span) {
 
 // First returns the first record in the lines of a part, or a zero Record.
 func First(text []byte) Record {
-	for len(text) > 0 {
-		line, rest, _ := bytes.Cut(text, []byte("\n"))
+	for line := range bytes.Lines(text) {
 		if r, err := ParseLine(line); err == nil {
 			return r
 		}
-		text = rest
 	}
 	return Record{}
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -16,15 +17,9 @@ const maxActions = 64
 func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	q := Query{
 		Prefix: m.GetPrefix(), Exact: m.GetExact(), Principal: m.GetPrincipal(), Before: fromPosition(m.GetBefore()), Limit: int(m.GetLimit()),
-		Patience: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
+		Since: fromUnix(m.GetSinceNs()), Patience: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
 	}
-	if q.Limit == 0 {
-		q.Limit = DefaultPage
-	}
-	q.Limit = min(q.Limit, MaxPage)
-	if m.GetSinceNs() != 0 {
-		q.Since = time.Unix(0, m.GetSinceNs())
-	}
+	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
 	if q.Prefix != "/" {
 		if err := engine.CheckPath(q.Prefix); err != nil {
 			return Query{}, fmt.Errorf("the path %q cannot be a lock's: %w", q.Prefix, err)
@@ -49,14 +44,10 @@ func Answer(f *Found) *lockstepv1.History {
 		m.Records = append(m.Records, f.Hits[i].Line)
 	}
 	for _, s := range f.Missing {
-		gap := &lockstepv1.HistoryGap{After: position(s.After), Through: position(s.Through), Of: string(s.Of), Principal: s.Principal, Lost: s.Lost}
-		if !s.Since.IsZero() {
-			gap.SinceNs = s.Since.UnixNano()
-		}
-		if !s.Until.IsZero() {
-			gap.UntilNs = s.Until.UnixNano()
-		}
-		m.Missing = append(m.Missing, gap)
+		m.Missing = append(m.Missing, &lockstepv1.HistoryGap{
+			After: position(s.After), Through: position(s.Through), SinceNs: unix(s.Since), UntilNs: unix(s.Until),
+			Of: string(s.Of), Principal: s.Principal, Lost: s.Lost,
+		})
 	}
 	return m
 }
@@ -70,19 +61,28 @@ func FromAnswer(m *lockstepv1.History) Found {
 		}
 	}
 	for _, gap := range m.GetMissing() {
-		s := Span{
+		f.Missing = append(f.Missing, Span{
 			After: fromPosition(gap.GetAfter()), Through: fromPosition(gap.GetThrough()),
+			Since: fromUnix(gap.GetSinceNs()), Until: fromUnix(gap.GetUntilNs()),
 			Of: Action(gap.GetOf()), Principal: gap.GetPrincipal(), Lost: gap.GetLost(),
-		}
-		if gap.GetSinceNs() != 0 {
-			s.Since = time.Unix(0, gap.GetSinceNs())
-		}
-		if gap.GetUntilNs() != 0 {
-			s.Until = time.Unix(0, gap.GetUntilNs())
-		}
-		f.Missing = append(f.Missing, s)
+		})
 	}
 	return f
+}
+
+// unix returns nanoseconds since 1970, or 0 for the zero time.
+func unix(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.UnixNano()
+}
+
+func fromUnix(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns)
 }
 
 func position(p Position) *lockstepv1.HistoryPosition {

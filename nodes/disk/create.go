@@ -71,14 +71,12 @@ func Replace(cfg Config, logger *slog.Logger, fill func(raftwire.Stores) error) 
 	if err := os.Mkdir(old, 0o700); err != nil {
 		return "", fmt.Errorf("disk: %w", err)
 	}
-	names := contents()
-	for i := range names { // the identity goes first, so that no node uses what remains
-		name := names[len(names)-1-i]
+	for _, name := range slices.Backward(contents()) { // the identity goes first, so that no node uses what remains
 		if err := os.Rename(filepath.Join(cfg.Directory, name), filepath.Join(old, name)); err != nil {
 			return "", fmt.Errorf("disk: %w", err)
 		}
 	}
-	return old, errors.Join(syncDir(old), publish(cfg.Directory))
+	return old, errors.Join(SyncDir(old), publish(cfg.Directory))
 }
 
 // Undo puts the old contents back if Replace was interrupted. No node has used the new ones before their
@@ -104,7 +102,7 @@ func Undo(directory string) error {
 			return fmt.Errorf("disk: %w", err)
 		}
 	}
-	return errors.Join(os.Remove(old), syncDir(directory))
+	return errors.Join(os.Remove(old), SyncDir(directory))
 }
 
 // begun reports whether Create or Replace has begun in a directory and has not finished.
@@ -135,7 +133,7 @@ func publish(directory string) error {
 	from := filepath.Join(directory, unfinished)
 	for _, name := range contents() {
 		if name == identityFile {
-			if err := syncDir(directory); err != nil {
+			if err := SyncDir(directory); err != nil {
 				return fmt.Errorf("disk: %w", err)
 			}
 		}
@@ -146,7 +144,7 @@ func publish(directory string) error {
 	if err := os.Remove(from); err != nil {
 		return fmt.Errorf("disk: %w", err)
 	}
-	return syncDir(directory)
+	return SyncDir(directory)
 }
 
 // GiveToOwner gives all files in a data directory to the owner of the directory. An administrator calls it

@@ -81,7 +81,7 @@ func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err er
 }
 
 func checkSpace(cfg Config) error {
-	have, err := free(cfg.Directory)
+	have, err := Free(cfg.Directory)
 	if err != nil {
 		return fmt.Errorf("disk: free space of %s: %w", cfg.Directory, err)
 	}
@@ -98,7 +98,7 @@ func makeDirs(path string) error {
 			return err
 		}
 	}
-	return syncDir(path)
+	return SyncDir(path)
 }
 
 // Identity returns the identity of the directory's owner.
@@ -108,7 +108,7 @@ func (d *Directory) Identity() Identity { return d.identity }
 func (d *Directory) Stores() raftwire.Stores { return d.stores.Stores() }
 
 // Free returns the number of bytes that can still be written to the file system.
-func (d *Directory) Free() (uint64, error) { return free(d.path) }
+func (d *Directory) Free() (uint64, error) { return Free(d.path) }
 
 // Close closes the stores and unlocks the directory. Raft must have been shut down.
 func (d *Directory) Close() error {

@@ -13,27 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeDurably replaces a file atomically: after a crash, the file has either the old or the new
-// contents.
-func writeDurably(path string, data []byte) error {
-	temporary := path + ".tmp"
-	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(temporary, path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
-}
-
 // settleFile writes the contents of a file again and syncs it. A process that was killed before its
 // sync, or whose sync failed, may have left contents that only appear to be durable. A missing file
 // is no error.
@@ -55,8 +34,8 @@ func settleFile(path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// syncDir makes the file names in a directory durable.
-func syncDir(path string) error {
+// SyncDir makes the file names in a directory durable.
+func SyncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
 		return err
@@ -94,8 +73,8 @@ func lock(directory string) (*os.File, error) {
 	return f, nil
 }
 
-// free returns the number of bytes that can still be written to the file system.
-func free(directory string) (uint64, error) {
+// Free returns the number of bytes that can still be written to the file system of a directory.
+func Free(directory string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(directory, &s); err != nil {
 		return 0, err

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"lockstep/internal/configfile"
 )
 
 // identityRecord is the content of the identity file.
@@ -82,5 +84,8 @@ func found(directory string, identity Identity) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	return identity, writeDurably(filepath.Join(directory, identityFile), append(data, '\n'))
+	if err := configfile.Write(filepath.Join(directory, identityFile), append(data, '\n'), 0o600); err != nil {
+		return Identity{}, err
+	}
+	return identity, SyncDir(directory)
 }

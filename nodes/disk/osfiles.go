@@ -31,4 +31,4 @@ func (osFiles) Rename(dir, from, to string) error {
 }
 
 // SyncDir implements stores.Files.
-func (osFiles) SyncDir(dir string) error { return syncDir(dir) }
+func (osFiles) SyncDir(dir string) error { return SyncDir(dir) }

@@ -64,12 +64,7 @@ func (k *Keeper) Complete() bool {
 	if k.record.Quorum == 0 {
 		return true
 	}
-	voters := 0
-	for _, m := range k.deps.Raft.Members() {
-		if m.Voter {
-			voters++
-		}
-	}
+	voters := voters(listed(k.deps.Raft.Members()))
 	if voters < k.record.Quorum || !k.deps.Raft.Agreed() {
 		return false
 	}

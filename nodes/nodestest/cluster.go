@@ -1,6 +1,7 @@
 package nodestest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -102,9 +103,7 @@ type member struct {
 // Elsewhere the cluster stops when the test ends.
 func Start(tb testing.TB, cfg Config) *Cluster {
 	tb.Helper()
-	if cfg.Nodes == 0 {
-		cfg.Nodes = 3
-	}
+	cfg.Nodes = cmp.Or(cfg.Nodes, 3)
 	network := simnet.DefaultConfig()
 	network.Latency = cfg.Latency
 	c := &Cluster{
@@ -197,12 +196,7 @@ func (c *Cluster) Has(name string) bool { return c.nodes[name] != nil }
 
 // Prepare adds a node, or reconfigures one that is not running. Restart then starts it.
 func (c *Cluster) Prepare(e Extra) {
-	if e.Node == "" {
-		e.Node = e.Host
-	}
-	if e.Disk == nil {
-		e.Disk = memstore.New()
-	}
+	e.Node, e.Disk = cmp.Or(e.Node, e.Host), cmp.Or(e.Disk, memstore.New())
 	m := c.nodes[e.Host]
 	if m == nil {
 		m = &member{name: e.Host, id: e.Node, host: c.net.Host(e.Host, simnet.AsNode(e.Node))}
@@ -225,10 +219,7 @@ func (c *Cluster) Exchange(name string, disk *memstore.Store) *memstore.Store {
 	c.t.Helper()
 	m := c.nodes[name]
 	require.Nil(c.t, m.node, "node %s runs", name)
-	if disk == nil {
-		disk = memstore.New()
-	}
-	disk, m.store = m.store, disk
+	disk, m.store = m.store, cmp.Or(disk, memstore.New())
 	return disk
 }
 

@@ -68,11 +68,11 @@ func (m *Manager) refuseFull(in *Inbound, why error) {
 	refused := problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", why)
 	refused.RetryAfterNs = int64(time.Second)
 	m.refusals.note(in.Peer, nil, refused)
-	if m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(m.cfg.HelloTimeout)) != nil {
+	if m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)) != nil {
 		in.Stream.Reset()
 		return
 	}
-	m.refuse(in, refused)
+	m.last(in, refused, nil /* introduction */)
 	m.pause(in.Conn.Context(), refusalPause) // a client that ignores the refusal must not keep the node busy
 }
 
@@ -103,7 +103,7 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 		if in.Peer.Node != "" && (why != "" || m.identity.Stranger(in.Peer.Node)) {
 			m.outsider(in.Peer, refused)
 		}
-		m.refuse(in, refused)
+		m.last(in, refused, nil /* introduction */)
 		if why != "" {
 			conn.Close(why) // the client has read the reason
 		}
@@ -169,7 +169,7 @@ func (f *frameMeter) Expect(length int) {
 func (f *frameMeter) Await(rest bool) {
 	var until time.Time
 	if rest {
-		until = f.manager.deps.Clocks.Mono.Now().Add(f.manager.cfg.FrameTimeout)
+		until = f.manager.deps.Clocks.Mono.Now().Add(frameTimeout)
 	}
 	_ = f.in.Stream.SetReadDeadline(until)
 }
@@ -178,7 +178,7 @@ func (f *frameMeter) Await(rest bool) {
 // problem are nil.
 func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	// The deadline also applies while the other side reads a refusal.
-	if err := m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(m.cfg.HelloTimeout)); err != nil {
+	if err := m.setDeadlines(in.Stream, m.deps.Clocks.Mono.Now().Add(helloTimeout)); err != nil {
 		return nil, nil, err
 	}
 	first := transport.NewFrameReader(in.Stream, MaxHello)
@@ -204,7 +204,7 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.Relays(in.Peer.Node):
 		return nil, problem(lockstepv1.Code_CODE_NO_LEADER, "%s does not know yet whether %s has become a member", m.cfg.Node, in.Peer.Node), nil
 	}
-	if err := m.welcome(in, nil); err != nil {
+	if err := m.answer(in, nil /* refused */, nil /* introduction */); err != nil {
 		return nil, nil, err
 	}
 	if err := m.setDeadlines(in.Stream, time.Time{}); err != nil {

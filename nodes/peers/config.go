@@ -23,40 +23,18 @@ type Config struct {
 	Epoch uint64
 	// Agent is the name and version of the program. Other nodes log it. It may be empty.
 	Agent string
-	// HelloTimeout is how long the opener of a stream may take to send its Hello.
-	HelloTimeout time.Duration
-	// DialTimeout bounds one attempt to connect to a node.
-	DialTimeout time.Duration
 	// DialGrace is how long the node with the higher ID waits for the other node to connect before
 	// it dials.
 	DialGrace time.Duration
-	// BackoffMin and BackoffMax bound the pause between attempts. The pause doubles with each
-	// failure, and jitter shortens it by up to half.
-	BackoffMin, BackoffMax time.Duration
 	// MaxStreams is the maximum number of streams served at once on one connection.
 	MaxStreams int
-	// MaxConnections is the maximum number of connections of one principal served at once. All
-	// principals together may have twice as many, and each of them as many as are still free.
-	MaxConnections int
-	// Shares bounds what else each principal may use.
+	// Shares bounds the connections of each principal, and what else it may use.
 	Shares share.Limits
-	// FrameTimeout is how long a client may take to send the rest of a large frame.
-	FrameTimeout time.Duration
 }
 
 // DefaultConfig returns a Config with all fields set except Node, Cluster and Epoch.
 func DefaultConfig() Config {
-	return Config{
-		HelloTimeout:   5 * time.Second,
-		DialTimeout:    2 * time.Second,
-		DialGrace:      500 * time.Millisecond,
-		BackoffMin:     20 * time.Millisecond,
-		BackoffMax:     time.Second,
-		MaxStreams:     4096,
-		MaxConnections: int(share.DefaultLimits()[share.Connections]),
-		Shares:         share.DefaultLimits(),
-		FrameTimeout:   30 * time.Second,
-	}
+	return Config{DialGrace: 500 * time.Millisecond, MaxStreams: 4096, Shares: share.DefaultLimits()}
 }
 
 // Validate returns an error that names an invalid field and the reason.
@@ -70,14 +48,8 @@ func (c Config) Validate() error {
 	refuse(c.Node == "", "Node is empty")
 	refuse(c.Cluster == "", "Cluster is empty")
 	refuse(c.Epoch == 0, "Epoch is 0")
-	refuse(c.HelloTimeout <= 0, "HelloTimeout %v is not positive", c.HelloTimeout)
-	refuse(c.DialTimeout <= 0, "DialTimeout %v is not positive", c.DialTimeout)
 	refuse(c.DialGrace < 0, "DialGrace %v is negative", c.DialGrace)
-	refuse(c.BackoffMin <= 0, "BackoffMin %v is not positive", c.BackoffMin)
-	refuse(c.BackoffMax < c.BackoffMin, "BackoffMax %v is below BackoffMin %v", c.BackoffMax, c.BackoffMin)
 	refuse(c.MaxStreams < 1, "MaxStreams %d is below 1", c.MaxStreams)
-	refuse(c.FrameTimeout <= 0, "FrameTimeout %v is not positive", c.FrameTimeout)
-	refuse(c.MaxConnections < 1, "MaxConnections %d is below 1", c.MaxConnections)
 	for _, k := range share.Kinds() {
 		refuse(c.Shares[k] < 1, "Shares has %d %s, less than 1", c.Shares[k], k)
 	}

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"lockstep/internal/probe"
 	"lockstep/transport"
+	"lockstep/transport/clocks"
 )
 
 // run keeps the link connected until ctx ends.
@@ -26,11 +28,11 @@ func (l *link) run(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		pause = min(max(2*pause, l.m.cfg.BackoffMin), l.m.cfg.BackoffMax)
+		pause = min(max(2*pause, backoffMin), backoffMax)
 		l.fail(err, pause)
 		l.wait(ctx, l.m.jitter(pause))
 		if l.hurried() {
-			pause = l.m.cfg.BackoffMin / 2
+			pause = backoffMin / 2
 		}
 		l.fail(nil, 0)
 	}
@@ -101,18 +103,12 @@ func (l *link) dial(ctx context.Context) error {
 }
 
 func (l *link) connect(ctx context.Context, address string) (transport.Conn, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timer := l.m.deps.Clocks.Mono.AfterFunc(l.m.cfg.DialTimeout, func() {
-		cancel(fmt.Errorf("no answer from %s within %v", address, l.m.cfg.DialTimeout))
-	})
-	defer timer.Stop()
+	late := fmt.Errorf("no answer from %s within %v", address, dialTimeout)
+	ctx, cancel := clocks.WithTimeout(ctx, l.m.deps.Clocks.Mono, dialTimeout, late)
+	defer cancel()
 	conn, err := l.m.deps.Network.Dial(ctx, address)
 	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			return nil, cause
-		}
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	if node := conn.Peer().Node; node != l.node {
 		if node != "" { // that node may be about to form a new cluster with this one's name
@@ -134,7 +130,7 @@ func (l *link) fail(err error, pause time.Duration) {
 	defer l.mu.Unlock()
 	// An unreachable node gets one log line, not one per attempt. The identity logs refusals.
 	var refused *RefusedError
-	if err != nil && pause == l.m.cfg.BackoffMin && !errors.As(err, &refused) {
+	if err != nil && pause == backoffMin && !errors.As(err, &refused) {
 		l.m.deps.Logger.Warn("cannot connect to a node, trying on", "peer", l.node, "address", l.address, "error", err)
 	}
 	l.failure = err

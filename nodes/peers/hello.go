@@ -26,8 +26,8 @@ func Say(ctx context.Context, conn transport.Conn, purpose transport.Purpose, he
 	return welcome, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
 }
 
-func send(stream transport.Stream, hello *lockstepv1.Hello) error {
-	frame, err := transport.AppendMessage(nil, hello)
+func send(stream transport.Stream, m proto.Message) error {
+	frame, err := transport.AppendMessage(nil, m)
 	if err != nil {
 		return err
 	}
@@ -183,11 +183,7 @@ func (m *Manager) wrongCluster(theirs, suspect string) *lockstepv1.Problem {
 	return problem(lockstepv1.Code_CODE_WRONG_CLUSTER, "this is cluster %q, not %q: check %s", m.cfg.Cluster, theirs, suspect)
 }
 
-// welcome answers a Hello. refused is the reason for not serving the stream, or nil.
-func (m *Manager) welcome(in *Inbound, refused *lockstepv1.Problem) error {
-	return m.answer(in, refused, nil)
-}
-
+// answer answers a Hello. refused is the reason for not serving the stream, or nil.
 func (m *Manager) answer(in *Inbound, refused *lockstepv1.Problem, introduction *lockstepv1.Introduction) error {
 	answer := m.deps.Welcome()
 	if answer == nil || refused.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED { // whoever has a stolen key needs no addresses
@@ -200,21 +196,11 @@ func (m *Manager) answer(in *Inbound, refused *lockstepv1.Problem, introduction 
 	answer.Epoch = m.epoch(in.Hello)
 	answer.Node = m.cfg.Node
 	answer.Problem = refused
-	frame, err := transport.AppendMessage(nil, answer)
-	if err != nil {
-		return err
-	}
-	_, err = in.Stream.Write(frame)
-	return err
+	return send(in.Stream, answer)
 }
 
-// refuse sends the opener the reason why its stream is not served, and waits until the opener has
-// read it.
-func (m *Manager) refuse(in *Inbound, why *lockstepv1.Problem) {
-	m.last(in, why, nil)
-}
-
-// last answers a Hello and ends the stream.
+// last answers a Hello, waits until the opener has read the answer, and ends the stream. why is the reason why the stream is
+// refused, or nil.
 func (m *Manager) last(in *Inbound, why *lockstepv1.Problem, introduction *lockstepv1.Introduction) {
 	defer in.Stream.Reset()
 	if m.answer(in, why, introduction) != nil || in.Stream.CloseWrite() != nil {

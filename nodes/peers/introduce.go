@@ -11,6 +11,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
 	"lockstep/transport"
+	"lockstep/transport/clocks"
 )
 
 // introductions is the purpose of the streams that carry introductions.
@@ -47,7 +48,7 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 
 // exchange sends an introduction and reads the response.
 func (m *Manager) exchange(ctx context.Context, conn transport.Conn, node string, introduction *lockstepv1.Introduction) (*lockstepv1.Welcome, error) {
-	ctx, cancel := m.within(ctx, m.cfg.HelloTimeout)
+	ctx, cancel := m.within(ctx, helloTimeout)
 	defer cancel()
 	welcome, err := Say(ctx, conn, introductions, m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Introduction: introduction}))
 	if err != nil {
@@ -151,7 +152,7 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 	if known == said.GetProcess() || address == "" {
 		return nil
 	}
-	asking, cancel := l.m.within(ctx, l.m.cfg.DialTimeout/2)
+	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.whoAnswers(asking, address)
 	switch {
@@ -177,7 +178,7 @@ func (l *link) alone(process uint64) bool {
 	if l.newcomer != process {
 		l.newcomer, l.asked = process, now
 	}
-	return now.Sub(l.asked) >= 2*l.m.cfg.DialTimeout
+	return now.Sub(l.asked) >= 2*dialTimeout
 }
 
 // whoAnswers returns the introduction of the node at an address, or nil if none answers.
@@ -214,7 +215,7 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 		known = l.process
 		l.mu.Unlock()
 	}
-	ctx, cancel := m.within(ctx, m.cfg.DialTimeout/2)
+	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.whoAnswers(ctx, address).GetProcess()
 	return known != 0 && found != 0 && found != known
@@ -222,7 +223,7 @@ func (m *Manager) RunsAt(ctx context.Context, node, address string) bool {
 
 // IntroductionsAt returns what those of these nodes say that answer at these addresses.
 func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]string) map[string]*lockstepv1.Introduction {
-	ctx, cancel := m.within(ctx, m.cfg.DialTimeout/2)
+	ctx, cancel := m.within(ctx, dialTimeout/2)
 	defer cancel()
 	type answer struct {
 		node string
@@ -243,10 +244,5 @@ func (m *Manager) IntroductionsAt(ctx context.Context, addresses map[string]stri
 
 // within returns a context that ends after d on the node's clock.
 func (m *Manager) within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	timer := m.deps.Clocks.Mono.AfterFunc(d, cancel)
-	return ctx, func() {
-		timer.Stop()
-		cancel()
-	}
+	return clocks.WithTimeout(ctx, m.deps.Clocks.Mono, d, context.Canceled)
 }

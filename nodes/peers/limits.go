@@ -22,6 +22,15 @@ const (
 	// refusedDrain is how many bytes of a refused stream are read and discarded, so that its opener
 	// can read the reason.
 	refusedDrain = 64 << 10
+	// helloTimeout is how long the opener of a stream may take to send its Hello.
+	helloTimeout = 5 * time.Second
+	// dialTimeout bounds one attempt to connect to a node.
+	dialTimeout = 2 * time.Second
+	// backoffMin and backoffMax bound the pause between attempts. The pause doubles with each
+	// failure, and jitter shortens it by up to half.
+	backoffMin, backoffMax = 20 * time.Millisecond, time.Second
+	// frameTimeout is how long a client may take to send the rest of a large frame.
+	frameTimeout = 30 * time.Second
 	// refusalPause is how long a connection gets no further streams after its client had too many.
 	refusalPause = 100 * time.Millisecond
 	// refusalLogPause is the minimum interval between two log lines about refusals.
@@ -30,14 +39,8 @@ const (
 
 // maxFrame returns the maximum size of a frame that the opener of such a stream may send.
 func maxFrame(kind lockstepv1.Hello_Kind, purpose transport.Purpose) int {
-	if kind != lockstepv1.Hello_KIND_PEER {
-		return MaxClientFrame
-	}
-	switch purpose {
-	case transport.PurposeRaft, transport.PurposeBulk:
+	if kind == lockstepv1.Hello_KIND_PEER && (purpose == transport.PurposeRaft || purpose == transport.PurposeBulk) {
 		return transport.MaxFrame
-	case transport.PurposeHeartbeat, transport.PurposeOps, transport.PurposeWatch:
-		return MaxClientFrame
 	}
 	return MaxClientFrame
 }

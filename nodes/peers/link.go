@@ -57,11 +57,7 @@ func (l *link) setAddress(address string) {
 	}
 	ctx, cancel := context.WithCancel(l.m.lifetime)
 	l.stop = cancel
-	l.m.running.Add(1)
-	go func() {
-		defer l.m.running.Done()
-		l.run(ctx)
-	}()
+	l.m.running.Go(func() { l.run(ctx) })
 }
 
 // adopt takes over a new connection, unless the existing one is better.
@@ -80,9 +76,9 @@ func (l *link) replace(conn transport.Conn, dialedByLower bool, now time.Time) (
 		return nil, false
 	}
 	if l.conn != nil && l.conn.Context().Err() == nil {
-		// Within DialTimeout, both sides may have dialed at once. Later, the other side dials only
+		// Within dialTimeout, both sides may have dialed at once. Later, the other side dials only
 		// if it has lost the old connection.
-		if l.byLower && !dialedByLower && now.Sub(l.since) < l.m.cfg.DialTimeout {
+		if l.byLower && !dialedByLower && now.Sub(l.since) < dialTimeout {
 			probe.Reached(probe.PeersBothDialed)
 			return nil, false
 		}

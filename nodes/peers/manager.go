@@ -62,11 +62,9 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 	if deps.Operator == nil {
 		deps.Operator = func(string) bool { return false }
 	}
-	limits := cfg.Shares
-	limits[share.Connections] = int64(cfg.MaxConnections)
 	m := &Manager{
 		cfg:        cfg,
-		shares:     share.New(limits, deps.Operator),
+		shares:     share.New(cfg.Shares, deps.Operator),
 		deps:       deps,
 		heard:      make(map[string]uint64),
 		consulting: make(map[string]bool),
@@ -128,7 +126,6 @@ func (m *Manager) accept(conn transport.Conn) {
 			return
 		}
 	}
-	m.counts.accepted.Add(1)
 	m.serve(conn, account)
 }
 
@@ -148,17 +145,15 @@ func (m *Manager) serve(conn transport.Conn, account *share.Account) {
 		return
 	}
 	m.conns[conn] = struct{}{}
-	m.running.Add(1)
 	m.counts.connections.Add(1)
-	go func() {
-		defer m.running.Done()
+	m.running.Go(func() {
 		m.acceptStreams(conn, account)
 		leave()
 		m.mu.Lock()
 		delete(m.conns, conn)
 		m.mu.Unlock()
 		m.counts.connections.Add(-1)
-	}()
+	})
 }
 
 // linkTo returns the link to a node, and creates it if necessary.
@@ -218,14 +213,10 @@ func (m *Manager) DropRevoked() {
 }
 
 // accepted returns the connections on which this node serves streams, by address, so that runs are reproducible.
-func (m *Manager) accepted() (conns []Client) {
+func (m *Manager) accepted() []Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for conn := range m.conns {
-		conns = append(conns, conn)
-	}
-	slices.SortFunc(conns, func(a, b Client) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
-	return conns
+	return slices.SortedFunc(maps.Keys(m.conns), func(a, b Client) int { return strings.Compare(a.Peer().Address, b.Peer().Address) })
 }
 
 // revoked is like Deps.Revoked, which may be nil.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/share"
 	"lockstep/transport"
 	"lockstep/transport/simnet"
 )
@@ -162,7 +163,7 @@ func TestBadHellos(t *testing.T) {
 			begun := mono.Now()
 			_, _, err := greetRaw(t, conn, transport.PurposeOps, []byte{0, 0})
 			require.ErrorIs(t, err, transport.ErrReset)
-			require.Equal(t, DefaultConfig().HelloTimeout, mono.Since(begun))
+			require.Equal(t, helloTimeout, mono.Since(begun))
 		})
 	})
 }
@@ -236,7 +237,7 @@ func TestBriefStreamsHaveToWait(t *testing.T) {
 
 func TestConnectionsAreLimited(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.node("a", func(c *Config) { c.MaxConnections = 1 })
+		w.node("a", func(c *Config) { c.Shares[share.Connections] = 1 })
 		w.dialRaw("x", simnet.AsClient("u"), "a")
 		w.settle(time.Second)
 		second := w.dialRaw("y", simnet.AsClient("u"), "a")
@@ -261,15 +262,11 @@ func TestTwoHandlersForOneRouteAreABug(t *testing.T) {
 func TestConfigIsChecked(t *testing.T) {
 	require.ErrorContains(t, DefaultConfig().Validate(), "Node is empty")
 	for name, change := range map[string]func(*Config){
-		"no cluster":     func(c *Config) { c.Cluster = "" },
-		"no epoch":       func(c *Config) { c.Epoch = 0 },
-		"hello timeout":  func(c *Config) { c.HelloTimeout = 0 },
-		"dial timeout":   func(c *Config) { c.DialTimeout = -1 },
-		"dial grace":     func(c *Config) { c.DialGrace = -1 },
-		"backoff":        func(c *Config) { c.BackoffMin = 0 },
-		"backoff bounds": func(c *Config) { c.BackoffMax = 1 },
-		"streams":        func(c *Config) { c.MaxStreams = 0 },
-		"connections":    func(c *Config) { c.MaxConnections = 0 },
+		"no cluster":  func(c *Config) { c.Cluster = "" },
+		"no epoch":    func(c *Config) { c.Epoch = 0 },
+		"dial grace":  func(c *Config) { c.DialGrace = -1 },
+		"streams":     func(c *Config) { c.MaxStreams = 0 },
+		"connections": func(c *Config) { c.Shares[share.Connections] = 0 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := DefaultConfig()

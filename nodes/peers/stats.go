@@ -13,8 +13,6 @@ type Stats struct {
 	// Connections and Streams are the numbers of those being served now, no matter which side
 	// opened them.
 	Connections, Streams int64
-	// Accepted counts connections that other hosts opened.
-	Accepted uint64
 	// Refused counts refused streams by the code of the problem.
 	Refused map[lockstepv1.Code]uint64
 	// Dials counts attempts to connect to nodes, DialFailures the failed ones, and Opened the
@@ -27,8 +25,8 @@ type Stats struct {
 }
 
 type counters struct {
-	connections, streams                 atomic.Int64
-	accepted, dials, dialFailures, opens atomic.Uint64
+	connections, streams       atomic.Int64
+	dials, dialFailures, opens atomic.Uint64
 }
 
 // Stats returns the counters.
@@ -36,7 +34,6 @@ func (m *Manager) Stats() Stats {
 	stats := Stats{
 		Connections:  m.counts.connections.Load(),
 		Streams:      m.counts.streams.Load(),
-		Accepted:     m.counts.accepted.Load(),
 		Dials:        m.counts.dials.Load(),
 		DialFailures: m.counts.dialFailures.Load(),
 		Opened:       m.counts.opens.Load(),

@@ -10,6 +10,7 @@ import (
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
+	"lockstep/nodes/share"
 	"lockstep/sim/clock"
 	"lockstep/sim/disk"
 	"lockstep/transport/simnet"
@@ -68,10 +69,11 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.SnapshotInterval, cfg.WriteDeadline = s.SnapshotInterval, s.WriteDeadline
 	cfg.RestoreTimeout = s.RestoreTimeout
 	cfg.Limits = limits(s)
-	cfg.ProposalQueue, cfg.BatchCommands, cfg.BatchBytes, cfg.BatchLinger = s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger
-	cfg.RoundLinger, cfg.RoundAgain, cfg.RoundTimeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
-	cfg.WatchEvents, cfg.WatchBytes, cfg.WatchesPerStream = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
-	cfg.MaxConnections, cfg.StopTimeout = s.MaxConnections, s.StopTimeout
+	cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
+	cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
+	cfg.Rounds.Linger, cfg.Rounds.Again, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+	cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+	cfg.Shares[share.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	return cfg
 }
 

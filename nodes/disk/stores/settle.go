@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
@@ -52,7 +53,7 @@ func rewrite(files Files, dir, name string) (err error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		if !zero(piece[:n]) {
+		if slices.ContainsFunc(piece[:n], func(b byte) bool { return b != 0 }) {
 			if _, err := f.WriteAt(piece[:n], at); err != nil {
 				return err
 			}
@@ -61,13 +62,4 @@ func rewrite(files Files, dir, name string) (err error) {
 			return f.Sync()
 		}
 	}
-}
-
-func zero(piece []byte) bool {
-	for _, b := range piece {
-		if b != 0 {
-			return false
-		}
-	}
-	return true
 }

@@ -98,9 +98,8 @@ type Completion interface {
 
 // Stats holds a Proposer's counters.
 type Stats struct {
-	Entries, Commands uint64
-	// Waited is the total time from closing entries to knowing their results.
-	Waited time.Duration
+	// Commands counts the commands of the entries that were decided.
+	Commands uint64
 }
 
 type pending struct {
@@ -427,9 +426,7 @@ func (p *Proposer) settle(e *entry, index uint64) {
 	p.tracing.NoteAt(tracing.Closed, index, e.closed)
 	p.tracing.Note(tracing.Decided, index, index)
 	p.mu.Lock()
-	p.stats.Entries++
 	p.stats.Commands += uint64(len(e.batch))
-	p.stats.Waited += p.clock.Now().Sub(e.closed)
 	p.mu.Unlock()
 }
 

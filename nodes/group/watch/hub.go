@@ -52,15 +52,14 @@ type Hub struct {
 
 // Stats holds a Hub's counters.
 type Stats struct {
-	// Events is the number of events added so far. Kept is how many of them are still kept.
-	Events, Kept uint64
+	// Kept is the number of events that are still kept.
+	Kept uint64
 	// Bytes is the approximate size of the kept events.
 	Bytes int
-	// Streams and Watches are the numbers of open streams and watches.
-	Streams, Watches int
-	// TooSlow is the number of watches ended because their watcher was too slow. Gone is the number
-	// refused because their history was no longer kept.
-	TooSlow, Gone uint64
+	// Watches is the number of open watches.
+	Watches int
+	// TooSlow is the number of watches ended because their watcher was too slow.
+	TooSlow uint64
 }
 
 var _ replica.Sink = (*Hub)(nil)
@@ -148,7 +147,6 @@ func (h *Hub) add(e *engine.Event) {
 	h.next++
 	marksOf(e.Path, func(m uint16) { h.after[m] = h.next })
 	h.bytes += size
-	h.stats.Events++
 }
 
 func (h *Hub) drop() {
@@ -193,7 +191,6 @@ func (h *Hub) Seek(after engine.Position) (uint64, error) {
 	defer h.mu.Unlock()
 	if after.Compare(h.forgotten) < 0 {
 		probe.Reached(probe.WatchHistoryGone)
-		h.stats.Gone++
 		return 0, &HistoryGoneError{Oldest: h.forgotten}
 	}
 	kept := int(h.next - h.first)

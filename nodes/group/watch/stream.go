@@ -52,8 +52,6 @@ type Deps struct {
 // Serve serves the watches of one stream until the client ends the stream, the stream fails, or ctx
 // ends. It closes or resets the stream.
 func (h *Hub) Serve(ctx context.Context, deps Deps, dst Stream, frames *transport.FrameReader) {
-	h.count(func(s *Stats) { s.Streams++ })
-	defer h.count(func(s *Stats) { s.Streams-- })
 	p := newPump(h, deps, dst)
 	orders := make(chan *lockstepv1.WatchRequest, commands)
 	ended := make(chan struct{})
