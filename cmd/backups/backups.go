@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"lockstep/nodes/backup"
+	"lockstep/nodes/disk"
 )
 
 // Suffix ends the names of backup files.
@@ -86,7 +87,7 @@ func save(file string, write func(io.Writer) error, name func(temporary string) 
 	if saved.File, err = name(f.Name()); err != nil {
 		return Saved{}, err
 	}
-	return saved, syncDir(filepath.Dir(file))
+	return saved, disk.SyncDir(filepath.Dir(file))
 }
 
 // place gives a temporary file its name.
@@ -123,14 +124,6 @@ func fill(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
 	}
 	saved.Backup, err = backup.Check(f)
 	return saved, err
-}
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // List returns the files of a series, oldest first, with their times.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"golang.org/x/sys/unix"
+	"lockstep/nodes/disk"
 )
 
 // ErrSpace is returned for a backup that would fill the disk.
@@ -28,11 +28,11 @@ type sparing struct {
 
 func (s *sparing) Write(p []byte) (int, error) {
 	if s.left -= len(p); s.left < 0 {
-		var disk unix.Statfs_t
-		if err := unix.Statfs(s.directory, &disk); err != nil {
+		free, err := disk.Free(s.directory)
+		if err != nil {
 			return 0, err
 		}
-		if free := disk.Bavail * uint64(disk.Bsize); free < s.minFree {
+		if free < s.minFree {
 			return 0, fmt.Errorf("%w: %s has %d MiB left, and the node needs %d MiB: make room, or keep fewer backups", ErrSpace, s.directory, free>>20, s.minFree>>20)
 		}
 		s.left = lookAfter

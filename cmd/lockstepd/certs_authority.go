@@ -33,7 +33,7 @@ run "lockstepd certs renew" and copy the folders to their machines:
 It is safe to repeat each step. docs/operations.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs authority --dir pki",
 		Args:    noSubcommand,
-		RunE:    func(*cobra.Command, []string) error { return showAuthorities(stdout, dir) },
+		RunE:    func(*cobra.Command, []string) error { return showAuthorities(stdout, dir, "") },
 	}
 	cmd.PersistentFlags().StringVar(&dir, "dir", "pki", "directory of the certificate authority")
 	cmd.AddCommand(authorityAdd(stdout, &dir), authorityUse(stdout, &dir), authorityDrop(stdout, &dir))
@@ -58,7 +58,7 @@ writes contain both authorities. The command does nothing if there are two alrea
 			if !added {
 				said = "There are two authorities already, so nothing has changed.\n"
 			}
-			return showAfter(stdout, *dir, said)
+			return showAuthorities(stdout, *dir, said)
 		},
 	}
 	cmd.Flags().DurationVar(&valid, "valid", pki.AuthorityValidity, "validity of the authority")
@@ -77,7 +77,7 @@ then. With the ID of the former authority, the command goes one step back.`,
 			if err := pki.Use(*dir, strings.Join(args, "")); err != nil {
 				return certError(err)
 			}
-			return showAfter(stdout, *dir, "")
+			return showAuthorities(stdout, *dir, "")
 		},
 	}
 }
@@ -99,7 +99,7 @@ one by then. With the ID of the next authority, the command gives that one up.`,
 			if len(dropped) > 0 {
 				said = fmt.Sprintf("Removed the authority %s.\n", strings.Join(dropped, " and "))
 			}
-			return showAfter(stdout, *dir, said)
+			return showAuthorities(stdout, *dir, said)
 		},
 	}
 }
@@ -109,15 +109,9 @@ func atMostOne(cmd *cobra.Command, args []string) error {
 	return nothing(cmd, args[min(1, len(args)):])
 }
 
-func showAfter(stdout io.Writer, dir, said string) error {
-	if _, err := io.WriteString(stdout, said); err != nil {
-		return err
-	}
-	return showAuthorities(stdout, dir)
-}
-
-// showAuthorities prints the authorities, and what to do next.
-func showAuthorities(stdout io.Writer, dir string) error {
+// showAuthorities prints what a step has done, the authorities, and what to do next.
+func showAuthorities(stdout io.Writer, dir, said string) error {
+	fmt.Fprint(stdout, said) // if that fails, so does the rest
 	all, err := pki.List(dir)
 	if err != nil {
 		return certError(err)

@@ -26,10 +26,7 @@ ca.pem by the one of the authority. It does not need the old keys. It is safe to
 Copy the files to their machines afterwards. Nodes and clients notice them without a restart.`,
 		Example: "  lockstepd certs renew n1 n2 n3 client --authority pki",
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return usagef("%s: DIR is missing: %s", cmd.Name(), cmd.UseLine())
-			}
-			return nil
+			return one("DIR")(cmd, args[:min(1, len(args))])
 		},
 		RunE: func(_ *cobra.Command, args []string) error {
 			a, err := pki.Authority(authority)

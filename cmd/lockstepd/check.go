@@ -84,11 +84,8 @@ func backupDirectory(directory string) error {
 
 // roomToStart returns an error if the disk of the data has less free space than the node needs to start.
 func roomToStart(s *settings.Settings) error {
-	var space unix.Statfs_t
-	if unix.Statfs(existing(s.Data), &space) != nil {
-		return nil //nolint:nilerr // the check of the directory says why
-	}
-	if free := space.Bavail * uint64(space.Bsize); free < uint64(s.Disk.MinFree) {
+	// After an error, the check of the directory says why.
+	if free, err := disk.Free(existing(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
 		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: make room, or lower disk.min-free",
 			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
 	}

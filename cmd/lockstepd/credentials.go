@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -114,21 +113,6 @@ func newIdentity(s *settings.Settings, logger *slog.Logger) (*identity, error) {
 		}
 	}()
 	return i, nil
-}
-
-// follow looks at the files until the returned function is called. It closes connections of the network to
-// peers that are no longer trusted.
-func (i *identity) follow(network *quic.Network) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		i.Follow(ctx, certificateInterval, network)
-		close(done)
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
 }
 
 // report returns what the node's status says about its certificates.

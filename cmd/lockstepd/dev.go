@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -42,11 +43,8 @@ halted because its disk is full is not, and "lockstep status" says why it is dow
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
 		},
 	}
-	def := os.Getenv(client.EnvData)
-	if def == "" {
-		def = client.DefaultDataDir
-	}
-	cmd.Flags().StringVar(&cfg.Data, "data", def, "directory for all files of the cluster ($LOCKSTEP_DATA)")
+	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(client.EnvData), client.DefaultDataDir),
+		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
 	cmd.Flags().AddFlag(level)
 	return cmd

@@ -125,7 +125,7 @@ func askAdmin(ctx context.Context, admin settings.Admin, path string) (string, e
 // local returns the address at which this machine reaches a server that listens on all its addresses.
 func local(listen string) string {
 	host, port, err := net.SplitHostPort(listen)
-	if err == nil && host == "" || net.ParseIP(host) != nil && net.ParseIP(host).IsUnspecified() {
+	if err == nil && settings.Anywhere(host) {
 		return net.JoinHostPort("localhost", port)
 	}
 	return listen

@@ -50,23 +50,15 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       version.String(),
 	}
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	root.SetVersionTemplate(version.Line("lockstepd") + "\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usagef("%s: %w", cmd.Name(), suggest.Flag(cmd, err))
 	})
-	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout), manual.Command("lockstepd", version.String()), recoverCommand(stdout), &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this program",
-		Args:  nothing,
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(stdout, version.Line("lockstepd"))
-			return err
-		},
-	})
+	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
+		recoverCommand(stdout), manual.Command("lockstepd", version.String()))
+	version.AddTo(root, "", nothing)
 	span.Everywhere(root)
 	return root
 }

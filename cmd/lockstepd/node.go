@@ -8,21 +8,25 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"math"
 	"math/rand/v2"
 	"net"
 	"os"
+	"sync"
 	"syscall"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/cmd/backups"
 	"lockstep/cmd/lockstepd/adminserver"
+	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/metrics"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/version"
 	"lockstep/nodes"
+	"lockstep/nodes/audit"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/tracing"
@@ -31,7 +35,7 @@ import (
 )
 
 // runNode creates a node from its settings and runs it until ctx ends.
-func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, stderr io.Writer) error {
+func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, stderr io.Writer) (err error) {
 	identity, err := newIdentity(s, logger)
 	if err != nil {
 		return err
@@ -50,19 +54,32 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return err
 	}
-	records, err := openAudit(s, directory.Identity().Epoch, logger)
+	defer func() { err = errors.Join(err, directory.Close()) }()
+	files, err := openAudit(s, directory.Identity().Epoch, logger)
 	if err != nil {
-		return errors.Join(err, directory.Close())
+		return err
 	}
-	defer records.close()
+	var records audit.Log
+	var refused func(remote string, why error)
+	if files != nil {
+		defer files.Close() // the service has stopped by then, and what is missing is replayed
+		records, refused = files, func(remote string, why error) {
+			files.Note(audit.Record{Action: audit.ConnectionRefused, Host: remote, Reason: why.Error()})
+		}
+	}
 	clocks := system.Clocks()
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Credentials: identity.Current, Sockets: ports.sockets, Logger: logger, Refused: records.refused,
+		Credentials: identity.Current, Sockets: ports.sockets, Logger: logger, Refused: refused,
 	})
 	if err != nil {
-		return errors.Join(err, directory.Close())
+		return err
 	}
-	defer identity.follow(network)()
+	defer func() { err = errors.Join(err, network.Close()) }()
+	var background sync.WaitGroup
+	defer background.Wait()
+	following, stop := context.WithCancel(context.Background())
+	defer stop()
+	background.Go(func() { identity.Follow(following, certificateInterval, network) })
 	cfg := nodeConfig(s)
 	cfg.Epoch = directory.Identity().Epoch
 	if hasState(directory.Stores()) {
@@ -71,12 +88,12 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	recorder := tracing.New(clocks.Mono, tracing.DefaultEntries)
 	seen, err := applied(s)
 	if err != nil {
-		return errors.Join(err, network.Close(), directory.Close())
+		return err
 	}
 	measured, stores := metrics.New(), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
 	node, err := nodes.New(cfg, nodes.Deps{
-		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder, Applied: seen, Observer: measured, Audit: records.log(),
+		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder, Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return identity.report(network) },
 		DiskFree: func() uint64 {
 			bytes, _ := directory.Free() // 0: unknown
@@ -87,7 +104,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		},
 	})
 	if err != nil {
-		return errors.Join(&codedError{exits.Config, err}, network.Close(), directory.Close())
+		return &codedError{exits.Config, err}
 	}
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
@@ -103,8 +120,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		defer stop()
 		go scheduleOf(s, node, measured, logger).Run(schedule)
 	}
-	err = node.Run(ctx)
-	return errors.Join(err, network.Close(), directory.Close())
+	return node.Run(ctx)
 }
 
 // hasState reports whether the node has ever been a member of a cluster. If its stores cannot be read, the node says why.
@@ -138,14 +154,10 @@ func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metric
 // nodeConfig converts the settings to the configuration of package nodes.
 func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg := nodes.DefaultConfig()
+	cfg.Config = s.Raft
 	cfg.Node, cfg.Cluster, cfg.Version = s.Node, s.Cluster, version.Agent("lockstepd")
 	cfg.Listen, cfg.Address, cfg.Members = s.Listen, s.AdvertiseAddress(), s.Members
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLease = s.Raft.HeartbeatTimeout, s.Raft.ElectionTimeout, s.Raft.LeaderLease
-	cfg.Operators = s.Operators
-	cfg.CommitTimeout = s.Raft.CommitTimeout
-	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = s.Raft.SnapshotThreshold, s.Raft.SnapshotInterval, s.Raft.TrailingLogs
-	cfg.WriteDeadline = s.Raft.WriteDeadline
-	cfg.Lengthening = int(s.Sessions.Lengthening)
+	cfg.Operators, cfg.Lengthening = s.Operators, int(s.Sessions.Lengthening)
 	cfg.StopTimeout, cfg.FormAfter = s.Stop.Timeout, s.Form.After
 	cfg.WallTime = true
 	return cfg
@@ -157,21 +169,19 @@ func openDirectory(s *settings.Settings, logger *slog.Logger) (*disk.Directory, 
 	cfg.Identity = disk.Identity{Cluster: s.Cluster, Node: s.Node} // accepts any epoch
 	cfg.MinFree, cfg.SegmentSize = uint64(s.Disk.MinFree), int(s.Disk.SegmentSize)
 	directory, err := disk.Open(cfg, logger)
-	if errors.Is(err, disk.ErrForeign) || errors.Is(err, disk.ErrLocked) {
-		return nil, wrongDirectory(s, err)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("data directory %s: %w", s.Data, err)
+		return nil, directoryError(s, err)
 	}
 	return directory, nil
 }
 
-// wrongDirectory says whose directory it is. It may be the only copy of another node's data, so nobody should
-// remove it to make this node start.
-func wrongDirectory(s *settings.Settings, err error) error {
+// directoryError says whose directory it is, if it is not this node's. It may be the only copy of another node's data, so
+// nobody should remove it to make this node start.
+func directoryError(s *settings.Settings, err error) error {
 	have, unreadable := disk.ReadIdentity(s.Data)
+	taken := errors.Is(err, disk.ErrForeign) || errors.Is(err, disk.ErrLocked)
 	switch {
-	case unreadable == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
+	case taken && unreadable == nil && (have.Node != s.Node || have.Cluster != s.Cluster):
 		return coded(exits.Config, "data: %s is the data directory of node %s of cluster %q, but this is node %s of cluster %q: "+
 			"name the directory of this node, or correct node and cluster. Do not remove %s, unless %s has never been in use",
 			s.Data, have.Node, have.Cluster, s.Node, s.Cluster, s.Data, have.Node)
@@ -281,4 +291,22 @@ func seeded() *rand.Rand {
 	var seed [32]byte
 	_, _ = crand.Read(seed[:]) // never fails: it ends the program instead
 	return rand.New(rand.NewChaCha8(seed))
+}
+
+// openAudit opens the audit log. It returns nil if the node keeps none.
+func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditfiles.Log, error) {
+	if s.Audit.Size == 0 {
+		return nil, nil
+	}
+	log, err := auditfiles.Open(auditfiles.Config{
+		Node: s.Node, Epoch: epoch, Directory: s.AuditDirectory(),
+		Total: uint64(s.Audit.Size), Keep: s.Audit.Keep, MinFree: uint64(s.Disk.MinFree),
+	}, logger)
+	switch {
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return nil, coded(exits.Config, "audit.directory: %w (to run without an audit log, set audit.size to 0B)", err)
+	case err != nil: // the disk: the service must not depend on this log
+		logger.Error("this node keeps no audit log until it is restarted", "reason", err)
+	}
+	return log, nil
 }

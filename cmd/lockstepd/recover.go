@@ -88,7 +88,7 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 		return coded(exits.Config, "recover: %s belongs to node %s of cluster %s, but the configuration is of node %s of cluster %s: check both",
 			s.Data, have.Identity.Node, have.Identity.Cluster, s.Node, s.Cluster)
 	}
-	others := votersBesides(s.Node, have.End.Servers)
+	others := slices.DeleteFunc(slices.Clone(have.End.Servers), func(m raftwire.Server) bool { return !m.Voter || m.Node == s.Node })
 	rivals := make(map[string]string)
 	for _, m := range others {
 		rivals[m.Node] = m.Address
@@ -168,8 +168,7 @@ func needless(node string, own survivors.Node, others []raftwire.Server, run map
 // advertises none, the cluster knows the right one.
 func addressOf(s *settings.Settings, members []raftwire.Server) string {
 	own := s.AdvertiseAddress()
-	host, _, err := net.SplitHostPort(own)
-	if ip := net.ParseIP(host); err == nil && host != "" && (ip == nil || !ip.IsUnspecified()) {
+	if host, _, err := net.SplitHostPort(own); err == nil && !settings.Anywhere(host) {
 		return own
 	}
 	for _, m := range members {
@@ -185,16 +184,6 @@ func configFlag(file string) string {
 		return " [the options of this node]"
 	}
 	return " --config " + file
-}
-
-func votersBesides(node string, members []raftwire.Server) []raftwire.Server {
-	var others []raftwire.Server
-	for _, m := range members {
-		if m.Voter && m.Node != node {
-			others = append(others, m)
-		}
-	}
-	return others
 }
 
 // listed names the members, with what is known about each.

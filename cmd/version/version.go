@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+
+	"github.com/spf13/cobra"
 )
 
 // version is set by the linker: see the Makefile.
@@ -23,6 +25,19 @@ func String() string {
 
 // Agent returns the name by which a program identifies itself to nodes, such as "lockstep/1.2.0".
 func Agent(program string) string { return program + "/" + String() }
+
+// AddTo gives a program the flag --version and the command version, which has this help text and checks its arguments with args.
+func AddTo(root *cobra.Command, help string, args cobra.PositionalArgs) {
+	root.Version = String()
+	root.SetVersionTemplate(Line(root.Name()) + "\n")
+	root.AddCommand(&cobra.Command{
+		Use: "version", Short: "Print the version of this program", Long: help, Args: args,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), Line(root.Name()))
+			return err
+		},
+	})
+}
 
 // Line returns the output of `PROGRAM version`.
 func Line(program string) string {

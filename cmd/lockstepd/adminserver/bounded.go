@@ -2,6 +2,7 @@ package adminserver
 
 import (
 	"net"
+	"slices"
 	"sync"
 	"time"
 )
@@ -13,9 +14,8 @@ type bounded struct {
 	most int
 
 	mu sync.Mutex
-	// open maps each connection to its number. Older connections have smaller numbers.
-	open map[*conn]uint64
-	next uint64
+	// open has the connections, the oldest first.
+	open []*conn
 }
 
 type conn struct {
@@ -42,21 +42,16 @@ func (l *bounded) add(c *conn) (oldest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.open) >= l.most {
-		for other, number := range l.open {
-			if oldest == nil || number < l.open[oldest] {
-				oldest = other
-			}
-		}
+		oldest = l.open[0]
 	}
-	l.next++
-	l.open[c] = l.next
+	l.open = append(l.open, c)
 	return oldest
 }
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	c.listener.mu.Lock()
-	delete(c.listener.open, c)
+	c.listener.open = slices.DeleteFunc(c.listener.open, func(other *conn) bool { return other == c })
 	c.listener.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -70,7 +70,7 @@ func paced(next http.Handler) http.Handler {
 
 // Serve accepts connections until Close.
 func (s *Server) Serve(listener net.Listener) {
-	listener = &bounded{Listener: listener, most: MaxConnections, open: map[*conn]uint64{}}
+	listener = &bounded{Listener: listener, most: MaxConnections}
 	if s.http.TLSConfig != nil {
 		listener = tls.NewListener(listener, s.http.TLSConfig)
 	}

@@ -12,9 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lockstep/nodes/audit"
+	"lockstep/nodes/disk"
 )
 
 const (
@@ -153,11 +152,11 @@ func (f *files) note(through audit.Position) {
 // ready prepares the current file for the next records. It begins a new file if the current one is large or old, or is
 // no longer at its place.
 func (f *files) ready() error {
-	var disk unix.Statfs_t
-	if err := unix.Statfs(f.cfg.Directory, &disk); err != nil {
+	free, err := disk.Free(f.cfg.Directory)
+	if err != nil {
 		return err
 	}
-	if free := disk.Bavail * uint64(disk.Bsize); free < f.cfg.MinFree {
+	if free < f.cfg.MinFree {
 		return fmt.Errorf("%w: %d MiB are free, and the service needs %d MiB", errSpace, free>>20, f.cfg.MinFree>>20)
 	}
 	here, err := os.Stat(join(f.cfg.Directory, current))

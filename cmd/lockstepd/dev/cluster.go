@@ -77,8 +77,7 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	if err != nil {
 		return err
 	}
-	c := newCluster(layout, plan, cfg, deps)
-	return c.run(ctx, hurry)
+	return newCluster(layout, plan, cfg, deps).run(ctx, hurry)
 }
 
 type cluster struct {
@@ -192,15 +191,8 @@ func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 // long.
 func (c *cluster) announce(ctx context.Context) {
 	began := time.Now()
-	ticker := time.NewTicker(healthInterval)
-	defer ticker.Stop()
 	told := false
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range time.Tick(healthInterval) {
 		asking, cancel := context.WithTimeout(ctx, 2*time.Second)
 		health := c.deps.Ask(asking, c.layout, c.plan)
 		cancel()

@@ -30,13 +30,7 @@ const (
 
 // Restart reports whether starting the node again may help.
 func (c Code) Restart() bool {
-	switch c {
-	case DiskFull, Disk, Config, Usage:
-		return false
-	case OK, Failure, Halted, Busy:
-		return true
-	}
-	return true // a signal, or a panic of the runtime
+	return c != DiskFull && c != Disk && c != Config && c != Usage // it also helps after a signal, or a panic of the runtime
 }
 
 // Meaning describes the code and what to do.

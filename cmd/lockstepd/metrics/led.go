@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"unicode"
@@ -15,16 +16,16 @@ import (
 // led measures the entries that the node applies as leader. Only the goroutine that applies entries uses its
 // maps.
 type led struct {
-	commits, batches, handoffs  prometheus.Histogram
-	commands, refusals, stale   *prometheus.CounterVec
-	leaderships, jeopardies     prometheus.Counter
-	opened, expired, ended      prometheus.Counter
-	acquired, held, queued      *prometheus.HistogramVec
-	waitsFailed, grantsEnded    *prometheus.CounterVec
-	namespaces                  map[string]*namespace
-	others                      *namespace
-	commandNames                map[reflect.Type]string
-	commandCounts, refusalCount map[string]prometheus.Counter
+	commits, batches, handoffs prometheus.Histogram
+	commands, refusals, stale  *prometheus.CounterVec
+	leaderships, jeopardies    prometheus.Counter
+	opened, expired, ended     prometheus.Counter
+	acquired, held, queued     *prometheus.HistogramVec
+	waitsFailed, grantsEnded   *prometheus.CounterVec
+	namespaces                 map[string]*namespace
+	others                     *namespace
+	commandCounts              map[reflect.Type]prometheus.Counter
+	refusalCounts              map[engine.Reason]prometheus.Counter
 }
 
 var _ nodes.Observer = (*Metrics)(nil)
@@ -57,8 +58,7 @@ func newLed(m *Metrics) led {
 		waitsFailed:   m.counter("lockstep_waits_failed_total", "waits that ended without a grant, such as `wait_timed_out`", "namespace", "reason"),
 		grantsEnded:   m.counter("lockstep_grants_ended_total", "grants that ended, such as `released` or `session_expired`", "namespace", "reason"),
 		namespaces:    map[string]*namespace{},
-		commandNames:  map[reflect.Type]string{},
-		commandCounts: map[string]prometheus.Counter{}, refusalCount: map[string]prometheus.Counter{},
+		commandCounts: map[reflect.Type]prometheus.Counter{}, refusalCounts: map[engine.Reason]prometheus.Counter{},
 	}
 	for _, command := range []string{"release", "convert", "set_value"} {
 		l.stale.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
@@ -86,15 +86,15 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 
 // decided counts a command and its result.
 func (l *led) decided(c engine.Command, result engine.Result) {
-	name := l.nameOf(c)
-	cached(l.commandCounts, l.commands, name).Inc()
+	t := reflect.TypeOf(c)
+	cached(l.commandCounts, l.commands, t, nameOf).Inc()
 	switch r := result.(type) {
 	case *engine.Queued:
 		l.namespace(pathOf(c)).queued.Observe(float64(r.Ahead) + 1)
 	case *engine.Refused:
-		cached(l.refusalCount, l.refusals, label(r.Reason.String())).Inc()
+		cached(l.refusalCounts, l.refusals, r.Reason, label).Inc()
 		if r.Reason == engine.ReasonNotHolder {
-			l.stale.WithLabelValues(name).Inc()
+			l.stale.WithLabelValues(nameOf(t)).Inc()
 		}
 	}
 }
@@ -130,30 +130,20 @@ func (l *led) event(ev *engine.Event, closed, now engine.LogTime) {
 
 func seconds(from, to engine.LogTime) float64 { return max(0, to.Sub(from).Seconds()) }
 
-// cached returns the counter with one label, without the cost of a lookup in the vector.
-func cached(counts map[string]prometheus.Counter, v *prometheus.CounterVec, name string) prometheus.Counter {
-	c := counts[name]
+// cached returns the counter of a key, without the cost of a lookup in the vector. name gives its last label.
+func cached[K comparable](counts map[K]prometheus.Counter, v *prometheus.CounterVec, key K, name func(K) string) prometheus.Counter {
+	c := counts[key]
 	if c == nil {
-		c = v.WithLabelValues(name)
-		counts[name] = c
+		c = v.WithLabelValues(name(key))
+		counts[key] = c
 	}
 	return c
 }
 
 // nameOf returns the name of a command's type, such as "set_value".
-func (l *led) nameOf(c engine.Command) string {
-	t := reflect.TypeOf(c)
-	name, known := l.commandNames[t]
-	if !known {
-		name = snake(t.Elem().Name())
-		l.commandNames[t] = name
-	}
-	return name
-}
-
-func snake(name string) string {
+func nameOf(command reflect.Type) string {
 	var b strings.Builder
-	for i, r := range name {
+	for i, r := range command.Elem().Name() {
 		if unicode.IsUpper(r) && i > 0 {
 			b.WriteByte('_')
 		}
@@ -163,4 +153,6 @@ func snake(name string) string {
 }
 
 // label returns the name of a reason as the value of a label.
-func label(name string) string { return strings.NewReplacer(" ", "_", "-", "").Replace(name) }
+func label[R fmt.Stringer](reason R) string {
+	return strings.NewReplacer(" ", "_", "-", "").Replace(reason.String())
+}

@@ -19,10 +19,10 @@ const (
 
 // namespace has the metrics of one namespace, so that an event costs no lookup in a vector.
 type namespace struct {
-	led                    *led
-	name                   string
 	acquired, held, queued prometheus.Observer
-	ended, failed          map[engine.EndReason]prometheus.Counter
+	// grantsEnded and waitsFailed only lack the label of the reason.
+	grantsEnded, waitsFailed *prometheus.CounterVec
+	ended, failed            map[engine.EndReason]prometheus.Counter
 }
 
 // namespace returns the metrics of the namespace that a path belongs to.
@@ -35,9 +35,9 @@ func (l *led) namespace(path string) *namespace {
 		return n
 	}
 	if len(l.namespaces) < MaxNamespaces {
-		n := l.newNamespace(strings.Clone(name))
-		l.namespaces[n.name] = n
-		return n
+		name = strings.Clone(name)
+		l.namespaces[name] = l.newNamespace(name)
+		return l.namespaces[name]
 	}
 	if l.others == nil {
 		l.others = l.newNamespace(otherNamespaces)
@@ -46,8 +46,9 @@ func (l *led) namespace(path string) *namespace {
 }
 
 func (l *led) newNamespace(name string) *namespace {
+	own := prometheus.Labels{"namespace": name}
 	n := &namespace{
-		led: l, name: name,
+		grantsEnded: l.grantsEnded.MustCurryWith(own), waitsFailed: l.waitsFailed.MustCurryWith(own),
 		acquired: l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
 		ended: map[engine.EndReason]prometheus.Counter{}, failed: map[engine.EndReason]prometheus.Counter{},
 	}
@@ -58,20 +59,10 @@ func (l *led) newNamespace(name string) *namespace {
 }
 
 func (n *namespace) grantEnded(r engine.EndReason) prometheus.Counter {
-	return n.of(n.ended, n.led.grantsEnded, r)
+	return cached(n.ended, n.grantsEnded, r, label)
 }
-
 func (n *namespace) waitFailed(r engine.EndReason) prometheus.Counter {
-	return n.of(n.failed, n.led.waitsFailed, r)
-}
-
-func (n *namespace) of(counts map[engine.EndReason]prometheus.Counter, v *prometheus.CounterVec, r engine.EndReason) prometheus.Counter {
-	c := counts[r]
-	if c == nil {
-		c = v.WithLabelValues(n.name, label(r.String()))
-		counts[r] = c
-	}
-	return c
+	return cached(n.failed, n.waitsFailed, r, label)
 }
 
 // pathOf returns the path of a command that can wait.

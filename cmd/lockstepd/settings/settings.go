@@ -1,10 +1,15 @@
 package settings
 
 import (
+	"cmp"
 	"log/slog"
 	"net"
 	"path/filepath"
 	"time"
+
+	"lockstep/nodes"
+	"lockstep/nodes/disk"
+	"lockstep/nodes/group/raftwire"
 )
 
 // Settings is the configuration of one node. options.go documents every field.
@@ -18,14 +23,27 @@ type Settings struct {
 	Operators []string
 	TLS       TLS
 	Admin     Admin
-	Log       Log
-	Audit     Audit
-	Raft      Raft
-	Disk      Disk
-	Backup    Backup
-	Sessions  Sessions
-	Form      Form
-	Stop      Stop
+	Log       struct {
+		Level  slog.Level
+		Format string
+	}
+	Audit struct {
+		Directory string
+		Size      Bytes
+		Keep      time.Duration
+	}
+	// Raft has options for the timeouts between nodes, snapshots, and how much log is kept.
+	Raft   raftwire.Config
+	Disk   struct{ MinFree, SegmentSize Bytes }
+	Backup struct {
+		// Directory is empty if the node writes no backups by itself.
+		Directory string
+		Every     time.Duration
+		Keep      uint64
+	}
+	Sessions struct{ Lengthening uint64 }
+	Form     struct{ After time.Duration }
+	Stop     struct{ Timeout time.Duration }
 }
 
 // TLS has the paths of the PEM files for mutual authentication.
@@ -54,63 +72,11 @@ func (a Admin) TLS() bool { return a.Certificate != "" || !loopback(a.Listen) }
 // loopback reports whether only processes on this machine can reach the address.
 func loopback(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
-// Log configures the node's logging.
-type Log struct {
-	Level  slog.Level
-	Format string
-}
-
-// Audit configures the audit log.
-type Audit struct {
-	Directory string
-	Size      Bytes
-	Keep      time.Duration
-}
-
-// Raft configures the timeouts between nodes, snapshots, and how much log is kept.
-type Raft struct {
-	HeartbeatTimeout  time.Duration
-	ElectionTimeout   time.Duration
-	LeaderLease       time.Duration
-	CommitTimeout     time.Duration
-	SnapshotThreshold uint64
-	SnapshotInterval  time.Duration
-	TrailingLogs      uint64
-	WriteDeadline     time.Duration
-}
-
-// Disk configures the use of the data directory.
-type Disk struct {
-	MinFree     Bytes
-	SegmentSize Bytes
-}
-
-// Backup configures the backups that the node writes by itself.
-type Backup struct {
-	// Directory is empty if the node writes no backups.
-	Directory string
-	Every     time.Duration
-	Keep      uint64
-}
-
-// Sessions configures how the node handles sessions while it is the leader.
-type Sessions struct {
-	Lengthening uint64
-}
-
-// Form configures the formation of a new cluster.
-type Form struct {
-	After time.Duration
-}
-
-// Stop configures the shutdown.
-type Stop struct {
-	Timeout time.Duration
-}
+// Anywhere reports whether the host of an address stands for all addresses of this machine.
+func Anywhere(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
 
 // Log formats.
 const (
@@ -120,42 +86,20 @@ const (
 
 // Default returns the default settings. Node, Data, Members and the TLS files have no default.
 func Default() Settings {
-	return Settings{
-		Cluster: "lockstep",
-		Listen:  "127.0.0.1:7411",
-		Admin:   Admin{Listen: "127.0.0.1:7421"},
-		Log:     Log{Level: slog.LevelInfo, Format: FormatText},
-		Audit:   Audit{Size: 256 << 20, Keep: 90 * 24 * time.Hour},
-		Raft: Raft{
-			HeartbeatTimeout:  750 * time.Millisecond,
-			ElectionTimeout:   750 * time.Millisecond,
-			LeaderLease:       750 * time.Millisecond,
-			CommitTimeout:     25 * time.Millisecond,
-			SnapshotThreshold: 16384,
-			SnapshotInterval:  30 * time.Second,
-			TrailingLogs:      8192,
-			WriteDeadline:     10 * time.Second,
-		},
-		Disk:     Disk{MinFree: 256 << 20, SegmentSize: 16 << 20},
-		Backup:   Backup{Every: 6 * time.Hour, Keep: 28},
-		Sessions: Sessions{Lengthening: 4},
-		Form:     Form{After: 3 * time.Second},
-		Stop:     Stop{Timeout: 10 * time.Second},
-	}
+	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
+	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
+	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
+	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
+	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
+	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
+	s.Sessions.Lengthening, s.Form.After, s.Stop.Timeout = uint64(node.Lengthening), node.FormAfter, node.StopTimeout
+	return s
 }
 
 // AuditDirectory returns the directory of the audit log.
 func (s *Settings) AuditDirectory() string {
-	if s.Audit.Directory != "" {
-		return s.Audit.Directory
-	}
-	return filepath.Join(s.Data, "audit")
+	return cmp.Or(s.Audit.Directory, filepath.Join(s.Data, "audit"))
 }
 
 // AdvertiseAddress returns the address at which other nodes and clients reach this node.
-func (s *Settings) AdvertiseAddress() string {
-	if s.Advertise != "" {
-		return s.Advertise
-	}
-	return s.Listen
-}
+func (s *Settings) AdvertiseAddress() string { return cmp.Or(s.Advertise, s.Listen) }

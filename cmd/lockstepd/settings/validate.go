@@ -35,20 +35,15 @@ const (
 	MinAudit Bytes = 1 << 20
 )
 
-var minAudit = MinAudit // to print it
-
 // CheckID returns an error if id is not a valid node ID.
-func CheckID(id string) error {
-	if !name.MatchString(id) {
-		return fmt.Errorf("%q is not a node ID: use lowercase letters, digits and dashes, at most 59", id)
-	}
-	return nil
-}
+func CheckID(id string) error { return checkName(id, "node ID") }
 
 // CheckCluster returns an error if cluster is not a valid cluster name.
-func CheckCluster(cluster string) error {
-	if !name.MatchString(cluster) {
-		return fmt.Errorf("%q is not a cluster name: use lowercase letters, digits and dashes, at most 59", cluster)
+func CheckCluster(cluster string) error { return checkName(cluster, "cluster name") }
+
+func checkName(text, what string) error {
+	if !name.MatchString(text) {
+		return fmt.Errorf("%q is not a %s: use lowercase letters, digits and dashes, at most 59", text, what)
 	}
 	return nil
 }
@@ -75,7 +70,7 @@ func (l *Loaded) Validate() error {
 	c.files()
 	c.raft()
 	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30, "%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
-	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit, "%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, &minAudit)
+	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit, "%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
@@ -123,8 +118,8 @@ func (c *checker) addresses() {
 		c.address("advertise", l.Advertise)
 	}
 	host, _, err := net.SplitHostPort(l.AdvertiseAddress())
-	unspecified := err == nil && (host == "" || net.ParseIP(host) != nil && net.ParseIP(host).IsUnspecified())
-	c.check("advertise", !unspecified, "%q is not reachable from other machines: set the address at which others reach this node", l.AdvertiseAddress())
+	c.check("advertise", err != nil || !Anywhere(host),
+		"%q is not reachable from other machines: set the address at which others reach this node", l.AdvertiseAddress())
 	if l.Admin.Listen != "" {
 		c.address("admin.listen", l.Admin.Listen)
 		c.check("admin.certificate", l.Admin.Certificate != "" || l.Admin.Key == "", "is missing, but admin.key is set")
@@ -168,27 +163,20 @@ func (c *checker) address(key, address string) { c.verdict(key, CheckAddress(add
 func (c *checker) files() {
 	l := c.loaded
 	c.check("data", l.Data != "", "is missing: set the directory for this node's data")
-	for _, f := range []struct{ key, path, what string }{
-		{"tls.ca", l.TLS.CA, "the authority's certificate"},
-		{"tls.certificate", l.TLS.Certificate, "this node's certificate"},
-		{"tls.key", l.TLS.Key, "this node's private key"},
-	} {
-		c.check(f.key, f.path != "", "is missing: set the PEM file of %s (to create it: `lockstepd certs`)", f.what)
-	}
+	const missing = "is missing: set the PEM file of %s (to create it: `lockstepd certs`)"
+	c.check("tls.ca", l.TLS.CA != "", missing, "the authority's certificate")
+	c.check("tls.certificate", l.TLS.Certificate != "", missing, "this node's certificate")
+	c.check("tls.key", l.TLS.Key != "", missing, "this node's private key")
 }
 
 func (c *checker) raft() {
 	r := c.loaded.Raft
-	for _, d := range []struct {
-		key   string
-		value time.Duration
-	}{
-		{"raft.heartbeat-timeout", r.HeartbeatTimeout},
-		{"raft.election-timeout", r.ElectionTimeout},
-		{"raft.leader-lease", r.LeaderLease},
-	} {
-		c.check(d.key, d.value >= MinTimeout && d.value <= MaxTimeout, "%v is not within %v to %v", d.value, MinTimeout, MaxTimeout)
+	timeout := func(key string, d time.Duration) {
+		c.check(key, d >= MinTimeout && d <= MaxTimeout, "%v is not within %v to %v", d, MinTimeout, MaxTimeout)
 	}
+	timeout("raft.heartbeat-timeout", r.HeartbeatTimeout)
+	timeout("raft.election-timeout", r.ElectionTimeout)
+	timeout("raft.leader-lease", r.LeaderLease)
 	c.check("raft.election-timeout", r.ElectionTimeout >= r.HeartbeatTimeout, "%v is shorter than raft.heartbeat-timeout, %v", r.ElectionTimeout, r.HeartbeatTimeout)
 	c.check("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout, "%v is longer than raft.heartbeat-timeout, %v", r.LeaderLease, r.HeartbeatTimeout)
 	c.check("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout, "%v is not within 1ms to raft.heartbeat-timeout", r.CommitTimeout)

@@ -17,19 +17,14 @@ import (
 type boolean bool
 
 func (v *boolean) Set(s string) error {
-	switch s {
-	case "true":
-		*v = true
-	case "false":
-		*v = false
-	default:
+	if s != "true" && s != "false" {
 		return fmt.Errorf("%q is neither true nor false", s)
 	}
+	*v = s == "true"
 	return nil
 }
-func (v *boolean) String() string   { return strconv.FormatBool(bool(*v)) }
-func (v *boolean) Type() string     { return "bool" }
-func (v *boolean) IsBoolFlag() bool { return true }
+func (v *boolean) String() string { return strconv.FormatBool(bool(*v)) }
+func (v *boolean) Type() string   { return "bool" }
 
 type duration time.Duration
 
@@ -101,9 +96,8 @@ func (v *Bytes) Type() string { return "size" }
 type level slog.Level
 
 func (v *level) Set(s string) error {
-	levels := []string{"debug", "info", "warn", "error"}
-	if !slices.Contains(levels, s) {
-		return fmt.Errorf("%q is not one of %s%s", s, strings.Join(levels, ", "), suggest.Ask(s, levels))
+	if err := (&choice{new(string), []string{"debug", "info", "warn", "error"}}).Set(s); err != nil {
+		return err
 	}
 	return (*slog.Level)(v).UnmarshalText([]byte(s))
 }
