@@ -68,15 +68,13 @@ If you are no operator, you see the rules that apply to you.`,
 
 func (a *app) listACL(cmd *cobra.Command) {
 	read := a.readable(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			found, err := c.Access(ctx, read.options()...)
-			if err != nil {
-				return err
-			}
-			return render.WriteAccess(a.stdout, *read.format, render.NewAccess(found))
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, _ []string) error {
+		found, err := c.Access(ctx, read.options()...)
+		if err != nil {
+			return err
+		}
+		return render.WriteAccess(a.stdout, *read.format, render.NewAccess(found))
+	})
 }
 
 // aclFlags are those of all commands that change the access control list.
@@ -112,12 +110,7 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 		Example: `  lockstep acl allow ops / admin
   lockstep acl allow team-a /team-a
   lockstep acl allow 'ci-*' /builds acquire,value`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 3 {
-				args = args[:2]
-			}
-			return exactly("PRINCIPAL", "PATH or /")(cmd, args)
-		},
+		Args: atLeast(2, "PRINCIPAL", "PATH or /", "RIGHTS"),
 	}
 	flags := changesACL(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -153,21 +146,13 @@ func (a *app) disallowCommand() *cobra.Command {
 shows it.` + lossHelp,
 		Example: `  lockstep acl remove team-a /shared --dry-run
   lockstep acl remove team-a`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 2 {
-				args = args[:1]
-			}
-			return exactly("PRINCIPAL")(cmd, args)
-		},
+		Args: atLeast(1, "PRINCIPAL", "PATH or /"),
 	}
 	flags := changesACL(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		principal, path := args[0], ""
-		if len(args) == 2 {
-			path = args[1]
-			if err := checkRulePath(cmd, path); err != nil {
-				return err
-			}
+		principal, path := args[0], optional(args, 1)
+		if err := checkRulePath(cmd, path); err != nil && len(args) == 2 {
+			return err
 		}
 		return a.changeACL(cmd.Context(), flags, func(now *client.Access) (client.ACL, error) {
 			next, removed := access.Remove(now.ACL, principal, path)
@@ -352,13 +337,7 @@ func (a *app) changeACL(ctx context.Context, flags *aclFlags, change func(now *c
 
 // missing returns the entries of one list that another one does not have.
 func missing[T comparable](of, from []T) []T {
-	rest := []T{}
-	for _, r := range of {
-		if !slices.Contains(from, r) {
-			rest = append(rest, r)
-		}
-	}
-	return rest
+	return slices.DeleteFunc(append([]T{}, of...), func(r T) bool { return slices.Contains(from, r) })
 }
 
 // losses says who would lose the right to something that it uses now.

@@ -3,9 +3,9 @@ package main
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
@@ -25,15 +25,13 @@ Operators see the 1,000 principals that use most, and others themselves.` + stal
 		Args: exactly(),
 	}
 	read := a.readable(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			found, err := c.Access(ctx, read.options()...)
-			if err != nil {
-				return err
-			}
-			return render.WriteUsage(a.stdout, *read.format, render.NewUsage(found))
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, _ []string) error {
+		found, err := c.Access(ctx, read.options()...)
+		if err != nil {
+			return err
+		}
+		return render.WriteUsage(a.stdout, *read.format, render.NewUsage(found))
+	})
 	return cmd
 }
 
@@ -62,10 +60,7 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 	cmd.Flags().StringVar(&prefix, "at", "/", "only at and below this `path`")
 	cmd.Flags().BoolVar(&free, "free", false, "remove everything that is listed; needs PRINCIPAL")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		principal := ""
-		if len(args) == 1 {
-			principal = args[0]
-		}
+		principal := optional(args, 0)
 		if free && principal == "" {
 			return usage("lockstep acl left: PRINCIPAL is missing: say whose things to remove")
 		}
@@ -111,28 +106,20 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 // cannot be cleared, and some rules cannot change while their namespace has locks.
 func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) error {
 	for _, kind := range []client.LeftKind{client.LeftLock, client.LeftValue, client.LeftRules} {
-		removeKind(ctx, admin, all, kind)
+		var freeing errgroup.Group
+		freeing.SetLimit(freedAtOnce)
+		for i := range all {
+			if x := &all[i]; x.Kind == kind {
+				freeing.Go(func() error {
+					err := admin.Free(ctx, x.Left)
+					if x.Freed = err == nil; err != nil {
+						x.Problem = plain(err)
+					}
+					return nil
+				})
+			}
+		}
+		_ = freeing.Wait() // each problem is recorded
 	}
 	return context.Cause(ctx)
-}
-
-func removeKind(ctx context.Context, admin *client.Admin, all []render.LeftThing, kind client.LeftKind) {
-	turns := make(chan struct{}, freedAtOnce)
-	var done sync.WaitGroup
-	for i := range all {
-		x := &all[i]
-		if x.Kind != kind {
-			continue
-		}
-		turns <- struct{}{}
-		done.Go(func() {
-			defer func() { <-turns }()
-			if err := admin.Free(ctx, x.Left); err != nil {
-				x.Problem = plain(err)
-			} else {
-				x.Freed = true
-			}
-		})
-	}
-	done.Wait()
 }

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -87,20 +86,33 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		case to == "-" && onTerminal(a.stdout):
 			return usage("lockstep backup save: standard output is a terminal: redirect it, or name a file")
 		}
-		cluster, write, err := a.source(cmd.Context(), f.from)
-		if err != nil {
-			return err
+		var cluster string
+		var write func(io.Writer) error
+		if f.from != "" {
+			if cluster, write, err = stoppedNode(f.from); err != nil {
+				return err
+			}
+		} else {
+			c, err := a.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			cluster, write = c.Cluster(), func(w io.Writer) error {
+				progress := &progress{to: w, says: a.stderr, terminal: onTerminal(a.stderr), began: time.Now()}
+				defer progress.end()
+				return c.Admin().Backup(cmd.Context(), progress)
+			}
 		}
-		defer write.end()
 		if to == "-" {
-			return write.to(a.stdout)
+			return write(a.stdout)
 		}
 		now := time.Now()
 		var saved backups.Saved
 		if directory {
-			saved, err = backups.Add(to, cluster, now, write.to)
+			saved, err = backups.Add(to, cluster, now, write)
 		} else {
-			saved, err = backups.Save(to, f.replace, write.to)
+			saved, err = backups.Save(to, f.replace, write)
 		}
 		if errors.Is(err, backups.ErrExists) {
 			return usage("lockstep backup save: %w: choose another name, or add --replace", err)
@@ -121,42 +133,22 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 	return cmd
 }
 
-// source is where a backup comes from.
-type source struct {
-	to  func(io.Writer) error
-	end func()
-}
-
-// source opens the running cluster, or the data directory of a stopped node.
-func (a *app) source(ctx context.Context, directory string) (cluster string, _ source, _ error) {
-	if directory != "" {
-		have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
-		if err != nil {
-			return "", source{}, directoryError(err)
-		}
-		view := have.Engine.View()
-		h := backup.Header{
-			Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
-			Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
-		}
-		for _, s := range have.End.Servers {
-			h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
-		}
-		h.Describe(view)
-		return h.Cluster, source{func(w io.Writer) error { return backup.Write(w, h, view) }, func() {}}, nil
-	}
-	c, err := a.open(ctx)
+// stoppedNode reads the data directory of a stopped node. write writes it as a backup.
+func stoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
+	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return "", source{}, err
+		return "", nil, directoryError(err)
 	}
-	return c.Cluster(), source{
-		to: func(w io.Writer) error {
-			progress := &progress{to: w, says: a.stderr, terminal: onTerminal(a.stderr), began: time.Now()}
-			defer progress.end()
-			return c.Admin().Backup(ctx, progress)
-		},
-		end: func() { c.Close() },
-	}, nil
+	view := have.Engine.View()
+	h := backup.Header{
+		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
+		Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
+	}
+	for _, s := range have.End.Servers {
+		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
+	}
+	h.Describe(view)
+	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
 // progress passes data on, and says from time to time how much that was.

@@ -5,7 +5,6 @@ package main
 import (
 	"bufio"
 	"context"
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -190,7 +189,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 		flags.AddFlag(s.Flags.Lookup(option))
 	}
 	flags.StringVar(&f.members, "members", "", "`list` to take the members from, if they differ: backup or config")
-	_ = cmd.RegisterFlagCompletionFunc("members", cobra.FixedCompletions([]string{fromBackup, fromConfig}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("members", oneOf(fromBackup, fromConfig))
 	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
 	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -229,10 +228,8 @@ data directory. Then name the highest token that any resource has seen with --ab
 			}
 		}
 		state.Later = auditfiles.LastEpoch(s.AuditDirectory())
-		var seed [32]byte
-		_, _ = crand.Read(seed[:]) // never fails: it ends the program instead
 		begun, err := offline.Create(s.Data, state, epoch.Config{
-			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, Rand: rand.New(rand.NewChaCha8(seed)),
+			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return directoryError(err)

@@ -17,7 +17,6 @@ import (
 	"lockstep/cmd/lockstep/latency"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/version"
-	"lockstep/internal/locate"
 	"lockstep/internal/procgroup"
 )
 
@@ -94,7 +93,7 @@ func (a *app) bench(ctx context.Context, f *benchFlags) error {
 	}
 	var m measurement
 	var err error
-	m.Rows, err = bench.Run(ctx, f.cfg, a.dialBench, time.Now, func(row bench.Row, run int) {
+	m.Rows, err = bench.Run(ctx, f.cfg, a.openWith, func(row bench.Row, run int) {
 		fmt.Fprintf(a.stderr, "%d clients, run %d of %d ...\n", row.Clients, run, f.cfg.Runs)
 	})
 	if err != nil {
@@ -111,14 +110,14 @@ func (a *app) bench(ctx context.Context, f *benchFlags) error {
 
 // measurement is the complete output of bench.
 type measurement struct {
-	Rows []bench.Measurement `json:"rows" yaml:"rows"`
+	Rows []bench.Measurement `json:"rows"`
 	// Acquire is nil if it was not requested or could not be measured.
-	Acquire *latency.Breakdown `json:"acquire,omitempty" yaml:"acquire,omitempty"`
+	Acquire *latency.Breakdown `json:"acquire,omitempty"`
 }
 
 // breakDown breaks down the latency of acquires.
 func (a *app) breakDown(ctx context.Context, prefix string) (*latency.Breakdown, error) {
-	data := a.dataDir()
+	data := a.located().DataDir
 	if data == "" {
 		return nil, errors.New("no data directory locates the cluster, so its nodes may be on other machines: use --data")
 	}
@@ -132,15 +131,6 @@ func (a *app) breakDown(ctx context.Context, prefix string) (*latency.Breakdown,
 	return &r, nil
 }
 
-// dataDir returns the data directory that locates the cluster, or "" if something else does.
-func (a *app) dataDir() string {
-	found, err := locate.Find(a.request())
-	if err != nil {
-		return ""
-	}
-	return found.DataDir
-}
-
 func (a *app) writeMeasurement(format render.Format, m measurement) error {
 	if format != render.Table {
 		return render.Document(a.stdout, format, m)
@@ -150,10 +140,6 @@ func (a *app) writeMeasurement(format render.Format, m measurement) error {
 	}
 	_, _ = fmt.Fprintln(a.stdout)
 	return latency.WriteTable(a.stdout, *m.Acquire)
-}
-
-func (a *app) dialBench(ctx context.Context, connections int) (*client.Client, error) {
-	return a.openWith(ctx, connections)
 }
 
 // startCluster starts a cluster in a temporary directory and points this command to it. stop ends
@@ -174,10 +160,8 @@ func (a *app) startCluster(ctx context.Context, binary string) (stop func(), err
 		return nil, fmt.Errorf("lockstep bench: start a cluster: %w", err)
 	}
 	stop = func() {
-		_ = daemon.Signal(syscall.SIGTERM) // it may have ended already
-		for range daemon.Changes() {
-			// Wait until the cluster has ended.
-		}
+		daemon.Signal(syscall.SIGTERM)
+		<-daemon.Ended()
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}
@@ -192,29 +176,22 @@ func (a *app) startCluster(ctx context.Context, binary string) (stop func(), err
 		if err == nil {
 			return stop, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, lookAgain) {
 			_, _ = fmt.Fprintf(a.stderr, "see the cluster's log: %s\n", log.Name())
-			_ = daemon.Signal(syscall.SIGTERM)
+			daemon.Signal(syscall.SIGTERM)
 			return nil, fmt.Errorf("lockstep bench: the cluster did not start: %w", err)
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }
 
 // startDaemon starts a development cluster that does not outlive this process.
-func startDaemon(binary, data string, log *os.File) (*procgroup.Group, error) {
+func startDaemon(binary, data string, log *os.File) (*procgroup.Process, error) {
 	path, err := exec.LookPath(binary)
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return nil, err
 	}
-	null, err := os.Open(os.DevNull)
-	if err != nil {
-		return nil, err
-	}
-	defer null.Close()
-	return procgroup.Start(procgroup.Spec{
-		Path: path, Args: []string{path, "dev", "--data", data}, Env: environment(), Files: [3]*os.File{null, log, log},
+	return procgroup.Run(procgroup.Program{
+		Path: path, Args: []string{"dev", "--data", data}, Line: func(line []byte) { _, _ = log.Write(line) },
 	})
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -35,33 +36,40 @@ func (a *app) completePaths() cobra.CompletionFunc {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
-		defer cancel()
-		a.timeout = completionPatience
-		c, err := a.open(ctx)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		defer c.Close()
-		var paths []cobra.Completion
-		// Stale reads are good enough for completion.
-		for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
-			if err != nil || len(paths) == maxCompletions {
-				break
+		return a.completions(cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
+			// Stale reads are good enough for completion.
+			for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
+				if err != nil || len(paths) == maxCompletions {
+					break
+				}
+				if strings.HasPrefix(l.Path, begun) {
+					paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
+				}
 			}
-			if strings.HasPrefix(l.Path, begun) {
-				paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
-			}
-		}
-		return paths, cobra.ShellCompDirectiveNoFileComp
+			return paths
+		})
 	}
 }
 
+// folder returns the deepest path that contains every path beginning with begun.
+func folder(begun string) string { return cmp.Or(parent(begun), "/") }
+
 // completeMember completes the first argument as the name of a member.
-func (a *app) completeMember(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
+func (a *app) completeMember() cobra.CompletionFunc {
+	return firstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return a.completions(cmd, func(_ context.Context, c *client.Client) (names []cobra.Completion) {
+			for _, m := range c.Members() {
+				names = append(names, cobra.CompletionWithDesc(m.Node, m.Address))
+			}
+			return names
+		})
+	})
+}
+
+// completions returns what find finds in the cluster, or nothing if the cluster does not answer soon.
+func (a *app) completions(
+	cmd *cobra.Command, find func(context.Context, *client.Client) []cobra.Completion,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
 	defer cancel()
 	a.timeout = completionPatience
@@ -70,11 +78,21 @@ func (a *app) completeMember(cmd *cobra.Command, args []string, _ string) ([]cob
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer c.Close()
-	var names []cobra.Completion
-	for _, m := range c.Members() {
-		names = append(names, cobra.CompletionWithDesc(m.Node, m.Address))
+	return find(ctx, c), cobra.ShellCompDirectiveNoFileComp
+}
+
+// firstOnly completes the first argument, and no other.
+func firstOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return complete(cmd, args, begun)
 	}
-	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+func oneOf(choices ...string) cobra.CompletionFunc {
+	return cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)
 }
 
 // completeCluster completes the name of a cluster from the configuration files.
@@ -84,12 +102,4 @@ func (a *app) completeCluster(*cobra.Command, []string, string) ([]cobra.Complet
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return clusters.Names(), cobra.ShellCompDirectiveNoFileComp
-}
-
-// folder returns the deepest path that contains every path beginning with begun.
-func folder(begun string) string {
-	if i := strings.LastIndexByte(begun, '/'); i > 0 {
-		return begun[:i]
-	}
-	return "/"
 }

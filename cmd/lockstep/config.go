@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -112,36 +113,25 @@ func inspect(found *locate.Found, now time.Time) (render.Certificate, error) {
 	}, nil
 }
 
+// located returns where commands find the cluster, or nothing. A command that has connected says nothing about errors here.
+func (a *app) located() *locate.Found {
+	found, _ := locate.Find(a.request())
+	return cmp.Or(found, new(locate.Found))
+}
+
 // remind says when the certificate expires within a week. Nobody looks at the status of a machine with jobs, but cron mails what
 // they print.
 func (a *app) remind(now time.Time) {
-	found, err := locate.Find(a.request())
-	if err != nil {
-		return // the command has connected
-	}
-	certificate, _ := inspect(found, now)
+	certificate, _ := inspect(a.located(), now)
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
 		say(a.stderr, "%s: renew it with lockstepd certs renew, or no job on this machine gets a lock", certificate.Warning)
 	}
 }
 
-// expiry returns a warning if the certificate that commands use expires soon.
-func (a *app) expiry(now time.Time) []string {
-	found, err := locate.Find(a.request())
-	if err != nil {
-		return nil // the command has connected, so it says nothing about this
-	}
-	if certificate, _ := inspect(found, now); certificate.Warning != "" {
-		return []string{certificate.Warning}
-	}
-	return nil
-}
-
 // suggested returns a suggestion for the first unknown word in a configuration file, or "".
 func suggested(err error) string {
-	var wrong *clientfile.Error
-	if !errors.As(err, &wrong) {
-		return ""
+	if wrong, is := errors.AsType[*clientfile.Error](err); is {
+		return suggest.Near(wrong.Word, wrong.Choices)
 	}
-	return suggest.Near(wrong.Word, wrong.Choices)
+	return ""
 }

@@ -85,14 +85,9 @@ func (a *app) useClusterCommand() *cobra.Command {
 		Short:      "Set the default cluster in the configuration file",
 		Long: `Sets the cluster that commands and programs use if they name none. It changes
 ~/.config/lockstep/client.yaml, or the file that --config or LOCKSTEP_CONFIG names.`,
-		Example: "  lockstep config use orders",
-		Args:    exactly("CLUSTER"),
-		ValidArgsFunction: func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
-			if len(args) > 0 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return a.completeCluster(cmd, args, begun)
-		},
+		Example:           "  lockstep config use orders",
+		Args:              exactly("CLUSTER"),
+		ValidArgsFunction: firstOnly(a.completeCluster),
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := a.clusters()
 			if err != nil {
@@ -138,6 +133,5 @@ func (a *app) edit(change func(*clientfile.Edit) (done string, err error)) error
 	if err := edit.Save(); err != nil {
 		return fmt.Errorf("%w: %w", errConfig, err)
 	}
-	err = render.Say(a.stdout, "%s\nWrote %s.\n", done, name)
-	return err
+	return render.Say(a.stdout, "%s\nWrote %s.\n", done, name)
 }

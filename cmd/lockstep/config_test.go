@@ -144,8 +144,8 @@ func TestBenchUsesTheDataDirectoryOfItsCluster(t *testing.T) {
 	lockstepSays(t, exitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
-	assert.Equal(t, "data", (&app{data: "data"}).dataDir())
-	assert.Empty(t, (&app{}).dataDir(), "the configuration file names another cluster")
+	assert.Equal(t, "data", (&app{data: "data"}).located().DataDir)
+	assert.Empty(t, (&app{}).located().DataDir, "the configuration file names another cluster")
 	t.Setenv(client.EnvConfig, os.DevNull)
-	assert.Equal(t, "data", (&app{}).dataDir())
+	assert.Equal(t, "data", (&app{}).located().DataDir)
 }

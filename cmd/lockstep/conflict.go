@@ -24,10 +24,8 @@ func (a *app) refused(ctx context.Context, c *client.Client, paths []string, err
 		a.tellHolder(ctx, c, paths, err)
 		return err
 	}
-	if e := new(client.Error); errors.As(err, &e) {
-		if hint := handleHint(c, e.Holder); hint != "" { // also with --skip: the step might never run
-			say(a.stderr, "%s", hint)
-		}
+	if hint := handleHint(c, holderOf(err)); hint != "" { // also with --skip: the step might never run
+		say(a.stderr, "%s", hint)
 	}
 	used, idle := inUse(ctx, c, paths, err)
 	if idle != "" {
@@ -59,9 +57,8 @@ func isTaken(err error) bool {
 // that a lock delay closes: nobody does the work, and the caller has to know. Such a lock may also lie above or below, or
 // block a request that goes first. idle is its path. If the service does not tell, the locks do not count as used.
 func inUse(ctx context.Context, c *client.Client, paths []string, err error) (used bool, idle string) {
-	var e *client.Error
-	if errors.As(err, &e) && e.Holder != nil {
-		return e.Holder.Session != 0, ""
+	if holder := holderOf(err); holder != nil {
+		return holder.Session != 0, ""
 	}
 	near, err := nearby(ctx, c, paths)
 	if err != nil {
@@ -129,15 +126,12 @@ func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, er
 
 // conflicted returns the error with which "lockstep lock" ends if it got no lock.
 func (a *app) conflicted(err error, f lockFlags) error {
-	if !errors.As(err, new(conflict)) {
+	switch {
+	case !errors.As(err, new(conflict)), !f.skip && f.conflictCode == exitNotAcquired:
 		return err
+	case f.skip:
+		return nil
 	}
-	if !f.skip {
-		if f.conflictCode == exitNotAcquired {
-			return err
-		}
-		report(a.stderr, err)
-		return codeError(f.conflictCode)
-	}
-	return nil
+	report(a.stderr, err)
+	return codeError(f.conflictCode)
 }

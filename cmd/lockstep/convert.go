@@ -29,16 +29,9 @@ lock and acquire it again.
 
 The conversion also changes the grant's token. Pass the output to eval to update the variables.
 After a failure the output is a statement that fails, such as "(exit 75)".`,
-		Example: `  lockstep lock /report --shared -- sh -c './check && new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			return exactly([]string{"MODE", "PATH"}[:max(1, min(len(args), 2))]...)(cmd, args)
-		},
-		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-			if len(args) > 0 {
-				return nil, cobra.ShellCompDirectiveNoFileComp
-			}
-			return []string{"IS", "IX", "S", "SIX", "X"}, cobra.ShellCompDirectiveNoFileComp
-		},
+		Example:           `  lockstep lock /report --shared -- sh -c './check && new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
+		Args:              atLeast(1, "MODE", "PATH"),
+		ValidArgsFunction: firstOnly(oneOf("IS", "IX", "S", "SIX", "X")),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "give up after waiting this long (default: wait forever)")

@@ -64,15 +64,15 @@ slash. While there is a leader, the value of that lock names it.`,
 	}
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
-	flags.StringVar(&as, "as", candidate(), "name or address of this machine that others see while it is the leader")
+	flags.StringVar(&as, "as", process(), "name or address of this machine that others see while it is the leader")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the leader is replaced after this long without a heartbeat")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the leadership is revoked")
 	flags.DurationVar(&f.delay, "delay", 0, "after a leader was lost, wait this long before the next one, so that its last writes can settle")
 	return cmd
 }
 
-// candidate returns the default name of this process in an election.
-func candidate() string {
+// process names this process and its machine.
+func process() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown"

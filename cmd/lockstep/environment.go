@@ -26,7 +26,7 @@ const quicVariable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 // quicGiven reports whether the caller of this process has set quicVariable.
 var _, quicGiven = os.LookupEnv(quicVariable)
 
-// environment returns the environment for every process that lockstep starts. It is the environment
+// environment returns the environment for every command that lockstep runs. It is the environment
 // of this process, with ofLocks in place of all variables that describe held locks. This process
 // may itself run under another lock, whose variables the new process must not see.
 func environment(ofLocks ...string) []string {

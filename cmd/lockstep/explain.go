@@ -32,16 +32,14 @@ the last day, it also says who and why.` + staleHelp,
 	}
 	read := a.readable(cmd)
 	cmd.Flags().IntVar(&most, "waiters", 10, "how many waiting requests to explain, at most 100")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			explained, err := a.explain(ctx, c, args[0], most, read.options())
-			if err != nil {
-				return err
-			}
-			explained.Taken, explained.Unknown = takenAway(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
-			return render.WriteExplained(a.stdout, *read.format, explained)
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+		explained, err := a.explain(ctx, c, args[0], most, read.options())
+		if err != nil {
+			return err
+		}
+		explained.Taken, explained.Unknown = takenAway(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
+		return render.WriteExplained(a.stdout, *read.format, explained)
+	})
 	return cmd
 }
 
@@ -94,15 +92,13 @@ func around(ctx context.Context, c *client.Client, x *client.Explanation, option
 		}
 	}
 	for above := parent(path); above != ""; above = parent(above) {
-		l, err := lockAt(ctx, c, above, options)
-		if err != nil {
+		l, _, err := lockAt(ctx, c, above, options...)
+		if err != nil && !errors.Is(err, client.ErrNotPermitted) {
 			return nil, false, err
 		}
-		if l != nil {
-			l.Holders = slices.DeleteFunc(l.Holders, func(h client.GrantInfo) bool { return intends(h.Mode) })
-			l.LockDelays = slices.DeleteFunc(l.LockDelays, func(d client.LockDelayInfo) bool { return intends(d.Mode) })
-			add(*l)
-		}
+		l.Holders = slices.DeleteFunc(l.Holders, func(h client.GrantInfo) bool { return intends(h.Mode) })
+		l.LockDelays = slices.DeleteFunc(l.LockDelays, func(d client.LockDelayInfo) bool { return intends(d.Mode) })
+		add(l)
 	}
 	whole = true
 	looked := 0
@@ -139,15 +135,16 @@ func intends(m client.Mode) bool {
 // parent returns the path above, or "".
 func parent(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }
 
-// lockAt returns the lock at a path, or nil if nobody uses it or this client may not see it.
-func lockAt(ctx context.Context, c *client.Client, path string, options []client.ReadOption) (*client.LockInfo, error) {
-	for l, err := range c.ListLocks(ctx, path, append(options, client.ReadPageSize(1))...).All() {
-		if errors.Is(err, client.ErrNotPermitted) || err == nil && l.Path != path {
-			return nil, nil
+// lockAt returns the lock at a path, which is zero if nobody uses it, and which node answered.
+func lockAt(ctx context.Context, c *client.Client, path string, options ...client.ReadOption) (client.LockInfo, client.ReadInfo, error) {
+	list := c.ListLocks(ctx, path, append(options, client.ReadPageSize(1))...)
+	for l, err := range list.All() {
+		if err != nil || l.Path == path {
+			return l, list.Read(), err
 		}
-		return &l, err
+		break // the lock itself comes first
 	}
-	return nil, nil
+	return client.LockInfo{}, list.Read(), nil
 }
 
 // takenAway returns who took the lock away lately, as far as the audit logs know, and why they may not know it.

@@ -17,6 +17,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
+	"lockstep/cmd/lockstep/socket"
 	"lockstep/cmd/quote"
 	"lockstep/internal/configfile"
 )
@@ -79,18 +80,18 @@ func (a *app) findHandle(cmd *cobra.Command, args []string) (handle, error) {
 
 // acquired is what `lockstep acquire` prints.
 type acquired struct {
-	Handle string         `json:"handle" yaml:"handle"`
-	Locks  []acquiredLock `json:"locks" yaml:"locks"`
-	TTL    string         `json:"ttl" yaml:"ttl"`
+	Handle string         `json:"handle"`
+	Locks  []acquiredLock `json:"locks"`
+	TTL    string         `json:"ttl"`
 }
 
 type acquiredLock struct {
-	Path  string       `json:"path" yaml:"path"`
-	Mode  string       `json:"mode" yaml:"mode"`
-	Token client.Token `json:"token" yaml:"token"`
-	Floor client.Token `json:"floor" yaml:"floor"`
+	Path  string       `json:"path"`
+	Mode  string       `json:"mode"`
+	Token client.Token `json:"token"`
+	Floor client.Token `json:"floor"`
 	// Numbers has the numbers of the permits, as LOCKSTEP_PERMIT does.
-	Numbers string `json:"numbers,omitempty" yaml:"numbers,omitempty"`
+	Numbers string `json:"numbers,omitempty"`
 }
 
 func (a *app) acquireCommand() *cobra.Command {
@@ -126,14 +127,8 @@ such as "(exit 75)", so that eval fails, too.`,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.BoolVar(&f.shared, "shared", false, "share the lock with other shared holders")
-	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
-	flags.DurationVar(&f.wait, "wait", 0, "give up after waiting this long (default: wait forever)")
-	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
+	f.define(flags)
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "the service frees the lock after this long, unless it is renewed")
-	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
-	flags.Uint32Var(&f.priority, "priority", 0, "0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
-	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
 	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
 	flags.BoolVar(&env, "env", false, "print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
@@ -164,7 +159,7 @@ such as "(exit 75)", so that eval fails, too.`,
 		if err != nil { // nobody may have read the handle
 			return errors.Join(err, a.releaseHandle(context.WithoutCancel(cmd.Context()), h))
 		}
-		say(a.stderr, "holding %s for %s, unless renewed", strings.Join(paths(got.Locks), ", "), got.TTL)
+		say(a.stderr, "holding %s for %s, unless renewed", strings.Join(h.Paths, ", "), got.TTL)
 		return nil
 	}
 	return cmd
@@ -216,10 +211,7 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 	case env:
 		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quote.Arg(got.Handle))
 		for i, l := range got.Locks {
-			behind := ""
-			if i > 0 {
-				behind = fmt.Sprintf("_%d", i+1)
-			}
+			behind := socket.Behind(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n", behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
 			if l.Numbers != "" {
 				fmt.Fprintf(&text, "LOCKSTEP_PERMIT%s=%s\n", behind, quote.Arg(l.Numbers))
@@ -232,13 +224,6 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 	}
 	_, err := io.WriteString(a.stdout, text.String())
 	return err
-}
-
-func paths(locks []acquiredLock) (all []string) {
-	for _, l := range locks {
-		all = append(all, l.Path)
-	}
-	return all
 }
 
 func (a *app) renewCommand() *cobra.Command {

@@ -63,7 +63,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 	flags.StringSliceVar(&q.Actions, "action", nil, "only these actions, separated by commas")
 	flags.BoolVar(&q.Exact, "exact", false, "only the lock at the path itself, not those below it")
 	flags.IntVar(&q.Limit, "limit", 100, "how many records to show at most, the latest first")
-	_ = cmd.RegisterFlagCompletionFunc("action", cobra.FixedCompletions(actions, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("action", oneOf(actions...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, action := range q.Actions {
 			if !slices.Contains(actions, action) {

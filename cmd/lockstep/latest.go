@@ -16,12 +16,7 @@ const lookForNewer = 2 * time.Second
 
 // yield gives up when there is a newer request.
 func (w *patience) yield(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(lookForNewer):
-		case <-ctx.Done():
-			return
-		}
+	for sleep(ctx, lookForNewer) {
 		if _, err := w.rivals(ctx); err != nil {
 			w.giveUp(err)
 			return

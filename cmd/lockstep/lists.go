@@ -55,12 +55,7 @@ func collect[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 }
 
 // prefixOf returns the requested prefix without a slash at its end, or "/" for all paths.
-func prefixOf(args []string) string {
-	if len(args) == 0 {
-		return "/"
-	}
-	return cmp.Or(strings.TrimSuffix(args[0], "/"), "/")
-}
+func prefixOf(args []string) string { return cmp.Or(strings.TrimSuffix(optional(args, 0), "/"), "/") }
 
 const staleHelp = `
 
@@ -81,20 +76,18 @@ a value. HELD is how long the lock has been held, ENDS is when its hold or lock 
 		ValidArgsFunction: a.completePath(),
 	}
 	flags := a.readable(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var l render.Locks
-			var err error
-			l.Locks, err = collect(c.ListLocks(ctx, prefixOf(args), flags.options()...), &l.Read)
-			if err == nil && len(l.Locks) > 0 {
-				l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect()
-			}
-			if err != nil {
-				return err
-			}
-			return render.WriteLocks(a.stdout, *flags.format, l, prefixOf(args))
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+		var l render.Locks
+		var err error
+		l.Locks, err = collect(c.ListLocks(ctx, prefixOf(args), flags.options()...), &l.Read)
+		if err == nil && len(l.Locks) > 0 {
+			l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect()
+		}
+		if err != nil {
+			return err
+		}
+		return render.WriteLocks(a.stdout, *flags.format, l, prefixOf(args))
+	})
 	return cmd
 }
 
@@ -120,7 +113,7 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 	flags := a.readable(cmd)
 	orders := []string{"session", "requests"}
 	cmd.Flags().StringVar(&order, "sort", orders[0], "order of the sessions: "+strings.Join(orders, ", "))
-	_ = cmd.RegisterFlagCompletionFunc("sort", cobra.FixedCompletions(orders, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("sort", oneOf(orders...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !slices.Contains(orders, order) {
 			return usage("lockstep sessions: --sort: no such order: %s%s; choose one of: %s", shown(order), suggest.Ask(order, orders), strings.Join(orders, ", "))
@@ -134,16 +127,12 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 			if err != nil {
 				return err
 			}
-			var of map[client.SessionID]bool
-			if prefix := prefixOf(args); prefix != "/" {
-				if of, err = involved(ctx, c, prefix, flags); err != nil {
+			if l.Sessions = all; prefixOf(args) != "/" {
+				of, err := involved(ctx, c, prefixOf(args), flags)
+				if err != nil {
 					return err
 				}
-			}
-			for _, s := range all {
-				if of == nil || of[s.Session] {
-					l.Sessions = append(l.Sessions, s)
-				}
+				l.Sessions = slices.DeleteFunc(all, func(s client.SessionInfo) bool { return !of[s.Session] })
 			}
 			if order == "requests" {
 				slices.SortStableFunc(l.Sessions, func(a, b client.SessionInfo) int { return cmp.Compare(b.Requests, a.Requests) })
@@ -187,24 +176,22 @@ served. AHEAD is how many requests are served before this one.` + staleHelp,
 		ValidArgsFunction: a.completePath(),
 	}
 	flags := a.readable(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var l render.Waiters
-			var err error
-			if l.Waiters, err = collect(c.ListWaiters(ctx, prefixOf(args), flags.options()...), &l.Read); err != nil {
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+		var l render.Waiters
+		var err error
+		if l.Waiters, err = collect(c.ListWaiters(ctx, prefixOf(args), flags.options()...), &l.Read); err != nil {
+			return err
+		}
+		if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
+			return err
+		}
+		if len(l.Waiters) > 0 {
+			if l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect(); err != nil {
 				return err
 			}
-			if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
-				return err
-			}
-			if len(l.Waiters) > 0 {
-				if l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect(); err != nil {
-					return err
-				}
-			}
-			return render.WriteWaiters(a.stdout, *flags.format, l, prefixOf(args))
-		})
-	}
+		}
+		return render.WriteWaiters(a.stdout, *flags.format, l, prefixOf(args))
+	})
 	return cmd
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/user"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/holding"
@@ -149,36 +149,39 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	}
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
-	flags.BoolVar(&f.shared, "shared", false, "share the lock with other shared holders")
-	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
-	flags.DurationVar(&f.wait, "wait", 0, "give up after waiting this long (default: wait forever)")
-	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
+	f.define(flags)
 	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: for cron jobs (on a terminal and in a CI system, it says what it waits for)")
 	flags.IntVar(&f.conflictCode, "conflict-exit-code", exitNotAcquired, "exit code if others hold the lock, now with --try or until --wait ends")
-	flags.BoolVar(&f.latest, "latest", false, "stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
 	flags.DurationVar(&f.hold, "hold", 0, "hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
 	flags.DurationVar(&f.minHold, "min-hold", 0, "hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the service frees the lock after this long without a heartbeat")
-	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
-	flags.Uint32Var(&f.priority, "priority", 0, "0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
 	flags.DurationVar(&f.delay, "delay", 0, "lock delay: if the lock is lost, keep it closed this long so that CMD's last writes can settle")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the lock is revoked")
 	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the path locked until \"lockstep release\" clears it")
 	return cmd
 }
 
+// define defines the flags that lock and acquire have in common.
+func (f *lockFlags) define(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.shared, "shared", false, "share the lock with other shared holders")
+	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
+	flags.DurationVar(&f.wait, "wait", 0, "give up after waiting this long (default: wait forever)")
+	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
+	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
+	flags.Uint32Var(&f.priority, "priority", 0,
+		"0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
+	flags.BoolVar(&f.latest, "latest", false,
+		"stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
+}
+
 func (f lockFlags) check() error {
-	if f.mode != "" {
-		if _, err := client.ParseMode(f.mode); err != nil {
-			return usage("lockstep lock: --mode %s: no such mode: want IS, IX, S, SIX or X", f.mode)
-		}
+	if _, err := client.ParseMode(f.mode); err != nil && f.mode != "" {
+		return usage("lockstep lock: --mode %s: no such mode: want IS, IX, S, SIX or X", f.mode)
 	}
-	if f.permits != "" {
-		if _, _, err := permits(f.permits); err != nil {
-			return err
-		}
+	if _, _, err := permits(f.permits); err != nil && f.permits != "" {
+		return err
 	}
 	switch {
 	case f.permits != "" && (f.shared || f.mode != ""):
@@ -250,7 +253,8 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 		return err
 	}
 	a.remind(time.Now())
-	j := &job{app: a, flags: f, client: c, session: session, revoked: make(chan struct{}), over: make(chan struct{})}
+	j := &job{app: a, flags: f, client: c, session: session, over: make(chan struct{})}
+	j.revoked, j.revoke = context.WithCancel(context.Background())
 	defer j.settle(ctx)
 	if err := j.take(ctx, locks); err != nil {
 		return a.conflicted(err, f)
@@ -349,11 +353,7 @@ func label(command string) string {
 	if u, err := user.Current(); err == nil {
 		who = u.Username
 	}
-	host, err := os.Hostname()
-	if err != nil {
-		host = "unknown"
-	}
-	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s[%d] %s", who, host, os.Getpid(), filepath.Base(command)), "?")
+	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s %s", who, process(), filepath.Base(command)), "?")
 	if runes := []rune(l); len(runes) > maxLabel {
 		l = string(runes[:maxLabel])
 	}

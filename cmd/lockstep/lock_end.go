@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"time"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
@@ -68,10 +69,7 @@ func (a *app) clear(ctx context.Context, c *client.Client, all *client.Grants) e
 // end ends the session, which releases its locks. Failing to do so is not an error of the command:
 // the service frees the locks when the session expires.
 func (a *app) end(session *client.Session) {
-	ctx, cancel := context.WithTimeout(context.Background(), endPatience)
-	defer cancel()
-	err := session.End(ctx)
-	if err != nil && !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {
+	if err := endWithin(session, endPatience); err != nil {
 		if errors.Is(err, client.ErrOutcomeUnknown) {
 			err = errSilent
 		}
@@ -80,16 +78,23 @@ func (a *app) end(session *client.Session) {
 	}
 }
 
+// endWithin ends a session, and returns an error if the session may still exist.
+func endWithin(session *client.Session, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := session.End(ctx); !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {
+		return err
+	}
+	return nil
+}
+
 // withdraw ends a session that holds nothing, because its request for locks has failed with refusal.
 func (a *app) withdraw(session *client.Session, refusal error) {
 	patience := endPatience
 	if errors.Is(refusal, errSilent) {
 		patience = silentPatience
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	err := session.End(ctx)
-	if err != nil && !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {
+	if endWithin(session, patience) != nil {
 		say(a.stderr, "the service did not confirm that the request is withdrawn: it may still be granted, and then the lock is free again after at most %v", session.TTL())
 	}
 }

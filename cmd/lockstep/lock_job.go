@@ -6,7 +6,6 @@ import (
 	"maps"
 	"os"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,9 +26,10 @@ type job struct {
 	all     *client.Grants
 	held    []*client.Grant
 	numbers map[string]string
-	// revoked is closed when the first lock is revoked, and over when all processes of the command are dead.
-	revoked, over chan struct{}
-	revoke        sync.Once
+	// revoked ends when the first lock is revoked. over is closed when all processes of the command are dead.
+	revoked context.Context
+	revoke  context.CancelFunc
+	over    chan struct{}
 	// ended is set when the command has ended.
 	ended atomic.Bool
 
@@ -63,19 +63,10 @@ func (j *job) yield(ctx context.Context, g *client.Grant) {
 	if !j.ended.Load() { // otherwise it takes nothing from the command, and cron would mail it
 		j.sayRevoker(g)
 	}
-	j.revoke.Do(func() { close(j.revoked) })
+	j.revoke()
 	select {
 	case <-j.over:
 	case <-ctx.Done():
-	}
-}
-
-func (j *job) wasRevoked() bool {
-	select {
-	case <-j.revoked:
-		return true
-	default:
-		return false
 	}
 }
 
@@ -99,7 +90,7 @@ func (j *job) run(ctx context.Context, command holding.Command, asked []client.L
 	}
 	began, started := time.Now(), false
 	outcome, err := holding.Run(command, j.all, holding.Config{
-		Window: window, Ending: func() string { return ending(j.session, j.all) }, Revoked: j.revoked, Yield: j.flags.yield,
+		Window: window, Ending: func() string { return ending(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
 		Say:     func(format string, args ...any) { say(j.stderr, format, args...) },
 		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
 	})
@@ -113,7 +104,7 @@ func (j *job) run(ctx context.Context, command holding.Command, asked []client.L
 	}
 	var interrupted error
 	if left := j.flags.minHold - time.Since(began); left > 0 {
-		interrupted = j.holdOn(ctx, j.all, left, j.revoked)
+		interrupted = j.holdOn(ctx, j.all, left, j.revoked.Done())
 	}
 	switch {
 	case outcome.Signal != 0:
@@ -127,7 +118,7 @@ func (j *job) run(ctx context.Context, command holding.Command, asked []client.L
 
 // lost ends a job whose locks were lost. neverRan is why the command has not started, or nil.
 func (j *job) lost(neverRan error) error {
-	if !j.wasRevoked() { // otherwise yield has said it, and the next holder is waiting
+	if j.revoked.Err() == nil { // otherwise yield has said it, and the next holder is waiting
 		j.delays = j.flags.delay > 0
 		for _, g := range j.held {
 			j.sayRevoker(g)

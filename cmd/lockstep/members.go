@@ -62,15 +62,13 @@ refuses the change.`,
 // listMembers makes cmd list the members.
 func (a *app) listMembers(cmd *cobra.Command) {
 	format := render.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			members, err := c.Admin().ListMembers(ctx)
-			if err != nil {
-				return err
-			}
-			return render.WriteMembers(a.stdout, *format, render.Members{Members: members})
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, _ []string) error {
+		members, err := c.Admin().ListMembers(ctx)
+		if err != nil {
+			return err
+		}
+		return render.WriteMembers(a.stdout, *format, render.Members{Members: members})
+	})
 }
 
 func memberOf(members []client.MemberInfo, node string) (m client.MemberInfo, found bool) {

@@ -66,7 +66,7 @@ func (a *app) promoteMemberCommand() *cobra.Command {
 demote" takes the vote back.` + waitHelp,
 		Example:           `  lockstep members promote n4`,
 		Args:              exactly("NODE"),
-		ValidArgsFunction: a.completeMember,
+		ValidArgsFunction: a.completeMember(),
 	}
 	noWait := waiting(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -101,25 +101,23 @@ if the remaining voters that answer would not form a quorum.`,
 // changeCommand completes a command that changes a member and then prints done, with the names of the
 // node and of the cluster.
 func (a *app) changeCommand(cmd *cobra.Command, change func(*client.Admin, context.Context, string) ([]client.MemberInfo, error), done string) *cobra.Command {
-	cmd.Args, cmd.ValidArgsFunction = exactly("NODE"), a.completeMember
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			members, err := c.Admin().ListMembers(ctx)
-			if err != nil {
-				return changeError(err)
-			}
-			if _, found := memberOf(members, args[0]); !found { // it may have been misspelt
-				return &client.Error{Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`"}
-			}
-			if members, err = change(c.Admin(), ctx, args[0]); err != nil {
-				return changeError(err)
-			}
-			if err = render.Say(a.stdout, done, args[0], c.Cluster()); err != nil {
-				return err
-			}
-			return a.hint(members)
-		})
-	}
+	cmd.Args, cmd.ValidArgsFunction = exactly("NODE"), a.completeMember()
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+		members, err := c.Admin().ListMembers(ctx)
+		if err != nil {
+			return changeError(err)
+		}
+		if _, found := memberOf(members, args[0]); !found { // it may have been misspelt
+			return &client.Error{Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`"}
+		}
+		if members, err = change(c.Admin(), ctx, args[0]); err != nil {
+			return changeError(err)
+		}
+		if err = render.Say(a.stdout, done, args[0], c.Cluster()); err != nil {
+			return err
+		}
+		return a.hint(members)
+	})
 	return cmd
 }
 
@@ -138,13 +136,8 @@ NODE. So the cluster always tolerates as many losses as before. If NEW is a repl
 out ADDRESS.` + waitHelp,
 		Example: `  lockstep members replace n3                       # it returns with a new disk
   lockstep members replace n3 n6 10.0.0.6:7411      # n6 takes its place`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) >= 2 {
-				return exactly([]string{"NODE", "NEW", "ADDRESS"}[:min(len(args), 3)]...)(cmd, args)
-			}
-			return exactly("NODE")(cmd, args)
-		},
-		ValidArgsFunction: a.completeMember,
+		Args:              atLeast(1, "NODE", "NEW", "ADDRESS"),
+		ValidArgsFunction: a.completeMember(),
 	}
 	noWait := waiting(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -154,9 +147,8 @@ out ADDRESS.` + waitHelp,
 				return members, args[0] + " may return with a new disk. If it is not running, start it on an empty data directory with its old configuration.", err
 			})
 		}
-		old, node, address := args[0], args[1], ""
+		old, node, address := args[0], args[1], optional(args, 2)
 		if len(args) == 3 {
-			address = args[2]
 			if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
 				return usage("lockstep members replace: %w", err)
 			}
@@ -192,7 +184,7 @@ change if too few other voters answer at their addresses, for example because th
 wrong. If these nodes are down on purpose, add --force.`,
 		Example:           `  lockstep members set-address n3 10.0.0.9:7411`,
 		Args:              exactly("NODE", "ADDRESS"),
-		ValidArgsFunction: a.completeMember,
+		ValidArgsFunction: a.completeMember(),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node, address := args[0], args[1]
 			if err := settings.CheckAddress(address); err != nil {
@@ -206,10 +198,9 @@ wrong. If these nodes are down on purpose, add --force.`,
 				if _, err := set(ctx, node, address); err != nil {
 					return changeError(err)
 				}
-				err := render.Say(a.stdout, `Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
+				return render.Say(a.stdout, `Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
 Correct the endpoints in the configuration of clients, too. Clients that are running find it by themselves.
 `, c.Cluster(), node, address)
-				return err
 			})
 		},
 	}
@@ -225,27 +216,19 @@ func (a *app) transferCommand() *cobra.Command {
 returns when the new leader serves. Locks, waiting requests and sessions are not affected.`,
 		Example: `  lockstep members transfer       # before maintenance of the leader
   lockstep members transfer n2`,
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return nil
+		Args:              atLeast(0, "NODE"),
+		ValidArgsFunction: a.completeMember(),
+		RunE: a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+			members, err := c.Admin().TransferLeadership(ctx, optional(args, 0))
+			if err != nil {
+				return changeError(err)
 			}
-			return exactly("NODE")(cmd, args)
-		},
-		ValidArgsFunction: a.completeMember,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			to := append(args, "")[0]
-			return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				members, err := c.Admin().TransferLeadership(ctx, to)
-				if err != nil {
-					return changeError(err)
+			for _, m := range members {
+				if m.Leader {
+					err = render.Say(a.stdout, "%s leads cluster %s.\n", m.Node, c.Cluster())
 				}
-				for _, m := range members {
-					if m.Leader {
-						err = render.Say(a.stdout, "%s leads cluster %s.\n", m.Node, c.Cluster())
-					}
-				}
-				return err
-			})
-		},
+			}
+			return err
+		}),
 	}
 }

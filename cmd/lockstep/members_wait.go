@@ -100,10 +100,8 @@ func (a *app) await(ctx context.Context, c *client.Client, node string, g goal, 
 		if met {
 			return a.hint(members)
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, lookAgain) {
 			return context.Cause(ctx)
-		case <-time.After(lookAgain):
 		}
 		var err error
 		if members, err = c.Admin().ListMembers(ctx); err != nil {
@@ -134,7 +132,6 @@ func (a *app) hint(members []client.MemberInfo) error {
 	if voters == 0 || voters%2 == 1 {
 		return nil
 	}
-	err := render.Say(a.stdout, "The cluster has %d voters, and can lose %s of them, as if it had %d. With %d voters, it could lose %d.\n",
+	return render.Say(a.stdout, "The cluster has %d voters, and can lose %s of them, as if it had %d. With %d voters, it could lose %d.\n",
 		voters, cmp.Or(strings.TrimPrefix(strconv.Itoa(voters/2-1), "0"), "none"), voters-1, voters+1, voters/2)
-	return err
 }

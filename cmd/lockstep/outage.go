@@ -14,12 +14,7 @@ const lookForOutage = 2 * time.Second
 // the same while nothing happens and while nothing can happen.
 func (a *app) sayOutages(ctx context.Context, serves func(context.Context) bool) {
 	missed := 0
-	for {
-		select {
-		case <-time.After(lookForOutage):
-		case <-ctx.Done():
-			return
-		}
+	for sleep(ctx, lookForOutage) {
 		asking, cancel := context.WithTimeout(ctx, lookForOutage)
 		well := serves(asking)
 		cancel()

@@ -70,9 +70,7 @@ func takeNumbers(ctx context.Context, c *client.Client, session *client.Session,
 		if !isTaken(err) {
 			return numbers, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			return nil, errNumbers
 		}
 	}

@@ -146,24 +146,22 @@ of the first owner was refused, so that the others could continue.` + staleHelp,
 	}
 	read := a.readable(cmd)
 	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz's DOT language")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var l render.Deadlocks
-			var err error
-			l.Deadlocks, err = collect(c.ListDeadlocks(ctx, read.options()...), &l.Read)
-			if err == nil && len(l.Deadlocks) == 0 {
-				err = mayRead(ctx, c, read)
-			}
-			if err != nil {
-				return err
-			}
-			l.Clients = whoWaited(ctx, c, l, read.options())
-			if dot {
-				return render.DeadlocksDOT(a.stdout, l)
-			}
-			return render.WriteDeadlocks(a.stdout, *read.format, l)
-		})
-	}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, _ []string) error {
+		var l render.Deadlocks
+		var err error
+		l.Deadlocks, err = collect(c.ListDeadlocks(ctx, read.options()...), &l.Read)
+		if err == nil && len(l.Deadlocks) == 0 {
+			err = mayRead(ctx, c, read)
+		}
+		if err != nil {
+			return err
+		}
+		l.Clients = whoWaited(ctx, c, l, read.options())
+		if dot {
+			return render.DeadlocksDOT(a.stdout, l)
+		}
+		return render.WriteDeadlocks(a.stdout, *read.format, l)
+	})
 	return cmd
 }
 

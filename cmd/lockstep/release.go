@@ -95,7 +95,7 @@ PATH are held.`,
 			if err := render.WriteReleased(a.stdout, *format, released, args[0]); err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(released, func(r render.Released) bool { return !r.Ended }) {
+			if !slices.ContainsFunc(released, stands) {
 				return nil
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(signalError)) {
@@ -125,7 +125,7 @@ func (a *app) heldAround(ctx context.Context, c *client.Client, path string, for
 
 // release revokes the grants and waits until they have ended.
 func (a *app) release(ctx context.Context, c *client.Client, path string, f releaseFlags) ([]render.Released, error) {
-	holders, read, err := holdersOf(ctx, c, path)
+	lock, read, err := lockAt(ctx, c, path)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 	defer a.end(session)
 	why := client.RevokeReason(f.reason)
 	var released []render.Released
-	for _, h := range holders {
+	for _, h := range lock.Holders {
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
@@ -183,48 +183,22 @@ func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string,
 	return asked.Ended, err
 }
 
-// awaitEnds polls until all grants have ended or ctx is done, and records which have ended.
+func stands(r render.Released) bool { return !r.Ended }
+
+// awaitEnds polls until all grants have ended or ctx is done, and records which have ended. A grant counts as held until it
+// is known to have ended.
 func awaitEnds(ctx context.Context, c *client.Client, path string, released []render.Released) error {
-	for {
-		waits := false
-		for i := range released {
-			waits = waits || !released[i].Ended
-		}
-		if !waits {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil // a grant counts as held until it is known to have ended
-		case <-time.After(lookAgain):
-		}
-		holders, _, err := holdersOf(ctx, c, path)
+	for slices.ContainsFunc(released, stands) && sleep(ctx, lookAgain) {
+		lock, _, err := lockAt(ctx, c, path)
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // as above
+			break
 		}
 		if err != nil {
 			return err
 		}
-		stands := map[client.Token]bool{}
-		for _, h := range holders {
-			stands[h.Token] = true
-		}
-		for i := range released {
-			released[i].Ended = released[i].Ended || !stands[released[i].Grant.Token]
+		for i, r := range released {
+			released[i].Ended = r.Ended || !slices.ContainsFunc(lock.Holders, func(h client.GrantInfo) bool { return h.Token == r.Grant.Token })
 		}
 	}
-}
-
-func holdersOf(ctx context.Context, c *client.Client, path string) ([]client.GrantInfo, client.ReadInfo, error) {
-	list := c.ListLocks(ctx, path, client.ReadPageSize(1))
-	for l, err := range list.All() {
-		if err != nil {
-			return nil, client.ReadInfo{}, err
-		}
-		if l.Path == path {
-			return l.Holders, list.Read(), nil
-		}
-		break // the lock itself comes first
-	}
-	return nil, client.ReadInfo{}, nil
+	return nil
 }

@@ -137,11 +137,9 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       version.String(),
 	}
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetVersionTemplate(version.Line("lockstep") + "\n")
 	root.SetFlagErrorFunc(suggest.FlagError)
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&a.endpoints, "endpoints", nil, "comma-separated addresses of one or more nodes")
@@ -160,7 +158,8 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 		a.deadlocksCommand(), a.historyCommand(), a.watchCommand(), a.topCommand())
 	addGroup(root, "Operate the cluster:", a.statusCommand(), a.membersCommand(), a.policyCommand(), a.aclCommand(),
 		a.backupCommand(), a.benchCommand())
-	root.AddCommand(a.configCommand(), a.versionCommand(), manual.Command("lockstep", version.String()))
+	root.AddCommand(a.configCommand(), manual.Command("lockstep", version.String()))
+	version.AddTo(root, `Prints the version of this program. "lockstep status" shows the versions of the nodes.`, exactly())
 	span.Everywhere(root)
 	return root
 }
@@ -175,30 +174,55 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 }
 
 // exactly requires exactly the named arguments.
-func exactly(names ...string) cobra.PositionalArgs {
+func exactly(names ...string) cobra.PositionalArgs { return atLeast(len(names), names...) }
+
+// atLeast requires the first n of the named arguments, and allows the others.
+func atLeast(n int, names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		if len(args) < len(names) {
+		if len(args) < n {
 			return usage("%s: %s is missing: %s", cmd.CommandPath(), names[len(args)], cmd.UseLine())
 		}
 		if len(args) > len(names) {
 			return usage("%s: unexpected argument %q: %s", cmd.CommandPath(), args[len(names)], cmd.UseLine())
 		}
-		if i := slices.Index(names, "PATH"); i >= 0 {
+		if i := slices.Index(names[:len(args)], "PATH"); i >= 0 {
 			return checkPath(cmd.CommandPath(), args[i])
 		}
 		return nil
 	}
 }
 
+// optional returns an argument, or "" if it is left out.
+func optional(args []string, i int) string {
+	if i >= len(args) {
+		return ""
+	}
+	return args[i]
+}
+
 // atMostPrefix accepts one path prefix, or no argument for all paths. A prefix may end in a slash.
 func atMostPrefix(cmd *cobra.Command, args []string) error {
-	if len(args) > 1 {
-		return usage("%s: unexpected argument %q: %s", cmd.CommandPath(), args[1], cmd.UseLine())
-	}
 	if len(args) == 1 && args[0] != "/" && checkPath("", strings.TrimSuffix(args[0], "/")) != nil {
 		return checkPath(cmd.CommandPath(), args[0])
 	}
-	return nil
+	return atLeast(0, "PREFIX")(cmd, args)
+}
+
+// connected returns the function of a command that only talks to the cluster, as with does.
+func (a *app) connected(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
+	}
+}
+
+// sleep returns false if ctx ends before the time has passed.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // open connects to the cluster.
@@ -209,18 +233,9 @@ func (a *app) openWith(ctx context.Context, connections int) (*client.Client, er
 	if a.timeout <= 0 {
 		return nil, usage("lockstep: --timeout %v is not positive: want a time such as 10s", a.timeout)
 	}
-	options := []client.Option{client.WithAgent(cmp.Or(a.label, version.Agent("lockstep"))), client.WithRequestTimeout(a.timeout), client.WithConnections(connections)}
-	if a.data != "" {
-		options = append(options, client.WithDataDir(a.data))
-	}
-	if a.ca != "" || a.cert != "" || a.key != "" {
-		options = append(options, client.WithTLSFiles(a.ca, a.cert, a.key))
-	}
-	if a.config != "" {
-		options = append(options, client.WithConfigFile(a.config))
-	}
-	if a.cluster != "" {
-		options = append(options, client.WithCluster(a.cluster))
+	options := []client.Option{
+		client.WithAgent(cmp.Or(a.label, version.Agent("lockstep"))), client.WithRequestTimeout(a.timeout), client.WithConnections(connections),
+		client.WithDataDir(a.data), client.WithTLSFiles(a.ca, a.cert, a.key), client.WithConfigFile(a.config), client.WithCluster(a.cluster),
 	}
 	if a.anyNode && len(a.endpoints) > 0 {
 		options = append(options, client.WithPreferredEndpoints())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -13,9 +14,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/version"
 	"lockstep/internal/launch"
-	"lockstep/internal/locate"
 )
 
 // statusPatience bounds how long status waits for the list of members, and top for the answer of one node.
@@ -57,22 +56,19 @@ too far apart for their timeouts.`,
 			a.timeout = max(a.timeout, *wait+statusPatience+patience) // the last look takes time, too
 		}
 		err := a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var cluster render.Cluster
-			var missing []string
-			if *wait > 0 {
-				var err error
-				if cluster, missing, err = settled(ctx, c, *wait, patience); err != nil {
-					return err
-				}
-			} else {
-				cluster = render.NewCluster(askWithin(ctx, c, patience))
+			cluster, missing, err := settled(ctx, c, *wait, patience)
+			if err != nil {
+				return err
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(signalError)) {
 				return cause // the nodes had no time to answer
 			}
 			explainMoves(ctx, c, cluster)
 			a.explainSilence(cluster.Nodes)
-			cluster.Warnings = slices.Concat(cluster.Troubles(), cluster.Expiries(time.Now()), a.expiry(time.Now()))
+			cluster.Warnings = append(cluster.Troubles(), cluster.Expiries(time.Now())...)
+			if own, _ := inspect(a.located(), time.Now()); own.Warning != "" {
+				cluster.Warnings = append(cluster.Warnings, own.Warning)
+			}
 			if err := render.WriteStatus(a.stdout, *format, cluster); err != nil {
 				return err
 			}
@@ -80,7 +76,7 @@ too far apart for their timeouts.`,
 				return codeError(exitUnavailable)
 			}
 			if len(missing) > 0 {
-				return late(missing, *wait)
+				return fmt.Errorf("%w after %v: %s", errBehind, *wait, strings.Join(missing, ", "))
 			}
 			return nil
 		})
@@ -108,8 +104,8 @@ func explainMoves(ctx context.Context, c *client.Client, cluster render.Cluster)
 
 // explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has given them up.
 func (a *app) explainSilence(nodes []render.Node) {
-	found, err := locate.Find(a.request())
-	if err != nil || found.DataDir == "" {
+	found := a.located()
+	if found.DataDir == "" {
 		return
 	}
 	for i := range nodes {
@@ -190,17 +186,4 @@ func answered(m client.Member, status *client.Status) render.Node {
 	}
 	n.Status = status
 	return n
-}
-
-func (a *app) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this program",
-		Long:  "Prints the version of this program. \"lockstep status\" shows the versions of the nodes.",
-		Args:  exactly(),
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(a.stdout, version.Line("lockstep"))
-			return err
-		},
-	}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
 	"lockstep/client"
@@ -16,10 +14,10 @@ var errBehind = errors.New("not all members take part and are up to date")
 
 // settled waits until every member takes part and has everything that the cluster had at first, but for no
 // longer than the given time. It returns the last status, and the members that are missing. The error says why the nodes refuse
-// this client. Each node has patience to answer.
+// this client. Each node has patience to answer. Without any time, it only asks all nodes.
 func settled(ctx context.Context, c *client.Client, within, patience time.Duration) (cluster render.Cluster, missing []string, err error) {
 	var goal client.Position
-	for deadline := time.Now().Add(within); ; {
+	for deadline := time.Now().Add(within); within > 0; {
 		members, err := listed(ctx, c)
 		if errors.Is(err, client.ErrNotPermitted) {
 			return cluster, nil, err
@@ -35,14 +33,13 @@ func settled(ctx context.Context, c *client.Client, within, patience time.Durati
 			}
 		}
 		if time.Now().After(deadline) {
-			return render.NewCluster(askWithin(ctx, c, patience)), missing, nil
+			break
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep(ctx, lookAgain) {
 			return cluster, missing, nil
-		case <-time.After(lookAgain):
 		}
 	}
+	return render.NewCluster(askWithin(ctx, c, patience)), missing, nil
 }
 
 // listed returns the members that the leader lists, or an error if no leader answers.
@@ -80,9 +77,4 @@ func behind(cluster render.Cluster, goal client.Position) (names []string) {
 		}
 	}
 	return names
-}
-
-// late describes the members for which status waited for too long.
-func late(missing []string, waited time.Duration) error {
-	return fmt.Errorf("%w after %v: %s", errBehind, waited, strings.Join(missing, ", "))
 }

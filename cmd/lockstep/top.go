@@ -45,7 +45,7 @@ It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a l
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit")
 	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "time between two refreshes")
 	cmd.Flags().Var(&order, "sort", "order: "+strings.Join(render.TopOrders(), ", "))
-	_ = cmd.RegisterFlagCompletionFunc("sort", cobra.FixedCompletions(render.TopOrders(), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("sort", oneOf(render.TopOrders()...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if every < minEvery {
 			return usage("lockstep top: --interval %v is shorter than %v", every, minEvery)
@@ -74,9 +74,7 @@ func (a *app) printTop(ctx context.Context, s *top.Sampler, every time.Duration,
 	if _, err := take(); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(every):
-	case <-ctx.Done():
+	if !sleep(ctx, every) {
 		return context.Cause(ctx)
 	}
 	t, err := take()

@@ -37,36 +37,25 @@ it has no value. -o json also prints the version, for "lockstep set --if-version
 		ValidArgsFunction: a.completePath(),
 	}
 	flags := a.readable(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			answer := lockValue{Path: args[0]}
-			list := c.ListLocks(ctx, args[0], append(flags.options(), client.ReadPageSize(1))...)
-			for l, err := range list.All() {
-				if err != nil {
-					return err
-				}
-				if l.Path == args[0] {
-					answer.Value = l.Value
-				}
-				break // the lock itself comes first
-			}
-			read := list.Read()
-			answer.Read = &read
-			var err error
-			switch {
-			case *flags.format != render.Table:
-				err = render.Document(a.stdout, *flags.format, answer)
-			case answer.Value != nil:
-				err = printData(a.stdout, answer.Value.Data)
-			default:
-				say(a.stderr, "%s has no value; to set one: lockstep set %s VALUE", args[0], quote.Arg(args[0]))
-			}
-			if err == nil && answer.Value == nil {
-				return codeError(exitFailure)
-			}
+	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+		lock, read, err := lockAt(ctx, c, args[0], flags.options()...)
+		if err != nil {
 			return err
-		})
-	}
+		}
+		answer := lockValue{Path: args[0], Value: lock.Value, Read: &read}
+		switch {
+		case *flags.format != render.Table:
+			err = render.Document(a.stdout, *flags.format, answer)
+		case answer.Value != nil:
+			err = printData(a.stdout, answer.Value.Data)
+		default:
+			say(a.stderr, "%s has no value; to set one: lockstep set %s VALUE", args[0], quote.Arg(args[0]))
+		}
+		if err == nil && answer.Value == nil {
+			return codeError(exitFailure)
+		}
+		return err
+	})
 	return cmd
 }
 

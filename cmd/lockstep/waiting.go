@@ -151,9 +151,7 @@ func (w *patience) ask(ctx context.Context) {
 			w.giveUp(w.silence())
 			return
 		}
-		select {
-		case <-time.After(max(pause, 50*time.Millisecond)):
-		case <-ctx.Done():
+		if !sleep(ctx, max(pause, 50*time.Millisecond)) {
 			return
 		}
 	}
@@ -161,12 +159,7 @@ func (w *patience) ask(ctx context.Context) {
 
 // report says what the request waits for, soon and then more rarely.
 func (w *patience) report(ctx context.Context) {
-	for pause, next := sayWaiting, sayAgain; ; pause, next = next, min(2*next, sayAtLeast) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
+	for pause, next := sayWaiting, sayAgain; sleep(ctx, pause); pause, next = next, min(2*next, sayAtLeast) {
 		why, own := w.why(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -201,13 +194,8 @@ func (a *app) attended() bool {
 func (a *app) sayWhile(pause time.Duration, message string) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		for ; ; pause = sayAtLeast {
-			select {
-			case <-time.After(pause):
-				say(a.stderr, "%s", message)
-			case <-ctx.Done():
-				return
-			}
+		for ; sleep(ctx, pause); pause = sayAtLeast {
+			say(a.stderr, "%s", message)
 		}
 	}()
 	return stop
@@ -291,9 +279,8 @@ func (a *app) tellHolder(ctx context.Context, c *client.Client, paths []string, 
 	if !errors.Is(err, client.ErrHeld) && !errors.Is(err, client.ErrTimeout) || ctx.Err() != nil {
 		return false
 	}
-	var e *client.Error
-	if errors.As(err, &e) && e.Holder != nil {
-		paths = []string{e.Holder.Path} // it may be a lock above or below
+	if holder := holderOf(err); holder != nil {
+		paths = []string{holder.Path} // it may be a lock above or below
 	}
 	for _, path := range paths {
 		x, err := c.Explain(ctx, path, 1)
@@ -342,11 +329,19 @@ func inside(c *client.Client) client.SessionOption {
 // heldAbove returns the lock because of which a request was refused, if this process runs under that lock, or "".
 // Others may give permits back, unless that is a deadlock.
 func heldAbove(c *client.Client, err error) string {
-	var e *client.Error
-	if errors.As(err, &e) && e.Holder != nil && (e.Holder.Permits == 0 || e.Reason == client.ReasonDeadlock) && slices.Contains(above(c), e.Holder.Session) {
-		return e.Holder.Path
+	h := holderOf(err)
+	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(above(c), h.Session) {
+		return h.Path
 	}
 	return ""
+}
+
+// holderOf returns the holder because of which a request was refused, or nil.
+func holderOf(err error) *client.GrantInfo {
+	if e, is := errors.AsType[*client.Error](err); is {
+		return e.Holder
+	}
+	return nil
 }
 
 // named returns the name of a session among those of several clusters.

@@ -5,4 +5,4 @@ package procgroup
 import "syscall"
 
 // Only Linux can end a child together with its parent.
-func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
+func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

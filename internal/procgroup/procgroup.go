@@ -5,126 +5,160 @@
 package procgroup
 
 import (
+	"bufio"
+	"cmp"
 	"errors"
+	"io"
 	"os"
+	"os/exec"
 	"runtime"
+	"sync"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
-// Spec is a process for Start or Fork.
-type Spec struct {
-	// Path is the executable. Args are its arguments, including the program's name.
+// Program is a program for Run to start.
+type Program struct {
 	Path string
+	// Args are the arguments, without the program's name.
 	Args []string
 	Dir  string
-	// Env must name each variable once, because programs read the first of two values.
+	// Env is added to the environment of this process. It replaces variables of the same name.
 	Env []string
-	// Files are standard input, output and error.
-	Files [3]*os.File
+	// Line is called from a single goroutine with each line of output. The line includes its
+	// newline, except perhaps the last. Line must not keep the slice.
+	Line func([]byte)
+	// Errors receives standard error; nil: its lines go to Line.
+	Errors *os.File
 }
 
-// Group is a process that leads its process group.
-type Group struct {
-	pid   int
-	exits chan Status
+// Process is a program started by Run.
+type Process struct {
+	cmd   *exec.Cmd
+	stdin io.WriteCloser
+	ended chan struct{}
+
+	// mu guards the input that has not been written yet.
+	mu      sync.Mutex
+	unsent  []byte
+	sending bool
 }
 
-// Status is a change of the group's leader: it exited, was ended by a signal, or was stopped.
-type Status struct {
-	ws syscall.WaitStatus
-}
+// longestLine is the length in bytes at which a line is split, so that a child cannot exhaust the
+// parent's memory.
+const longestLine = 64 << 20
 
-// Stopped reports whether the leader was stopped and can be continued.
-func (s Status) Stopped() bool { return s.ws.Stopped() }
-
-// Code returns the exit code, or 128 + n if signal n ended the process.
-func (s Status) Code() int {
-	if s.ws.Signaled() {
-		return 128 + int(s.ws.Signal())
+// Run starts a program as the leader of a new process group, and reads its output. On Linux, the program is killed when
+// this process ends for any reason.
+func Run(p Program) (*Process, error) {
+	out, stdout, err := os.Pipe()
+	if err != nil {
+		return nil, err
 	}
-	return s.ws.ExitStatus()
-}
-
-// Start starts a process as the leader of a new group. On Linux, the process is killed when this
-// process ends for any reason.
-func Start(spec Spec) (*Group, error) {
-	g := &Group{exits: make(chan Status, 1)}
-	started := make(chan error)
-	go func() {
-		// The kernel ties the death signal to the thread that started the child, not to the
-		// process, so this thread must live until the child has ended.
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		var err error
-		g.pid, err = Fork(spec)
-		started <- err
-		if err == nil {
-			g.wait()
-		}
-	}()
+	defer stdout.Close()
+	cmd := &exec.Cmd{
+		Path: p.Path, Args: append([]string{p.Path}, p.Args...), Dir: p.Dir, Env: append(os.Environ(), p.Env...),
+		Stdout: stdout, Stderr: cmp.Or(p.Errors, stdout), SysProcAttr: attributes(),
+	}
+	process, started := &Process{cmd: cmd, ended: make(chan struct{})}, make(chan error)
+	go process.run(out, p.Line, started)
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	return g, nil
+	return process, nil
 }
 
-// Fork starts a process as the leader of a new group, without waiting for it. On Linux, the process
-// is killed when the calling thread ends.
-func Fork(spec Spec) (pid int, err error) {
-	attr := attributes()
-	attr.Setpgid = true
-	pid, err = syscall.ForkExec(spec.Path, spec.Args, &syscall.ProcAttr{
-		Dir: spec.Dir, Env: spec.Env, Sys: attr,
-		Files: []uintptr{spec.Files[0].Fd(), spec.Files[1].Fd(), spec.Files[2].Fd()},
-	})
-	if err != nil {
-		return 0, &os.PathError{Op: "start", Path: spec.Path, Err: err}
+// run starts the process, reads its output, and waits for it to end.
+func (p *Process) run(out *os.File, line func([]byte), started chan<- error) {
+	// The kernel ties the death signal to the thread that started the child, not to the
+	// process, so this thread must live until the child has ended.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	defer close(p.ended)
+	defer out.Close()
+	var err error
+	if p.stdin, err = p.cmd.StdinPipe(); err == nil {
+		err = p.cmd.Start()
 	}
-	return pid, nil
+	if failed, is := errors.AsType[*os.PathError](err); is {
+		failed.Op = "start"
+	}
+	if started <- err; err != nil {
+		return
+	}
+	var reading sync.WaitGroup
+	reading.Go(func() { readLines(out, line) })
+	_ = p.cmd.Wait() // Code says how it has ended
+	reading.Wait()
 }
 
-// wait reports when the leader stops or ends. A later status replaces a stop that has not been
-// received.
-func (g *Group) wait() {
-	defer close(g.exits)
+func readLines(out *os.File, line func([]byte)) {
+	in := bufio.NewReaderSize(out, 256<<10)
+	var whole []byte
 	for {
-		var ws syscall.WaitStatus
-		_, err := syscall.Wait4(g.pid, &ws, unix.WUNTRACED, nil)
-		if errors.Is(err, syscall.EINTR) {
+		part, err := in.ReadSlice('\n')
+		whole = append(whole, part...)
+		full := errors.Is(err, bufio.ErrBufferFull)
+		if full && len(whole) < longestLine {
 			continue
 		}
-		if err != nil {
+		if len(whole) > 0 {
+			line(whole)
+		}
+		if err != nil && !full {
 			return
 		}
-		select {
-		case <-g.exits:
-		default:
-		}
-		g.exits <- Status{ws}
-		if !ws.Stopped() {
+		whole = whole[:0]
+	}
+}
+
+// Send writes to the program's standard input, without waiting for the program to read it.
+func (p *Process) Send(text []byte) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.unsent = append(p.unsent, text...)
+	if !p.sending {
+		p.sending = true
+		go p.send()
+	}
+}
+
+func (p *Process) send() {
+	for {
+		p.mu.Lock()
+		text := p.unsent
+		p.unsent = nil
+		p.sending = len(text) > 0
+		p.mu.Unlock()
+		if len(text) == 0 {
 			return
+		}
+		if _, err := p.stdin.Write(text); err != nil {
+			return // the program has ended
 		}
 	}
 }
 
-// Changes delivers each change of the leader's status, and is closed after the leader has ended.
-func (g *Group) Changes() <-chan Status { return g.exits }
+// Pid returns the process ID.
+func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Pid returns the process ID of the leader, which is also the ID of the group.
-func (g *Group) Pid() int { return g.pid }
+// Signal sends sig to every process of the program's group, if there still is one.
+func (p *Process) Signal(sig syscall.Signal) { _ = syscall.Kill(-p.Pid(), sig) }
 
-// Signal sends sig to every process of the group. It returns nil if the group no longer exists.
-func (g *Group) Signal(sig syscall.Signal) error { return Signal(g.pid, sig) }
-
-// Signal sends sig to every process of a group. It returns nil if the group no longer exists.
-func Signal(group int, sig syscall.Signal) error {
-	if err := syscall.Kill(-group, sig); err != nil && !errors.Is(err, syscall.ESRCH) {
-		return &os.SyscallError{Syscall: "kill", Err: err}
-	}
-	return nil
+// Kill kills every process of the program's group and waits for the program to end.
+func (p *Process) Kill() {
+	p.Signal(syscall.SIGKILL)
+	<-p.ended
 }
 
-// Kill ends every process of the group at once, including stopped ones.
-func (g *Group) Kill() error { return g.Signal(syscall.SIGKILL) }
+// Ended returns a channel that is closed once the process has ended and Line has received all of
+// its output.
+func (p *Process) Ended() <-chan struct{} { return p.ended }
+
+// Code returns the exit code of a process that has ended, or 128 + n if signal n ended it.
+func (p *Process) Code() int {
+	status := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	if status.Signaled() {
+		return 128 + int(status.Signal())
+	}
+	return status.ExitStatus()
+}

@@ -3,9 +3,7 @@
 package procgroup
 
 import (
-	"bufio"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,23 +14,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func shell(t *testing.T, script string) (*Group, *bufio.Reader) {
+// shell starts a script, and returns the lines that it prints.
+func shell(t *testing.T, script string) (*Process, <-chan string) {
 	t.Helper()
-	path, err := exec.LookPath("sh")
+	lines := make(chan string, 1)
+	p, err := Run(Program{Path: "/bin/sh", Args: []string{"-c", script}, Line: func(line []byte) { lines <- string(line) }})
 	require.NoError(t, err)
-	in, err := os.Open(os.DevNull)
-	require.NoError(t, err)
-	out, w, err := os.Pipe()
-	require.NoError(t, err)
-	g, err := Start(Spec{Path: path, Args: []string{"sh", "-c", script}, Env: os.Environ(), Files: [3]*os.File{in, w, os.Stderr}})
-	require.NoError(t, err)
-	require.NoError(t, w.Close())
-	t.Cleanup(func() {
-		_ = g.Kill()
-		in.Close()
-		out.Close()
-	})
-	return g, bufio.NewReader(out)
+	t.Cleanup(p.Kill)
+	return p, lines
 }
 
 func TestStatus(t *testing.T) {
@@ -44,41 +33,36 @@ func TestStatus(t *testing.T) {
 		{"signal", "kill -TERM $$", 128 + 15},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			g, _ := shell(t, c.script)
-			status, ok := <-g.Changes()
-			require.True(t, ok)
-			assert.False(t, status.Stopped())
-			assert.Equal(t, c.want, status.Code())
-			_, open := <-g.Changes()
-			assert.False(t, open)
+			_, code := run(t, c.script)
+			assert.Equal(t, c.want, code)
 		})
 	}
 }
 
 func TestKillEndsTheWholeGroup(t *testing.T) {
-	g, out := shell(t, "sleep 600 & echo $!; wait")
-	line, err := out.ReadString('\n')
+	p, lines := shell(t, "sleep 600 & echo $!; wait")
+	grandchild, err := strconv.Atoi(strings.TrimSpace(<-lines))
 	require.NoError(t, err)
-	grandchild, err := strconv.Atoi(strings.TrimSpace(line))
-	require.NoError(t, err)
-	require.NoError(t, g.Kill())
-	status := <-g.Changes()
-	assert.Equal(t, 128+9, status.Code())
+	p.Kill()
+	assert.Equal(t, 128+9, p.Code())
 	require.Eventually(t, func() bool { return !alive(grandchild) }, 10*time.Second, time.Millisecond)
-	assert.NoError(t, g.Kill(), "a group that is gone is no error")
 }
 
-func TestStopIsReported(t *testing.T) {
-	g, _ := shell(t, "kill -STOP $$; exit 4")
-	status := <-g.Changes()
-	require.True(t, status.Stopped())
-	require.NoError(t, g.Signal(syscall.SIGCONT))
-	status = <-g.Changes()
-	assert.Equal(t, 4, status.Code())
+func TestStoppedProcessHasNotEnded(t *testing.T) {
+	p, lines := shell(t, "echo; kill -STOP $$; exit 4")
+	<-lines
+	select {
+	case <-p.Ended():
+		require.Fail(t, "it has ended")
+	case <-time.After(100 * time.Millisecond):
+	}
+	require.Eventually(t, func() bool { p.Signal(syscall.SIGCONT); return !alive(p.Pid()) }, 10*time.Second, time.Millisecond)
+	<-p.Ended()
+	assert.Equal(t, 4, p.Code())
 }
 
 func TestMissingProgram(t *testing.T) {
-	_, err := Start(Spec{Path: "/no/such/program", Args: []string{"x"}, Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}})
+	_, err := Run(Program{Path: "/no/such/program"})
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 

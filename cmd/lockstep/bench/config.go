@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -14,6 +15,8 @@ const (
 	MaxClients = 100_000
 	// MaxRuns bounds how often a row is repeated.
 	MaxRuns = 100
+	// ttl is the TTL of the sessions.
+	ttl = 30 * time.Second
 )
 
 // Config configures a benchmark.
@@ -28,8 +31,6 @@ type Config struct {
 	Duration time.Duration
 	// Prefix is the path below which the locks are taken.
 	Prefix string
-	// TTL of the sessions.
-	TTL time.Duration
 }
 
 // Row is one line of the table.
@@ -42,17 +43,9 @@ type Row struct {
 	Locks int
 }
 
-// DefaultConfig measures 1, 16, 64 and 256 clients over at most 4 connections,
-// then the same with a connection each.
+// DefaultConfig returns a Config without rows.
 func DefaultConfig() Config {
-	return Config{
-		Rows:     Rows([]int{1, 16, 64, 256}, 4, 0),
-		Runs:     3,
-		Warmup:   time.Second,
-		Duration: 3 * time.Second,
-		Prefix:   "/bench",
-		TTL:      30 * time.Second,
-	}
+	return Config{Runs: 3, Warmup: time.Second, Duration: 3 * time.Second, Prefix: "/bench"}
 }
 
 // Rows makes one row for each number of clients, with at most the given number of connections.
@@ -89,17 +82,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (r Row) connections() int {
-	if r.Connections == 0 {
-		return r.Clients
-	}
-	return r.Connections
-}
+func (r Row) connections() int { return cmp.Or(r.Connections, r.Clients) }
 
 // connectionsEach returns how many connections one client.Client opens for the row.
-func (r Row) connectionsEach() int {
-	if r.Connections == 0 {
-		return 1
-	}
-	return r.Connections
-}
+func (r Row) connectionsEach() int { return cmp.Or(r.Connections, 1) }

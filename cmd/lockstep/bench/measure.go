@@ -8,29 +8,23 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"lockstep/client"
 )
 
 // Dial opens a client with the given number of connections.
 type Dial func(ctx context.Context, connections int) (*client.Client, error)
 
-// Progress is called before each measurement.
-type Progress func(row Row, run int)
-
-// Run measures every row and returns one result for each, in order. It stops at
-// the first error.
-func Run(ctx context.Context, cfg Config, dial Dial, now func() time.Time, progress Progress) ([]Measurement, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, err
-	}
+// Run measures every row of a valid Config and returns one result for each, in order. It calls progress before each
+// measurement, and stops at the first error.
+func Run(ctx context.Context, cfg Config, dial Dial, progress func(row Row, run int)) ([]Measurement, error) {
 	results := make([]Measurement, 0, len(cfg.Rows))
 	for _, row := range cfg.Rows {
 		var runs []sample
 		for run := range cfg.Runs {
-			if progress != nil {
-				progress(row, run+1)
-			}
-			s, err := measure(ctx, cfg, row, dial, now)
+			progress(row, run+1)
+			s, err := measure(ctx, cfg, row, dial)
 			if err != nil {
 				return nil, fmt.Errorf("bench: %d clients over %d connections: %w", row.Clients, row.connections(), err)
 			}
@@ -43,7 +37,7 @@ func Run(ctx context.Context, cfg Config, dial Dial, now func() time.Time, progr
 
 // measure opens the sessions of a row, runs them all, and counts the operations completed within
 // the duration after the warm-up.
-func measure(ctx context.Context, cfg Config, row Row, dial Dial, now func() time.Time) (sample, error) {
+func measure(ctx context.Context, cfg Config, row Row, dial Dial) (sample, error) {
 	workers, closeAll, err := connect(ctx, cfg, row, dial)
 	defer closeAll()
 	if err != nil {
@@ -55,17 +49,12 @@ func measure(ctx context.Context, cfg Config, row Row, dial Dial, now func() tim
 	begin := time.AfterFunc(cfg.Warmup, func() { counting.Store(true) })
 	defer begin.Stop()
 
-	errs := make(chan error, len(workers))
-	var wg sync.WaitGroup
+	var all errgroup.Group
 	for _, w := range workers {
-		wg.Go(func() { errs <- w.work(ctx, now, &counting) })
+		all.Go(func() error { return w.work(ctx, &counting) })
 	}
-	wg.Wait()
-	close(errs)
-	for err := range errs {
-		if err != nil {
-			return sample{}, err
-		}
+	if err := all.Wait(); err != nil {
+		return sample{}, err
 	}
 	return collect(workers, cfg.Duration), nil
 }
@@ -94,7 +83,7 @@ func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*wo
 			}
 			clients = append(clients, c)
 		}
-		s, err := clients[len(clients)-1].NewSession(ctx, client.WithTTL(cfg.TTL), client.WithLabel("bench"))
+		s, err := clients[len(clients)-1].NewSession(ctx, client.WithTTL(ttl), client.WithLabel("bench"))
 		if err != nil {
 			return workers, closeAll, err
 		}
@@ -116,29 +105,25 @@ func endAll(ctx context.Context, workers []*worker) {
 	wg.Wait()
 }
 
-func (w *worker) work(ctx context.Context, now func() time.Time, counting *atomic.Bool) error {
+func (w *worker) work(ctx context.Context, counting *atomic.Bool) error {
 	for ctx.Err() == nil {
-		t0 := now()
+		t0 := time.Now()
 		grant, err := w.lock.Acquire(ctx)
-		if err != nil {
-			return unlessOver(ctx, err)
+		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+			return nil
 		}
-		t1 := now()
+		if err != nil {
+			return err
+		}
+		t1 := time.Now()
 		// Finish the release even if time is up, so that the next row finds the lock free.
 		if err := grant.Release(context.WithoutCancel(ctx)); err != nil {
 			return err
 		}
 		if counting.Load() && ctx.Err() == nil {
 			w.acquires = append(w.acquires, t1.Sub(t0))
-			w.releases = append(w.releases, now().Sub(t1))
+			w.releases = append(w.releases, time.Since(t1))
 		}
 	}
 	return nil
-}
-
-func unlessOver(ctx context.Context, err error) error {
-	if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-		return nil
-	}
-	return err
 }

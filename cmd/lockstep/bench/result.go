@@ -10,19 +10,19 @@ import (
 
 // Measurement has the medians of one row over its runs.
 type Measurement struct {
-	Clients     int `json:"clients" yaml:"clients"`
-	Connections int `json:"connections" yaml:"connections"`
-	Locks       int `json:"locks" yaml:"locks"`
-	Runs        int `json:"runs" yaml:"runs"`
+	Clients     int `json:"clients"`
+	Connections int `json:"connections"`
+	Locks       int `json:"locks"`
+	Runs        int `json:"runs"`
 	// PairsPerSecond is the median over the runs, Lowest and Highest the extremes.
-	PairsPerSecond float64 `json:"pairs_per_second" yaml:"pairs_per_second"`
-	Lowest         float64 `json:"lowest" yaml:"lowest"`
-	Highest        float64 `json:"highest" yaml:"highest"`
+	PairsPerSecond float64 `json:"pairs_per_second"`
+	Lowest         float64 `json:"lowest"`
+	Highest        float64 `json:"highest"`
 	// These are medians over the runs of each run's percentile, in nanoseconds.
-	AcquireP50 time.Duration `json:"acquire_p50_ns" yaml:"acquire_p50_ns"`
-	AcquireP99 time.Duration `json:"acquire_p99_ns" yaml:"acquire_p99_ns"`
-	ReleaseP50 time.Duration `json:"release_p50_ns" yaml:"release_p50_ns"`
-	ReleaseP99 time.Duration `json:"release_p99_ns" yaml:"release_p99_ns"`
+	AcquireP50 time.Duration `json:"acquire_p50_ns"`
+	AcquireP99 time.Duration `json:"acquire_p99_ns"`
+	ReleaseP50 time.Duration `json:"release_p50_ns"`
+	ReleaseP99 time.Duration `json:"release_p99_ns"`
 }
 
 // sample is one measurement of a row.

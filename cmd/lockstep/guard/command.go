@@ -5,6 +5,7 @@ package guard
 import (
 	"errors"
 	"os"
+	"os/signal"
 	"syscall"
 	"time"
 )
@@ -51,6 +52,17 @@ func Become(path string, args, env []string) error {
 // asScript returns the arguments with which the shell runs the script at path.
 func asScript(path string, args []string) []string {
 	return append([]string{shellPath, path}, args[1:]...)
+}
+
+// Heeded returns the signals that lockstep passes on to its command: those that this process does not
+// ignore.
+func Heeded() (heeded []os.Signal) {
+	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
+		if !signal.Ignored(s) {
+			heeded = append(heeded, s)
+		}
+	}
+	return heeded
 }
 
 // Status is how a command ended.

@@ -114,17 +114,6 @@ func guard(arguments []string) int {
 	return g.run()
 }
 
-// Heeded returns the signals that lockstep passes on to its command: those that this process does not
-// ignore.
-func Heeded() (heeded []os.Signal) {
-	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
-		if !signal.Ignored(s) {
-			heeded = append(heeded, s)
-		}
-	}
-	return heeded
-}
-
 // stops reports whether a signal asks the command to stop.
 func stops(sig syscall.Signal) bool { return sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 }
 

@@ -5,7 +5,6 @@ package guard
 import (
 	"errors"
 	"os"
-	"os/signal"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -18,17 +17,6 @@ type Process struct {
 	ended   chan Status
 	// told: Signal asked the command to stop while its first process was running.
 	told atomic.Bool
-}
-
-// Heeded returns the signals that lockstep passes on to its command: those that this process does not
-// ignore. SIGINT and SIGQUIT come from the terminal, which sends them to the command, too.
-func Heeded() (heeded []os.Signal) {
-	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
-		if !signal.Ignored(s) {
-			heeded = append(heeded, s)
-		}
-	}
-	return heeded
 }
 
 // Start starts the command in the process group of this process.
@@ -75,7 +63,8 @@ func (p *Process) Running() bool { return p.command.running() }
 // Has reports whether a process belongs to the command. Daemons that the command has started do not.
 func (p *Process) Has(pid int, _ bool) bool { return p.command.has(pid) }
 
-// Relay passes a signal that this process has received to the command, except those of the terminal.
+// Relay passes a signal that this process has received to the command, except those of the terminal: it sends
+// SIGINT and SIGQUIT to the command, too.
 func (p *Process) Relay(sig syscall.Signal) {
 	if sig != syscall.SIGINT && sig != syscall.SIGQUIT {
 		p.command.signal(sig)

@@ -26,17 +26,8 @@ type Validity interface {
 	Context() context.Context
 }
 
-// Command is the command to run.
-type Command struct {
-	// Path is the executable (see Look). Args are the arguments, including the command's name.
-	Path string
-	Args []string
-	Env  []string
-	// Files are standard input, output and error.
-	Files [3]*os.File
-	// Scratch is a folder that is removed if this process is killed, or empty.
-	Scratch string
-}
+// Command is the command to run. Look finds its path, and Run sets its grace period to Config.Yield.
+type Command = guard.Spec
 
 // Config controls how Run treats the command.
 type Config struct {
@@ -113,9 +104,8 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	if !validity.Held() {
 		return Outcome{Lost: true}, errors.New("the lock was lost before the command could start")
 	}
-	process, err := guard.Start(guard.Spec{
-		Path: command.Path, Args: command.Args, Env: command.Env, Files: command.Files, Grace: cfg.Yield, Scratch: command.Scratch,
-	}, r.plan.guarded(validity.HeldUntil()))
+	command.Grace = cfg.Yield
+	process, err := guard.Start(command, r.plan.guarded(validity.HeldUntil()))
 	if err != nil {
 		return Outcome{}, refused(command.Path, err)
 	}

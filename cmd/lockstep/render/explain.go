@@ -49,7 +49,11 @@ func Explain(x *client.Explanation, read client.ReadInfo, around ...client.LockI
 	}
 	facts := *x
 	facts.Waiters, facts.Sessions = listed(x.Waiters), listed(x.Sessions)
-	out := Explained{Path: t.path, Now: t.state(), Order: t.order(), Holders: listed(t.holders()), Waiters: []WaiterInWords{}, Facts: &facts, Read: read}
+	out := Explained{Path: t.path, Now: t.state(), Order: t.order(), Facts: &facts, Read: read}
+	out.Holders, out.Waiters = []HolderInWords{}, []WaiterInWords{}
+	for _, g := range t.grants() {
+		out.Holders = append(out.Holders, t.holder(g))
+	}
 	for i := range x.Waiters {
 		w := &x.Waiters[i]
 		words := WaiterInWords{Waiter: w.Waiter, Says: t.waits(i, w), Because: []string{}}

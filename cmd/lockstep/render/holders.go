@@ -31,13 +31,6 @@ func (t *teller) grants() (all []*client.GrantInfo) {
 	return all
 }
 
-func (t *teller) holders() (all []HolderInWords) {
-	for _, g := range t.grants() {
-		all = append(all, t.holder(g))
-	}
-	return all
-}
-
 func (t *teller) holder(g *client.GrantInfo) HolderInWords {
 	h := HolderInWords{Path: g.Path, Token: g.Token, Since: t.Read.At(g.SinceTime)}
 	s := t.sessions[g.Session]

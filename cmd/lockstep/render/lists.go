@@ -195,15 +195,11 @@ func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 // together lists the other locks of a request for several locks.
 func together(and []client.LockRequest) string {
 	const most = 3
-	names := make([]string, 0, most+1)
-	for i, w := range and {
-		if i == most {
-			names = append(names, fmt.Sprintf("%d more", len(and)-most))
-			break
-		}
+	var names []string
+	for _, w := range and[:min(most, len(and))] {
 		names = append(names, w.Path)
 	}
-	return strings.Join(names, ", ")
+	return strings.Join(names, ", ") + onlyIf(len(and) > most, fmt.Sprintf(", %d more", len(and)-most))
 }
 
 // until formats a log time relative to now.

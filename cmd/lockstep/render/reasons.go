@@ -320,8 +320,6 @@ func Held(x *client.Explanation) string {
 		return x.Lock.Path + " " + leftLocked(x, h)
 	}
 	s := fmt.Sprintf("%s has been held for %s by %s", x.Lock.Path, ago(x, h.SinceTime), labelsOf(x.Sessions).of(h.Session))
-	if more := len(x.Lock.Holders) - 1; more > 0 {
-		s += fmt.Sprintf(", and %d more", more)
-	}
-	return s
+	more := len(x.Lock.Holders) - 1
+	return s + onlyIf(more > 0, fmt.Sprintf(", and %d more", more))
 }

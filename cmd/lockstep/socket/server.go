@@ -53,14 +53,14 @@ type Server struct {
 	serving  sync.WaitGroup
 }
 
-// Serve listens on a new socket. It returns the error of the system if no folder can hold the socket. Answers wait for
-// Admit.
+// Serve listens on a new socket. Answers wait for Admit. If no folder can hold the socket, Serve returns the error of the
+// system, and a Server that nobody can reach.
 func Serve[G Grant](session string, grants ...G) (*Server, error) {
-	l, dir, err := listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp")
-	if err != nil {
-		return nil, err
+	s := &Server{session: session, admitted: make(chan struct{})}
+	var err error
+	if s.listener, s.dir, err = listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp"); err != nil {
+		return s, err
 	}
-	s := &Server{session: session, listener: l, dir: dir, admitted: make(chan struct{})}
 	for _, g := range grants {
 		s.grants = append(s.grants, g)
 	}
@@ -89,40 +89,29 @@ func listen(folders ...string) (net.Listener, string, error) {
 }
 
 // Admit says which processes belong to the command, and lets those that stay end with it. Only they get answers. It may be called
-// once, and does nothing for a nil Server.
+// once.
 func (s *Server) Admit(has func(pid int, stays bool) bool) {
-	if s != nil {
-		s.has = has
-		close(s.admitted)
-	}
+	s.has = has
+	close(s.admitted)
 }
 
-// Number says which numbers the permits at each path have. Call it before Admit. It does nothing for a nil Server.
-func (s *Server) Number(numbers map[string]string) {
-	if s != nil {
-		s.numbers = numbers
-	}
-}
+// Number says which numbers the permits at each path have. Call it before Admit.
+func (s *Server) Number(numbers map[string]string) { s.numbers = numbers }
 
-// Folder returns the folder that has nothing but the socket. It is empty for a nil Server.
-func (s *Server) Folder() string {
-	if s == nil {
-		return ""
-	}
-	return s.dir
-}
+// Folder returns the folder that has nothing but the socket, or "" if there is no socket.
+func (s *Server) Folder() string { return s.dir }
 
-// Path returns the path of the socket, or nothing for a nil Server.
+// Path returns the path of the socket, or "" if there is none.
 func (s *Server) Path() string {
-	if s == nil {
+	if s.listener == nil {
 		return ""
 	}
 	return filepath.Join(s.dir, name)
 }
 
-// Close cancels all pending requests and removes the socket. It does nothing for a nil Server.
+// Close cancels all pending requests and removes the socket.
 func (s *Server) Close() {
-	if s == nil {
+	if s.listener == nil {
 		return
 	}
 	s.stop()
