@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"lockstep/client"
 )
@@ -99,9 +100,7 @@ func (in *Inside) Leave(ctx context.Context) error {
 // follow updates the set of participants.
 func (in *Inside) follow(e client.Event) {
 	present := map[client.Token]struct{}{}
-	for t := range in.present {
-		present[t] = struct{}{}
-	}
+	maps.Copy(present, in.present)
 	switch e.Kind { //nolint:exhaustive // the others change nobody's presence
 	case client.EventListing:
 		clear(present)

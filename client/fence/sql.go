@@ -1,6 +1,7 @@
 package fence
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -97,30 +98,15 @@ func (s sqlStore) Raise(ctx context.Context, resource string, floor client.Token
 	return highest, err
 }
 
-func (s SQL) table() string {
-	if s.Table == "" {
-		return "lockstep_fence"
-	}
-	return s.Table
-}
+func (s SQL) table() string { return cmp.Or(s.Table, "lockstep_fence") }
 
 // statement inserts the database's placeholders.
 func (s SQL) statement(format string) string {
 	format = strings.ReplaceAll(format, "{table}", s.table())
-	if !s.Dollar {
-		return format
+	for n := 1; s.Dollar && strings.Contains(format, "?"); n++ {
+		format = strings.Replace(format, "?", "$"+strconv.Itoa(n), 1)
 	}
-	var b strings.Builder
-	n := 0
-	for _, r := range format {
-		if r == '?' {
-			n++
-			b.WriteString("$" + strconv.Itoa(n))
-			continue
-		}
-		b.WriteRune(r)
-	}
-	return b.String()
+	return format
 }
 
 // raise sets the floor to the higher of the stored one and floor, and returns it. It updates the

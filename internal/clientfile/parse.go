@@ -59,8 +59,8 @@ func Parse(name string, data []byte) (*File, error) {
 	if root == nil || root.Tag == "!!null" {
 		return nil, &Error{File: name, Detail: "the file names no cluster: add one with `lockstep config add`, or remove the file"}
 	}
-	if of := nodeOf(root); of != "" {
-		return nil, &Error{File: name, Detail: "this is the configuration of node " + of + ", not of a client: write one with " +
+	if node := value(root, "node"); node != nil && node.Value != "" && root.Kind == yaml.MappingNode { // copied from a node's machine
+		return nil, &Error{File: name, Detail: "this is the configuration of node " + node.Value + ", not of a client: write one with " +
 			"`lockstep config add`, or copy the folder that `lockstepd certs client --endpoints` writes"}
 	}
 	r := reader{name: name, file: &File{}}
@@ -69,18 +69,6 @@ func Parse(name string, data []byte) (*File, error) {
 		r.wrong(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
 	}
 	return r.file, errors.Join(r.problems...)
-}
-
-// nodeOf returns the node to which a file belongs that was copied from a node's machine, or "".
-func nodeOf(root *yaml.Node) string {
-	if root.Kind == yaml.MappingNode {
-		for i := 0; i+1 < len(root.Content); i += 2 {
-			if root.Content[i].Value == "node" {
-				return root.Content[i+1].Value
-			}
-		}
-	}
-	return ""
 }
 
 // reader continues after a problem, so that the user sees all problems at once.

@@ -33,13 +33,11 @@ func (l Layout) Claim() (*os.File, error) {
 		}
 		return nil, fmt.Errorf("data directory: %s is %w by %s: use that cluster, or start another one with --data", l.Root, ErrBusy, who)
 	}
-	if err := errors.Join(f.Truncate(0), writePid(f)); err != nil {
+	if err = f.Truncate(0); err == nil {
+		_, err = fmt.Fprintln(f, os.Getpid())
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%w: %w", ErrPlan, err), f.Close())
 	}
 	return f, nil
-}
-
-func writePid(f *os.File) error {
-	_, err := f.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
-	return err
 }
