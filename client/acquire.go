@@ -136,9 +136,10 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		probe.Reached(probe.ClientReenteredWhatItReleases)
 		h.lowered = nil
 	}
-	if h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
+	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
 		// The remaining time is measured at the grant, which came after the first sending. The hold counts from that
-		// sending, even if the state has reported the grant, too.
+		// sending, even if the state has reported the grant, too. An acquire without a hold may re-enter a grant with
+		// one, but has not read the clocks.
 		h.setHold(a.first, remaining)
 	}
 	p.grant = &Grant{session: a.session, lock: p.lock, held: h}

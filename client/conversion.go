@@ -94,16 +94,18 @@ func newConversion(h *held, to Mode, wait time.Duration) *conversion {
 	return c
 }
 
-// decidedLocked implements decider. If the grant was converted, it has its new mode and token already.
+// decidedLocked implements decider. If the grant was converted, it has its new token already.
 func (c *conversion) decidedLocked(d decision) {
 	h := c.held
 	h.converting = false
 	switch {
 	case d.err == nil && !c.session.grants.has(h):
 		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, and has ended since", Cause: h.lowered}
+	case d.err == nil: // there is no new token if the service had this mode already, after a downgrade that was withdrawn
+		h.info.Mode = c.to
 	case errors.Is(d.err, ReasonNotHeld):
 		h.loseLocked(h.unknown())
-	case d.err != nil && h.info.Mode != c.to:
+	case h.info.Mode != c.to:
 		h.info.Mode = c.from
 	}
 	c.tellLocked(d.err)

@@ -111,6 +111,27 @@ func TestCancelledUpgradeIsWithdrawn(t *testing.T) {
 	})
 }
 
+// The client does not take up the rights again that it gave up for a downgrade. The service still has the old mode, and answers
+// an upgrade with the old token.
+func TestUpgradeAfterAWithdrawnDowngrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{})
+		one, _ := c.connect(t)
+		two, _ := c.connect(t)
+		old := session(t, one)
+		token := acquire(t, old, "/a").Token()
+		s, err := two.TakeOver(t.Context(), old.Credential())
+		require.NoError(t, err)
+		g := s.Grants()[0]
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(t, g.Downgrade(ctx), context.DeadlineExceeded, "nothing weakens a grant right after a take-over")
+		require.NoError(t, g.Upgrade(t.Context()))
+		assert.Equal(t, client.ModeExclusive, g.Mode())
+		assert.Equal(t, token, g.Token())
+	})
+}
+
 // A conversion whose answer was lost with the leader is found, and took effect once.
 func TestUpgradeOutlivesTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
