@@ -55,7 +55,7 @@ type outlet interface {
 func (s *Server) newCaller(c *conn, out outlet) *Caller {
 	return &Caller{
 		server: s, conn: c, out: out, reads: make(chan struct{}, maxReads),
-		pushed: map[engine.SessionID]struct{}{}, order: order{asked: map[requestKey]*request{}},
+		pushed: map[engine.SessionID]struct{}{}, order: order{asked: map[requestKey]*request{}, turn: make(chan struct{}, 1)},
 	}
 }
 

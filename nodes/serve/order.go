@@ -1,7 +1,9 @@
 package serve
 
 import (
+	"context"
 	"sync"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
@@ -14,8 +16,11 @@ type order struct {
 	mu sync.Mutex
 	// asked holds the caller's commands that are on their way to the log.
 	asked map[requestKey]*request
-	// behind holds the frames from the first reserved place on. It is empty unless the state of a session is being prepared.
-	behind []*place
+	// holding is set from the instant of a session's state until that is sent. held has the frames that follow it.
+	holding bool
+	held    []*lockstepv1.NodeFrame
+	// turn has an element while a state is prepared, so that at most one of them takes memory for which nobody is charged.
+	turn chan struct{}
 }
 
 // requestKey identifies a request with a header, however often it is sent.
@@ -27,44 +32,42 @@ type requestKey struct {
 
 func keyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Incarnation, h.Sequence} }
 
-// place is a place in the order of frames. Once it is filled, a nil frame means that it stays empty.
-type place struct {
-	frame  *lockstepv1.NodeFrame
-	filled bool
-}
-
-// sendInOrder sends a frame after those of all reserved places.
+// sendInOrder sends a frame, or keeps it until the state before it is sent.
 func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	if len(c.order.behind) > 0 {
-		c.order.behind = append(c.order.behind, &place{frame: f, filled: true})
+	if c.order.holding {
+		c.order.held = append(c.order.held, f)
 		return
 	}
 	c.send(f)
 }
 
-// reserve returns a place for a frame that takes long to prepare. fill must follow without waiting for anything else.
-func (c *Caller) reserve() *place {
+// hold keeps later frames back while the caller of hold prepares and sends a state. It must have the turn, and call resume
+// without waiting for anything else.
+func (c *Caller) hold() {
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	p := new(place)
-	c.order.behind = append(c.order.behind, p)
-	return p
+	c.order.holding = true
 }
 
-// fill sends the frame of a reserved place, and those that have waited for it. f may be nil.
-func (c *Caller) fill(p *place, f *lockstepv1.NodeFrame) {
-	o := &c.order
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	p.frame, p.filled = f, true
-	for ; len(o.behind) > 0 && o.behind[0].filled; o.behind = o.behind[1:] {
-		if next := o.behind[0].frame; next != nil {
-			c.send(next)
+// roomWithin is how long frames wait for the outlet to begin with a state that fills it.
+const roomWithin = 100 * time.Millisecond
+
+// resume sends the frames that were held. If they met a full outlet, the client would count as a slow reader, and get the same
+// state with the same result on its next connection.
+func (c *Caller) resume(ctx context.Context) {
+	for range roomWithin / time.Millisecond {
+		if c.out.Pending() < answerBytes || !c.server.sleep(ctx, time.Millisecond) {
+			break
 		}
-		o.behind[0] = nil
 	}
+	c.order.mu.Lock()
+	defer c.order.mu.Unlock()
+	for _, f := range c.order.held {
+		c.send(f)
+	}
+	c.order.holding, c.order.held = false, nil
 }
 
 // expect lets the answer in the session's order have the request's ID.

@@ -2,15 +2,21 @@ package serve
 
 import (
 	"fmt"
+	"io"
+	"log/slog"
 	"testing"
+	"testing/synctest"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/group/replica"
 	"lockstep/nodes/share"
+	"lockstep/transport"
 )
 
 // tape is an outlet that describes its frames.
@@ -36,6 +42,8 @@ func (o *tape) TryEnqueueMessage(m proto.Message) error {
 	o.frames = append(o.frames, says)
 	return nil
 }
+
+func (o *tape) Pending() int { return 0 }
 
 // pushing is a server that has nothing but its pushes. Its callers bind session 1.
 type pushing struct {
@@ -124,13 +132,33 @@ func TestStreamIsToldOfAGap(t *testing.T) {
 func TestStateKeepsItsPlace(t *testing.T) {
 	p := newPushing()
 	c, out := p.bind()
-	slow := c.reserve()
+	c.hold()
 	p.entry(nil, brokenBy(0))
-	failed := c.reserve()
 	p.entry([]engine.Command{numbered(1, 1, 1)})
-	c.fill(failed, nil)
 	assert.Empty(t, out.frames)
-	c.fill(slow, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
+	c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
+	c.resume(t.Context())
 	p.entry(nil, brokenBy(0))
 	assert.Equal(t, []string{"state", "events 1", "answer to 1 with ID 0", "events 1"}, out.frames)
+}
+
+// A state may be larger than all that a stream may leave unread. The frames behind it must not cut its client off.
+func TestEventsFollowAStateThatFillsTheOutlet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPushing()
+		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
+		in, out := io.Pipe()
+		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, answerBytes)})
+		defer c.out.end(io.ErrClosedPipe)
+		defer in.Close()
+		p.pushes.add(1, 1, c)
+		p.entry(nil, brokenBy(0))
+		synctest.Wait() // the writer is busy with this event
+		c.hold()
+		p.entry(nil, brokenBy(0))
+		require.NoError(t, c.out.TryEnqueue(make([]byte, answerBytes)))
+		p.clocks.Mono.AfterFunc(roomWithin/2, func() { _, _ = io.Copy(io.Discard, in) })
+		c.resume(t.Context())
+		require.NoError(t, c.out.Err())
+	})
 }

@@ -177,15 +177,17 @@ func remaining(until, now engine.LogTime) int64 {
 }
 
 // sessionState answers from a view, because a session may hold 100,000 locks. The answer takes the place of that view among the
-// session's events.
+// session's events. The node applies further entries while it is prepared and encoded.
 func sessionState(q *request) {
+	q.order.turn <- struct{}{}
+	defer func() { <-q.order.turn }()
 	var view *engine.View
-	var reserved *place
-	var answer *lockstepv1.NodeFrame
-	q.server.replica.Locked(func(e *engine.Engine) { view, reserved = e.View(), q.reserve() })
-	defer func() { q.fill(reserved, answer) }()
-	answer = q.stateIn(view)
-	answer.Id = q.id
+	q.server.replica.Locked(func(e *engine.Engine) {
+		view = e.View()
+		q.hold()
+	})
+	defer q.resume(q.ctx)
+	q.reply(q.stateIn(view))
 }
 
 // stateIn returns the frame with the state of the request's session, or with a refusal.
