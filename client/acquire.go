@@ -105,9 +105,6 @@ func (a *acquire) decidedLocked(d decision) {
 	for i := range a.parts {
 		a.attachLocked(&a.parts[i], d.token+Token(i), time.Duration(d.answer.GetGranted().GetHoldRemainingNs()))
 	}
-	if a.failure == nil && a.msg.Age != 0 {
-		s.ages.forget(a.owner())
-	}
 	if a.abandoned {
 		probe.Reached(probe.ClientCancelledTooLate)
 		if a.told {

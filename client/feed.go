@@ -101,7 +101,7 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 		}
 		r.grantEventLocked(e)
 	case lockstepv1.EventKind_EVENT_KIND_WAIT_ENDED:
-		r.waitEndedLocked(EndReason(e.GetReason()), e.GetAge())
+		r.waitEndedLocked(EndReason(e.GetReason()))
 	case lockstepv1.EventKind_EVENT_KIND_GRANT_ENDED:
 		if h != nil {
 			h.endedLocked(EndReason(e.GetReason()), revoker(e.GetRevoker()))
@@ -109,7 +109,7 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 	case lockstepv1.EventKind_EVENT_KIND_REVOKING:
 		if h != nil {
 			h.revoker = revoker(e.GetRevoker())
-			h.revokingLocked(e.GetRevocation(), e.GetAge())
+			h.revokingLocked(e.GetRevocation())
 		}
 	case lockstepv1.EventKind_EVENT_KIND_SESSION_TAKEN_OVER:
 		if e.GetIncarnation() > s.incarnation {

@@ -56,9 +56,6 @@ const (
 	cancelPatience = time.Second
 	// maxAgent is the maximum length of Config.Agent: the service's limit for the labels of sessions.
 	maxAgent = 256
-	// maxAges is how many owners a session remembers that had to give way and have not tried again.
-	// With more, it forgets the oldest entry.
-	maxAges = 256
 	// statusPatience is how long a node may take to answer a status request, which includes a
 	// quorum check.
 	statusPatience = 5 * time.Second

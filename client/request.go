@@ -138,9 +138,6 @@ func (r *request) issueLocked() {
 	r.header.Session, r.header.Incarnation = uint64(s.id), s.incarnation
 	r.header.Sequence, r.header.AcknowledgedThrough = sequence, s.window.acked
 	r.header.SeenThrough = &r.seen
-	if m := r.frame.GetAcquire(); m != nil {
-		m.Age = s.ages.of(r.owner())
-	}
 	s.link.submit(&r.call)
 }
 
@@ -195,7 +192,6 @@ func (r *request) answerLocked(f *lockstepv1.NodeFrame) {
 
 func (r *request) refusedLocked(m *lockstepv1.Refusal) {
 	s, refusal := r.session, refused(r.op, r.path, m)
-	s.ages.remember(r.owner(), m.GetAge())
 	switch {
 	case sessionOver(m):
 		r.decideLocked(decision{err: refusal})
@@ -229,11 +225,10 @@ func (r *request) grantEventLocked(e *lockstepv1.Event) {
 const lostItsPlace = "an older owner came behind it, and the rules of its namespace let nobody wait for a younger one: try again"
 
 // waitEndedLocked handles a wait that ended without a grant. r is nil if an earlier process made the request.
-func (r *request) waitEndedLocked(reason EndReason, age uint64) {
+func (r *request) waitEndedLocked(reason EndReason) {
 	if r == nil {
 		return
 	}
-	r.session.ages.remember(r.owner(), age)
 	e := &Error{Op: r.op, Path: r.path}
 	switch lockstepv1.EndReason(reason) { //nolint:exhaustive // the others end no wait, or end it with the grant
 	case lockstepv1.EndReason_END_REASON_WAIT_TIMED_OUT:

@@ -49,7 +49,6 @@ type Session struct {
 	feed   feed
 	window window
 	grants grantSet
-	ages   ages
 
 	alarm     clockwork.Timer
 	alarmAt   time.Time

@@ -93,7 +93,7 @@ func (f *feed) adoptGrantsLocked(state *lockstepv1.SessionState, asked validity.
 		}
 		if info.Revocation != 0 && h.revocation == 0 {
 			probe.Reached(probe.ClientFoundARevocation)
-			h.revokingLocked(info.Revocation, 0 /* unknown */)
+			h.revokingLocked(info.Revocation)
 		}
 	}
 	for _, h := range s.grants.byLock {
@@ -113,7 +113,7 @@ func (f *feed) settleRequestsLocked(state *lockstepv1.SessionState, from *conn) 
 		switch r := s.window.open[o.GetSequence()]; {
 		case r == nil:
 		case o.GetToken() == 0:
-			r.waitEndedLocked(EndReason(o.GetReason()), o.GetAge())
+			r.waitEndedLocked(EndReason(o.GetReason()))
 		default:
 			probe.Reached(probe.ClientFoundItsGrantByAsking)
 			r.decideLocked(decision{token: Token(o.GetToken())})

@@ -29,12 +29,11 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 }
 
 // revokingLocked handles the news that the grant is being revoked.
-func (h *held) revokingLocked(number, age uint64) {
+func (h *held) revokingLocked(number uint64) {
 	s := h.session
 	if s.cause != nil || s.resigned {
 		return
 	}
-	s.ages.remember(h.owner, age)
 	h.revocation = number
 	if h.converting {
 		probe.Reached(probe.ClientRevokedWhileItConverts)

@@ -38,18 +38,15 @@ func TestHistoryNamesWhoBrokeALock(t *testing.T) {
 	code, out := c.Run(t, "acquire", "/stuck", "--ttl", "1m")
 	require.Zero(t, code, out)
 	code, out = c.Run(t, "release", "/stuck", "--force", "--now", "--reason", "nobody needs it")
-	require.Zero(t, code, "a lock can be freed although the version of %s is not known: %s", down.Name, out)
-	assert.Contains(t, out, "the reason is recorded as part of the name of this command")
+	require.Zero(t, code, "a lock can be freed although %s is down: %s", down.Name, out)
 	harness.Eventually(t, "the record to be written", func() bool {
 		h := history(t, c, "/stuck", "--action", "broken")
-		return len(h.Records) == 1 && strings.HasSuffix(h.Records[0].ByClient, "] release: nobody needs it")
+		return len(h.Records) == 1 && strings.HasSuffix(h.Records[0].ByClient, "] release") && h.Records[0].Reason == "nobody needs it"
 	})
 	down.Start(t)
 	c.WaitServing(t, c.Nodes...)
-	harness.Eventually(t, "all members to say that they understand rights, and reasons with them", func() bool {
-		code, _ := c.Run(t, "acl", "allow", "*", "/", "admin")
-		return code == 0
-	})
+	code, out = c.Run(t, "acl", "allow", "*", "/", "admin")
+	require.Zero(t, code, out)
 	harness.Eventually(t, "the history to say who changed rights, and on which machine", func() bool {
 		_, out := c.Run(t, "history", "--action", "rights-set")
 		return strings.Contains(out, "] acl ")

@@ -143,9 +143,6 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 		if err := idle(r, node); err != nil {
 			return err
 		}
-		if err := n.placesUnderstood(ctx, r); err != nil {
-			return err
-		}
 		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: true, Replaces: old})
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/nodestest"
@@ -259,21 +258,6 @@ func TestMemberTakesThePlaceOfAnother(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Members of earlier versions misread a configuration in which a node takes the place of another.
-func TestReplacementWaitsForAnUpgrade(t *testing.T) {
-	inCluster(t, nodestest.Config{Nodes: 4}, func(t *testing.T, c *nodestest.Cluster) {
-		leader, lost, early := c.Node(c.Leader()), c.Followers()[0], c.Followers()[1]
-		c.Crash(lost)
-		c.Node(early).KnowOnly(engine.KindSetRules)
-		err := leader.ReplaceBy(t.Context(), lost, "n5", "n5:1")
-		require.ErrorIs(t, err, nodes.ErrOldMember)
-		assert.ErrorContains(t, err, early+" runs an earlier version")
-		require.Empty(t, memberOf(c, "n5").Node)
-		c.Node(early).KnowOnly(engine.LastKind)
-		require.NoError(t, leader.ReplaceBy(t.Context(), lost, "n5", "n5:1"), "the lost node cannot say what it knows")
-	})
 }
 
 // After a replacement, the replaced node can join again, and then stays.

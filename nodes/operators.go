@@ -10,7 +10,6 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
-	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/serve"
 )
 
@@ -60,25 +59,7 @@ func (n *Node) understands(ctx context.Context, node string, kind engine.Command
 	return err
 }
 
-// placesUnderstood returns an error that names a running member of an earlier version. Such a version misreads a
-// configuration in which a node takes the place of another, and knows no access control lists either.
-// Silent members are not asked, because the lost node is usually one of them.
-func (n *Node) placesUnderstood(ctx context.Context, r *raftwire.Raft) error {
-	others := namesOf(r.Members(), n.cfg.Node)
-	runs := n.answering(others...)
-	for _, node := range others {
-		if !runs[node] {
-			continue
-		}
-		if err := n.understands(ctx, node, engine.KindSetACL); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// abilitiesOf returns what a running member says about its program. Earlier versions do not answer the
-// question, and the result is nil.
+// abilitiesOf returns what a running member says about its program. The result is nil if it does not answer in time.
 func (n *Node) abilitiesOf(ctx context.Context, node string) (*lockstepv1.AbilitiesReply, error) {
 	answered := make(chan *lockstepv1.AbilitiesReply, 1)
 	n.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}},
@@ -89,7 +70,7 @@ func (n *Node) abilitiesOf(ctx context.Context, node string) (*lockstepv1.Abilit
 	case known := <-answered:
 		return known, nil
 	case <-timer.Chan():
-		return nil, nil //nolint:nilnil // it may run an earlier version
+		return nil, nil //nolint:nilnil // nothing is known about it
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/engine"
 )
 
 // lookAgain is the polling interval for changes of holders and members.
@@ -44,8 +43,7 @@ This also clears a lock that was taken with --persistent and stayed locked after
 ended.
 
 --reason says why. The holder is told who took the lock away and why, and the audit log keeps it
-("lockstep history"). While a member runs an earlier version or does not answer, the reason
-appears as part of the name of this command.
+("lockstep history").
 
 --now ends the grant without asking. Until the holder learns of it, it may go on writing, and
 only resources that check its token (LOCKSTEP_TOKEN) are protected. Use it in emergencies.
@@ -134,26 +132,13 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 		return nil, err
 	}
 	defer a.end(session)
-	why := client.RevokeReason(f.reason)
 	var released []render.Released
 	for _, h := range lock.Holders {
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
 		r := render.Released{Grant: h, Since: read.At(h.SinceTime)}
-		r.Ended, err = f.take(ctx, session, path, h.Token, why)
-		if f.reason != "" && errors.Is(err, client.ReasonVersion) {
-			// An operator who has to free a lock while a node is down must not have to wait for that node. Every
-			// version tells the holder and the audit log the label of the operator's session.
-			fmt.Fprintln(a.stderr, "lockstep: the reason is recorded as part of the name of this command: a node that does not answer may run an earlier version, which knows no reasons")
-			session, err = c.NewSession(ctx, client.WithLabel(reasoned(label("release"), f.reason)))
-			if err != nil {
-				return nil, err
-			}
-			defer a.end(session)
-			why = client.RevokeReason("")
-			r.Ended, err = f.take(ctx, session, path, h.Token, why)
-		}
+		r.Ended, err = f.take(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) {
 			err, r.Ended = nil, true // its holder has released it
 		}
@@ -168,14 +153,9 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 	return released, awaitEnds(ctx, c, path, released)
 }
 
-// reasoned returns the label of a session with the reason for which the session takes locks away.
-func reasoned(label, reason string) string {
-	label += ": " + reason
-	return strings.ToValidUTF8(label[:min(len(label), engine.MaxLabelBytes)], "")
-}
-
 // take takes one grant from its holder, and reports whether it has ended.
-func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string, t client.Token, why client.RevokeOption) (ended bool, err error) {
+func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string, t client.Token) (ended bool, err error) {
+	why := client.RevokeReason(f.reason)
 	if f.now {
 		return true, s.Admin().Break(ctx, path, t, why)
 	}

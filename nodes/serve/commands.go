@@ -30,7 +30,7 @@ func (q *request) translate() engine.Command {
 func byEngine(q *request) {
 	if q.row.since != 0 && q.server.level() < q.row.since {
 		q.beside(func() {
-			if q.understood(q.command.Kind(), "") {
+			if q.understood(q.command.Kind()) {
 				_ = q.propose()
 			}
 		})
@@ -99,37 +99,13 @@ func (q *request) takenOver(r *engine.TakenOver) {
 	q.leadership.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{done})
 }
 
-func openSession(q *request) {
-	if c := q.command.(*engine.OpenSession); len(c.Outers) > 0 && q.server.level() < engine.LevelShares {
-		c.Outers = nil // a member may run a version that cannot read them
-	}
-	byEngine(q)
-}
-
-// revoke proposes a revocation. One with a reason needs members that know access control lists. Members that have
-// applied a list do.
-func revoke(q *request) {
-	if q.command.(*engine.Revoke).Reason == "" {
-		byEngine(q)
-		return
-	}
-	q.beside(func() {
-		if q.server.ACL() != nil || q.understood(engine.KindSetACL, "; or repeat the command without a reason") {
-			_ = q.propose()
-		}
-	})
-}
-
 // setACL proposes an access control list, if all members are known to understand it, and if none would be cut off.
 func setACL(q *request) {
 	q.beside(func() {
 		c := q.command.(*engine.SetACL)
-		kind, known := engine.KindSetACL, q.server.ACL() != nil
-		if slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 }) {
-			// Programs that know this kind also know bounds on priorities.
-			kind, known = engine.KindRaiseLevel, q.server.level() >= engine.LevelShares
-		}
-		if !known && !q.understood(kind, "") {
+		bounds := slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 })
+		// Programs that know the first level also know bounds on priorities.
+		if bounds && q.server.level() < engine.LevelShares && !q.understood(engine.KindRaiseLevel) {
 			return
 		}
 		if !c.Sure && len(c.List.Revoked) > 0 {
@@ -142,11 +118,11 @@ func setACL(q *request) {
 	})
 }
 
-// understood reports whether all members know a kind of command. Otherwise it tells the caller, and adds the advice.
-func (q *request) understood(kind engine.CommandKind, advice string) bool {
+// understood reports whether all members know a kind of command. Otherwise it tells the caller.
+func (q *request) understood(kind engine.CommandKind) bool {
 	err := q.server.operators.Understood(q.ctx, kind)
 	if old := new(OldMemberError); errors.As(err, &old) {
-		q.fail(wire.Problem(lockstepv1.Code_CODE_VERSION, "not all members understand this yet: %v%s", old, advice))
+		q.fail(wire.Problem(lockstepv1.Code_CODE_VERSION, "not all members understand this yet: %v", old))
 	} else if err != nil {
 		q.Failed(err)
 	}

@@ -13,7 +13,7 @@ import (
 // table has one row for each request, by its name in ClientFrame. row.go explains the columns.
 var table = map[protoreflect.Name]*row{
 	// Sessions.
-	"open_session":      {who: anyRight, fresh: inLog, cost: ordinary, answer: openSession, check: checkOpening},
+	"open_session":      {who: anyRight, fresh: inLog, cost: ordinary, answer: byEngine, check: checkOpening},
 	"take_over_session": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: byEngine, check: checkTakeOver},
 	"bind_session":      {who: knowsSecret, fresh: byLeader, cost: binds, answer: bindSession, check: checkBinding},
 	"leave_session":     {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
@@ -29,7 +29,7 @@ var table = map[protoreflect.Name]*row{
 	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"revocation_seen": {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
 	"validate":        {who: ownSession, path: "path", fresh: linearizable, cost: ordinary, answer: validate},
-	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: revoke},
+	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 
 	// Listings.

@@ -505,8 +505,8 @@ func (x *ReadIndexReply) GetIndex() uint64 {
 	return 0
 }
 
-// AbilitiesRequest asks which commands the program of a node can apply. Earlier versions do not answer
-// it. A leader asks all members before it writes a command that is new.
+// AbilitiesRequest asks which commands the program of a node can apply. A leader asks all members
+// before it writes a command that is new.
 type AbilitiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
