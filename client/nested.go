@@ -25,7 +25,8 @@ func withOuterGrants(ctx context.Context, grants []*Grant) context.Context {
 // succeeds, because ctx ends with that grant.
 func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 	outers := outerGrants(ctx)
-	// A try does not wait. A context that never ends was detached from Do's, for work that may outlive the grant.
+	// A try does not wait. A context that never ends was detached from Do's, for work that may outlive the grant. Package
+	// context does not tell whether one that can end was detached.
 	if len(outers) == 0 || o.wait == 0 || ctx.Done() == nil {
 		return nil
 	}
@@ -54,8 +55,8 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 		}
 		if blocks {
 			return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: fmt.Sprintf(
-				"this call runs under %s, and would wait for itself: give it WithOwner with the Owner of that grant, or take another lock",
-				g.Path())}
+				"this call runs under %s, and would wait for itself: give it WithOwner with the Owner of that grant, or take another lock; "+
+					"work that shall get the lock later needs a context that does not come from Do's", g.Path())}
 		}
 	}
 	return nil

@@ -87,10 +87,15 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 			require.NoError(t, cl.Do(ctx, "/a/b", nothing, client.WithOwner(g.Owner())), "the same owner below")
 			require.NoError(t, elsewhere.Do(ctx, "/a", nothing), "in another cluster")
 			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing) }()
+			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing, client.WithWait(time.Minute)) }()
+			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+			defer cancel()
+			require.ErrorContains(t, cl.Do(limited, "/a", nothing), "needs a context that does not come from Do's")
 			<-mono.After(time.Second)
 			return nil
 		}))
 		require.NoError(t, <-later, "work that outlives the function waits for its turn")
+		require.NoError(t, <-later)
 
 		handle := s.Lock("/a")
 		require.NoError(t, handle.Do(ctx, func(ctx context.Context, _ *client.Grant) error {

@@ -22,7 +22,8 @@ type ownSession struct {
 // Two calls exclude each other, also within one process and if one is nested in the other. A request of this client with
 // fn's context fails at once with ErrInvalid if it would wait for this grant: for the same lock, or one above or below it,
 // in a mode that conflicts. Give nested calls WithOwner(g.Owner()). They then share the grant, and the service finds
-// deadlocks in which they take part. Work that shall get the lock after fn needs a context that does not come from fn's.
+// deadlocks in which they take part. Work that shall get the lock after fn needs a context that does not come from fn's, or
+// context.WithoutCancel of fn's with WithWait as its limit. With a timeout on top of WithoutCancel it counts as nested.
 //
 // The error is that of Acquire, or fn's joined with ErrLost if the lock was lost while fn ran. Do releases the lock also
 // after a panic.
