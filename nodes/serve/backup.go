@@ -3,12 +3,10 @@ package serve
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/peers"
@@ -24,42 +22,32 @@ const (
 	backupFrame = 64 << 10
 )
 
-// ErrBackupRuns is returned by Backup while the node writes another backup.
-var ErrBackupRuns = errors.New("this node is writing another backup; try again when it is complete, or ask another node")
-
-// staleError says why this node cannot show that its state is current.
-type staleError struct{ node, why string }
-
-func (e staleError) Error() string {
-	return fmt.Sprintf("%s cannot show that its data is current: %s", e.node, e.why)
-}
-
-// barredError says why a client may not have a backup.
-type barredError struct{ *engine.Refused }
-
-func (e barredError) Error() string { return e.Detail }
-
 // Backup writes a backup of the whole state to w. It contains everything that the cluster acknowledged
-// before the call. The node continues to serve meanwhile. w should not block for long.
+// before the call. The node continues to serve meanwhile. w should not block for long. The error is that of w, or a
+// *ProblemError if the node cannot show that its state is current, or writes another backup.
 func (s *Server) Backup(w io.Writer) (backup.Header, error) {
-	return s.backup(w, func() *engine.Refused { return nil })
+	return s.backup(w, func() *lockstepv1.Problem { return nil })
 }
 
 // backup writes a backup unless barred returns a reason. It asks barred when this node has everything that
 // was acknowledged before the call, which includes the rights of the caller.
-func (s *Server) backup(w io.Writer, barred func() *engine.Refused) (backup.Header, error) {
+func (s *Server) backup(w io.Writer, barred func() *lockstepv1.Problem) (backup.Header, error) {
 	began := s.now()
 	why := s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began.mono) {
-		return backup.Header{}, staleError{s.id.Node, why}
+		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot show that its data is current: "+why)
+		return backup.Header{}, &ProblemError{stale}
 	}
 	if refused := barred(); refused != nil {
-		return backup.Header{}, barredError{refused}
+		return backup.Header{}, &ProblemError{refused}
 	}
 	select { // after the check: others must not keep an operator from a backup
 	case s.saving <- struct{}{}:
 	default:
-		return backup.Header{}, ErrBackupRuns
+		return backup.Header{}, &ProblemError{&lockstepv1.Problem{
+			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(time.Second),
+			Detail: "this node is writing another backup; try again when it is complete, or ask another node",
+		}}
 	}
 	defer func() { <-s.saving }()
 	view := s.replica.View()
@@ -85,28 +73,19 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 	to := &backupStream{out: patient{in.Stream, s.clocks.Mono}, begins: func() {
 		s.note(audit.Record{Action: audit.BackupSent, Principal: in.Peer.Principal, Host: in.Peer.Address})
 	}}
-	h, err := s.backup(to, func() *engine.Refused {
+	h, err := s.backup(to, func() *lockstepv1.Problem {
 		if s.operators.Operator(in.Peer.Principal) {
 			return nil
 		}
-		return forbid("%q is no operator of this cluster, and a backup contains everything: ask an operator for it", in.Peer.Principal)
+		refused := wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED,
+			"%q is no operator of this cluster, and a backup contains everything: ask an operator for it", in.Peer.Principal)
+		s.note(audit.Record{Action: audit.Refused, Principal: in.Peer.Principal, Host: in.Peer.Address, Reason: refused.GetDetail()})
+		return refused
 	})
-	var stale staleError
-	var barred barredError
-	switch {
-	case to.err != nil: // the client is gone, or reads too slowly
-		in.Stream.Reset()
-		return
-	case errors.Is(err, ErrBackupRuns):
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: &lockstepv1.Problem{
-			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(time.Second),
-		}}})
-	case errors.As(err, &barred):
-		s.note(audit.Record{Action: audit.Refused, Principal: in.Peer.Principal, Host: in.Peer.Address, Reason: barred.Detail})
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", barred.Detail)}})
-	case errors.As(err, &stale):
-		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())}})
-	case err != nil:
+	switch refused := new(ProblemError); {
+	case errors.As(err, &refused):
+		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: refused.Problem}})
+	case err != nil, to.err != nil: // the client is gone, or reads too slowly
 		in.Stream.Reset()
 		return
 	default:

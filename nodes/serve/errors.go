@@ -6,7 +6,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// ProblemError is returned by Handle and Admit if a request was not executed, or if its outcome is unknown. The problem's
+// ProblemError is returned by Handle, Admit and Backup if a request was not executed, or if its outcome is unknown. The problem's
 // code says which, and whether to try again.
 type ProblemError struct{ Problem *lockstepv1.Problem }
 
