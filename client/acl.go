@@ -125,15 +125,10 @@ type Access struct {
 // Access returns who may do what. Errors are those of ListLocks.
 func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*Access, error) {
 	options := readOptionsOf(opts)
-	f, err := c.read(ctx, "read rights", "", options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{
-		GetAcl: &lockstepv1.GetACL{Consistency: options.consistency()},
-	}})
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: options.consistency()}}}
+	l, err := read(ctx, c, "read rights", "", options, frame, (*lockstepv1.NodeFrame).GetAcl)
 	if err != nil {
 		return nil, err
-	}
-	l := f.GetAcl()
-	if l == nil {
-		return nil, unexpected("read rights", "", f)
 	}
 	return access(l), nil
 }
@@ -154,11 +149,12 @@ func (a *Admin) SetACL(ctx context.Context, list ACL, version uint64, sure bool)
 	if wrong := list.wrongText(); wrong != "" {
 		return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
 	}
-	w := newWrite(s, "set rights", "")
+	w := s.newWrite("set rights", "")
 	w.frame.Body = &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
 		Header: &w.header, Acl: wireACL(&list), Version: version, Sure: sure,
 	}}
-	return w.run(ctx)
+	_, err = change(ctx, w, (*lockstepv1.NodeFrame).GetDone)
+	return err
 }
 
 // wrongText says why the first text of the list cannot be sent, or returns "".

@@ -37,7 +37,7 @@ func (a *Admin) SetRules(ctx context.Context, path string, rules ...Rule) error 
 	if err != nil {
 		return err
 	}
-	w := newWrite(s, "set rules", path)
+	w := s.newWrite("set rules", path)
 	msg := &lockstepv1.SetRules{Header: &w.header, Path: path}
 	o := ruleOptions{msg: msg}
 	for _, set := range rules {
@@ -47,5 +47,6 @@ func (a *Admin) SetRules(ctx context.Context, path string, rules ...Rule) error 
 		return &Error{Op: "set rules", Path: path, Err: ErrInvalid, Detail: o.wrong}
 	}
 	w.frame.Body = &lockstepv1.ClientFrame_SetRules{SetRules: msg}
-	return w.run(ctx)
+	_, err = change(ctx, w, (*lockstepv1.NodeFrame).GetDone)
+	return err
 }

@@ -82,11 +82,10 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 	defer n.close(errors.New("the backup has ended"))
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	defer stop()
-	ch, err := openChannel(ctx, n.carrier, transport.PurposeBulk, c.hello(), smallQueue)
+	ch, err := n.open(transport.PurposeBulk)
 	if err != nil {
 		return err
 	}
-	defer ch.close(transport.ErrClosed)
 	if err := ch.out.TryEnqueueMessage(&lockstepv1.BackupRequest{}); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"errors"
 	"time"
 )
@@ -15,18 +16,11 @@ func (e *roundError) refusal() (most bool, why error) {
 	refused := 0
 	for _, err := range e.errs {
 		if errors.Is(err, ErrNotPermitted) {
-			why = firstOf(why, err)
+			why = cmp.Or(why, err)
 			refused++
 		}
 	}
 	return 2*refused > len(e.errs), why
-}
-
-func firstOf(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
 }
 
 // noteRoundLocked notes whether the nodes bar this client. why is that of a round of dialling without a connection, or nil
@@ -70,9 +64,6 @@ func (h *watchHub) bar(why error) {
 
 func (h *watchHub) barLocked(why error) {
 	for w := range h.all {
-		if !w.stopped {
-			w.putLocked(watchItem{err: ofOperation("watch", w.prefix, why), last: true})
-			w.stopped = true
-		}
+		w.failLocked(why)
 	}
 }

@@ -131,13 +131,6 @@ func (q *query) unanswered(gone error) *Error {
 	return e
 }
 
-// firstSending returns when the query was first sent. The query must be timed.
-func (q *query) firstSending() validity.Reading {
-	q.link.mu.Lock()
-	defer q.link.mu.Unlock()
-	return q.first
-}
-
 // isLate reports whether the call's deadline has passed, or no node accepts this client. It returns true only once.
 func (j *journey) isLate(now time.Time, barred error) bool {
 	if j.late || barred == nil && (j.deadline.IsZero() || now.Before(j.deadline)) {

@@ -126,7 +126,7 @@ func undecided(op, path string, uncertain bool, problem, why error) *Error {
 // because adds why as the cause to an error without one.
 func because(why, err error) error {
 	var e *Error
-	if asError(err, &e) && e.Cause == nil {
+	if errors.As(err, &e) && e.Cause == nil {
 		named := *e
 		named.Cause = why
 		return &named

@@ -159,11 +159,9 @@ func (c *Client) Members() []Member {
 
 // NewOwner returns an owner that nothing else uses, for WithOwner. Give it to Acquire or Do to repeat a
 // request that was refused with ReasonDeadlock: the owner keeps its age, and eventually has its turn.
-func (c *Client) NewOwner() OwnerID { return c.newOwner() }
+func (c *Client) NewOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
 
-func (c *Client) newOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
-
-// reserveOwner ensures that newOwner does not return this owner, which another process has used.
+// reserveOwner ensures that NewOwner does not return this owner, which another process has used.
 func (c *Client) reserveOwner(used OwnerID) {
 	for {
 		last := c.lastOwner.Load()

@@ -76,6 +76,18 @@ func openChannel(ctx context.Context, carrier transport.Conn, purpose transport.
 	return c, nil
 }
 
+// open opens another stream, which ends with the connection.
+func (c *conn) open(purpose transport.Purpose) (*channel, error) {
+	client := c.link.client
+	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
+	defer cancel()
+	ch, err := openChannel(ctx, c.carrier, purpose, client.hello(), smallQueue)
+	if err == nil {
+		context.AfterFunc(c.ctx, func() { ch.close(context.Cause(c.ctx)) })
+	}
+	return ch, err
+}
+
 func (c *channel) close(why error) {
 	c.out.Fail(why)
 	c.stream.Reset()
@@ -172,15 +184,6 @@ func (c *conn) greet(ctx context.Context, asStranger bool) error {
 // node returns the ID of the node at the other end.
 func (c *conn) node() string { return c.welcome.GetNode() }
 
-// readOne reads one answer on a connection that no link uses.
-func (c *conn) readOne() (*lockstepv1.NodeFrame, error) {
-	f := new(lockstepv1.NodeFrame)
-	if err := transport.ReadMessage(c.ops.frames, f); err != nil {
-		return nil, err
-	}
-	return f, nil
-}
-
 // hearLocked records that the node is alive.
 func (c *conn) hearLocked() {
 	c.heard = c.link.client.mono().Now()
@@ -204,13 +207,8 @@ func (c *conn) close(why error) {
 func (c *conn) readOps() {
 	defer close(c.read)
 	for c.ctx.Err() == nil {
-		payload, err := c.ops.frames.Read()
-		if err != nil {
-			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
-			return
-		}
 		f := new(lockstepv1.NodeFrame)
-		if err := transport.DecodeMessage(payload, f); err != nil {
+		if err := transport.ReadMessage(c.ops.frames, f); err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
 			return
 		}

@@ -68,7 +68,7 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 	case over != nil:
 		return nil, over
 	case ctx.Err() != nil:
-		return refuse(ErrTimeout, "", "the context had ended before anything was asked", context.Cause(ctx))
+		return nil, notAsked(ctx, "convert", h.path, ErrTimeout)
 	case rights(to) == 0:
 		return refuse(ErrInvalid, "", "there is no such mode", nil)
 	case g.release != nil || h.lowered != nil || !s.grants.has(h):

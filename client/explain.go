@@ -59,15 +59,11 @@ func (c *Client) Explain(ctx context.Context, path string, most int, opts ...Rea
 	if most < 1 || most > MaxExplained {
 		options.wrong = fmt.Sprintf("%d waiters are asked for: want 1 to %d", most, MaxExplained)
 	}
-	f, err := c.read(ctx, "explain", path, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{
-		Explain: &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(most)},
-	}})
+	m := &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(most)}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
+	x, err := read(ctx, c, "explain", path, options, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil {
 		return nil, err
-	}
-	x := f.GetExplanation()
-	if x == nil {
-		return nil, unexpected("explain", path, f)
 	}
 	return explanation(x), nil
 }

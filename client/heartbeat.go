@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -138,27 +137,19 @@ func (c *conn) beat(sessions []*Session) error {
 
 // sendBeats sends a request on the heartbeat stream, and first opens the stream if necessary.
 func (c *conn) sendBeats(request *lockstepv1.HeartbeatRequest) error {
-	l := c.link
 	if c.beats.channel == nil {
-		ctx, cancel := l.client.withTimeout(c.ctx, l.client.cfg.DialTimeout)
-		channel, err := openChannel(ctx, c.carrier, transport.PurposeHeartbeat, l.client.hello(), smallQueue)
-		cancel()
+		channel, err := c.open(transport.PurposeHeartbeat)
 		if err != nil {
 			return err
 		}
-		context.AfterFunc(c.ctx, func() { channel.close(context.Cause(c.ctx)) })
 		c.beats.channel = channel
-		l.client.running.Go(func() { c.readBeats(channel) })
+		c.link.client.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
 	}
 	return c.beats.channel.out.TryEnqueueMessage(request)
 }
 
-func (c *conn) readBeats(ch *channel) {
-	err := c.readBeatReplies(ch)
-	c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
-}
-
-func (c *conn) readBeatReplies(ch *channel) error {
+// readBeats handles answers until the stream fails.
+func (c *conn) readBeats(ch *channel) error {
 	w, err := ch.welcomed()
 	if err != nil {
 		return err

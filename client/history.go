@@ -116,19 +116,15 @@ func (a *Admin) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	if !q.Since.IsZero() {
 		m.SinceNs = q.Since.UnixNano()
 	}
+	options := readOptions{wrong: wrongText("the principal", q.Principal)}
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: m}}
 	all := &History{Records: []HistoryRecord{}}
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
-		f, err := a.client.read(ctx, op, q.Prefix, readOptions{wrong: wrongText("the principal", q.Principal)}, &lockstepv1.ClientFrame{
-			Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: m},
-		})
+		page, err := read(ctx, a.client, op, q.Prefix, options, frame, (*lockstepv1.NodeFrame).GetHistory)
 		if err != nil {
 			all.More = true
 			return all, err
-		}
-		page := f.GetHistory()
-		if page == nil {
-			return nil, unexpected(op, q.Prefix, f)
 		}
 		if err := all.add(page); err != nil {
 			return nil, &Error{Op: op, Path: q.Prefix, Err: ErrInvalid, Reason: ReasonVersion, Detail: "a record cannot be read", Cause: err}

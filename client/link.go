@@ -307,23 +307,7 @@ func (l *link) close() []*Session {
 		return nil
 	}
 	l.closed = true
-	calls := l.waiting
-	l.waiting = nil
-	if l.conn != nil {
-		calls = append(calls, slices.Collect(maps.Values(l.conn.pending))...)
-		clear(l.conn.pending)
-	}
-	var orphans []*call
-	for _, c := range calls {
-		if !c.settled && c.session == nil {
-			orphans = append(orphans, c)
-		}
-		if c.session == nil || c.oneConn {
-			c.settled = true
-		}
-	}
-	// The calls of sessions are settled when their sessions end.
-	l.waiting = slices.DeleteFunc(calls, func(c *call) bool { return c.settled })
+	orphans := l.settleAllLocked(nil)
 	if l.retryTimer != nil {
 		l.retryTimer.Stop()
 	}
@@ -344,29 +328,21 @@ func (l *link) forget(s *Session) []*call {
 		delete(l.sessions, s.id)
 	}
 	s.bound, s.binding = nil, nil
-	var calls []*call
-	l.waiting = slices.DeleteFunc(l.waiting, func(c *call) bool {
-		if c.session != s {
-			return false
+	return l.settleAllLocked(s)
+}
+
+// settleAllLocked removes the calls of a session, or with nil those of no session. It settles and returns the unsettled ones.
+func (l *link) settleAllLocked(s *Session) (calls []*call) {
+	settles := func(c *call) bool {
+		if c.session == s && !c.settled {
+			c.settled, c.uncertain, c.conn = true, c.uncertain || c.conn != nil, nil
+			calls = append(calls, c)
 		}
-		c.uncertain = c.uncertain || c.conn != nil
-		c.conn = nil
-		calls = append(calls, c)
-		return true
-	})
-	if l.conn != nil {
-		for id, c := range l.conn.pending {
-			if c.session == s {
-				c.uncertain = true
-				c.conn = nil
-				delete(l.conn.pending, id)
-				calls = append(calls, c)
-			}
-		}
+		return c.session == s
 	}
-	calls = slices.DeleteFunc(calls, func(c *call) bool { return c.settled })
-	for _, c := range calls {
-		c.settled = true
+	l.waiting = slices.DeleteFunc(l.waiting, settles)
+	if l.conn != nil {
+		maps.DeleteFunc(l.conn.pending, func(_ uint64, c *call) bool { return settles(c) })
 	}
 	return calls
 }

@@ -77,7 +77,7 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	switch {
 	case detail != "":
 	case ctx.Err() != nil:
-		return &Error{Op: "acquire", Path: l.path, Err: ErrTimeout, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
+		return notAsked(ctx, "acquire", l.path, ErrTimeout)
 	case !strings.HasPrefix(l.path, "/"):
 		detail = fmt.Sprintf("path %q does not begin with a slash", l.path)
 	case o.delay < 0:

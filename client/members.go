@@ -28,9 +28,9 @@ func (m MemberInfo) Replica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers asks the leader for the members of the cluster. It fails with ErrUnavailable.
 func (a *Admin) ListMembers(ctx context.Context) ([]MemberInfo, error) {
-	return a.askMembers(ctx, newQuery("list members", ""), &lockstepv1.ClientFrame{
-		Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}},
-	})
+	q := newQuery("list members", "")
+	q.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
+	return a.askMembers(ctx, q)
 }
 
 // The following methods change the members of the cluster and return them. Repeating a call is safe.
@@ -111,19 +111,14 @@ func (a *Admin) changeMember(ctx context.Context, op string, change *lockstepv1.
 	}
 	change.Client = a.client.cfg.Agent
 	q := newQuery(op, "")
-	q.changes = true
-	return a.askMembers(ctx, q, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}})
+	q.changes, q.frame.Body = true, &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}
+	return a.askMembers(ctx, q)
 }
 
-func (a *Admin) askMembers(ctx context.Context, q *query, frame *lockstepv1.ClientFrame) ([]MemberInfo, error) {
-	q.frame.Body = frame.GetBody()
-	f, err := a.client.links[0].ask(ctx, q)
+func (a *Admin) askMembers(ctx context.Context, q *query) ([]MemberInfo, error) {
+	list, err := ask(ctx, a.client.links[0], q, (*lockstepv1.NodeFrame).GetMemberList)
 	if err != nil {
 		return nil, err
-	}
-	list := f.GetMemberList()
-	if list == nil {
-		return nil, unexpected(q.op, "", f)
 	}
 	var all []MemberInfo
 	for _, m := range list.GetMembers() {

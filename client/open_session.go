@@ -21,14 +21,12 @@ const (
 	defaultTTL = 10 * time.Second
 )
 
-// opening is a session that is being opened or taken over.
+// opening is the query that opens a session or takes it over. Nobody keeps a session alive that is opened after the query is overdue.
 type opening struct {
-	call
-	client  *Client
-	session *Session
-	// build creates the session from the answer.
+	*query
+	// opens is the session, which build completes from the answer.
+	opens *Session
 	build func(f *lockstepv1.NodeFrame) error
-	done  chan error
 	// taking is set for a take-over. If its caller gives up, the session must not be ended, because
 	// it may hold locks.
 	taking bool
@@ -53,7 +51,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 	}
 	secret := make([]byte, secretBytes)
 	c.rng.fill(secret)
-	o := c.newOpening(secret)
+	o := c.newOpening("open session", secret)
 	opens := &lockstepv1.OpenSession{Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent)}
 	for _, outer := range options.outers {
 		opens.Outers = append(opens.Outers, &lockstepv1.OpenSession_Outer{Session: uint64(outer.Session), Owner: uint64(outer.Owner)})
@@ -64,7 +62,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 		if opened == nil {
 			return unexpected("open session", "", f)
 		}
-		s := o.session
+		s := o.opens
 		s.id, s.incarnation = SessionID(opened.GetSession()), opened.GetIncarnation()
 		s.lease.ttlVersion = opened.GetTtlVersion()
 		s.begins(time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs()), position(opened.GetPosition()))
@@ -77,7 +75,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 		s.window = newWindow(0)
 		return nil
 	}
-	return o.await(ctx, "open session")
+	return o.await(ctx)
 }
 
 func (o sessionOptions) check() error {
@@ -116,7 +114,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 	}
 	var nonce [8]byte
 	c.rng.fill(nonce[:])
-	o := c.newOpening(slices.Clone(credential.Secret))
+	o := c.newOpening("take over", slices.Clone(credential.Secret))
 	o.taking = true
 	take := &lockstepv1.TakeOverSession{Session: uint64(credential.Session), Secret: credential.Secret}
 	for _, b := range nonce {
@@ -128,7 +126,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 		if taken == nil {
 			return unexpected("take over", "", f)
 		}
-		s := o.session
+		s := o.opens
 		s.id, s.incarnation = credential.Session, taken.GetIncarnation()
 		s.lease.ttlVersion = taken.GetTtlVersion()
 		s.begins(time.Duration(taken.GetTtlNs()), time.Duration(taken.GetGraceNs()), position(taken.GetPosition()))
@@ -136,7 +134,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 		s.window = newWindow(taken.GetLastSequence())
 		return nil
 	}
-	s, err := o.await(ctx, "take over")
+	s, err := o.await(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +153,7 @@ func (s *Session) abandon() {
 // taken returns the error of a take-over that took effect on the service.
 func taken(err error) error {
 	var e *Error
-	if !asError(err, &e) || !errors.Is(e.Err, ErrUnavailable) {
+	if !errors.As(err, &e) || !errors.Is(e.Err, ErrUnavailable) {
 		return err
 	}
 	uncertain := *e
@@ -163,12 +161,12 @@ func taken(err error) error {
 	return &uncertain
 }
 
-func (c *Client) newOpening(secret []byte) *opening {
+func (c *Client) newOpening(op string, secret []byte) *opening {
 	s := &Session{client: c, link: c.quietest(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	o := &opening{client: c, session: s, done: make(chan error, 1)}
-	o.asker, o.timed = o, true
+	o := &opening{query: newQuery(op, ""), opens: s}
+	o.asker, o.timed, o.changes = o, true, true
 	return o
 }
 
@@ -180,8 +178,8 @@ func (s *Session) begins(ttl, grace time.Duration, at Position) {
 	s.feed.seen = at
 }
 
-func (o *opening) await(ctx context.Context, op string) (*Session, error) {
-	l := o.session.link
+func (o *opening) await(ctx context.Context) (*Session, error) {
+	l := o.opens.link
 	l.mu.Lock()
 	l.opening++
 	l.mu.Unlock()
@@ -192,56 +190,37 @@ func (o *opening) await(ctx context.Context, op string) (*Session, error) {
 	}()
 	l.submit(&o.call)
 	select {
-	case err := <-o.done:
-		if err != nil {
-			return nil, ofOperation(op, "", err)
+	case r := <-o.done:
+		if r.err != nil {
+			return nil, ofOperation(o.op, "", r.err)
 		}
-		return o.session, nil
+		return o.opens, nil
 	case <-ctx.Done():
-		uncertain, why := o.outcome()
-		e := unavailable(why)
-		e.Op, e.Cause = op, joined(cause(ctx), why)
-		if uncertain {
-			e.Cause = joined(e.Cause, ErrOutcomeUnknown)
-		}
+		err := ofOperation(o.op, "", o.unanswered(cause(ctx)))
 		o.forsaken.Store(o.taking)
 		go o.abandon()
-		return nil, e
+		return nil, err
 	}
 }
 
 // abandon ends a session that nobody waits for any more. A session that was taken over is left to
 // its TTL. A request that can have had no effect is forgotten.
 func (o *opening) abandon() {
-	l := o.session.link
+	l := o.opens.link
 	if l.giveUp(&o.call) {
 		return
 	}
 	select {
-	case err := <-o.done:
+	case r := <-o.done:
 		switch {
-		case err != nil:
+		case r.err != nil:
 		case o.taking:
-			o.session.abandon()
+			o.opens.abandon()
 		default:
-			_ = o.session.End(o.client.ctx)
+			_ = o.opens.End(l.ctx)
 		}
-	case <-o.client.ctx.Done():
+	case <-l.ctx.Done():
 	}
-}
-
-// overdue implements asker. Nobody keeps a session alive that is opened after this.
-func (o *opening) overdue(*call) bool {
-	uncertain, why := o.outcome()
-	e := unavailable(why)
-	if uncertain {
-		e.Cause = joined(ErrOutcomeUnknown, e.Cause)
-	}
-	select {
-	case o.done <- e:
-	default:
-	}
-	return true
 }
 
 // answered implements asker.
@@ -255,14 +234,11 @@ func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 	switch {
 	case err != nil:
 	case o.forsaken.Load():
-		o.session.abandon() // before it sends a heartbeat
+		o.opens.abandon() // before it sends a heartbeat
 	default:
-		o.session.link.register(o.session, c.via, o.taking)
+		o.opens.link.register(o.opens, c.via, o.taking)
 	}
-	select {
-	case o.done <- err:
-	default:
-	}
+	o.query.answered(c, f, err)
 }
 
 // register adds a session that is already bound to the connection via. If this process itself had

@@ -29,7 +29,7 @@ func (s *Session) newLoan(o *lockOptions) *loan {
 	if o.owner != 0 {
 		return &loan{owner: o.owner, shared: true}
 	}
-	return &loan{owner: s.client.newOwner()}
+	return &loan{owner: s.client.NewOwner()}
 }
 
 // take returns the owner for a request. The caller must call settle with the outcome.
@@ -40,7 +40,7 @@ func (l *loan) take(s *Session) OwnerID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asking || l.holds != nil && !l.holds.over() {
-		return s.client.newOwner()
+		return s.client.NewOwner()
 	}
 	l.asking, l.holds = true, nil
 	return l.owner

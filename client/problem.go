@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -175,4 +176,9 @@ func sessionOver(r *lockstepv1.Refusal) bool {
 // unexpected returns the error for an answer that does not match the request.
 func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
 	return &Error{Op: op, Path: path, Err: ErrInvalid, Reason: ReasonVersion, Detail: fmt.Sprintf("the node answered with %T", f.GetBody())}
+}
+
+// notAsked returns the error of a call whose context had ended at its start.
+func notAsked(ctx context.Context, op, path string, family error) *Error {
+	return &Error{Op: op, Path: path, Err: family, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
 }

@@ -7,12 +7,13 @@ import (
 	"iter"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport"
 )
 
-// ask submits q and waits for its answer.
-func (l *link) ask(ctx context.Context, q *query) (*lockstepv1.NodeFrame, error) {
+// ask submits q, waits for its answer, and returns the part of it that get selects.
+func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return nil, &Error{Op: q.op, Path: q.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
+		return nil, notAsked(ctx, q.op, q.path, ErrUnavailable)
 	}
 	l.submit(&q.call)
 	var r result
@@ -22,13 +23,16 @@ func (l *link) ask(ctx context.Context, q *query) (*lockstepv1.NodeFrame, error)
 		r.err = q.unanswered(cause(ctx))
 		l.discard(&q.call)
 	}
-	if r.err != nil {
+	switch answer := get(r.frame); {
+	case r.err != nil:
 		return nil, ofOperation(q.op, q.path, r.err)
+	case r.frame.GetRefusal() != nil:
+		return nil, refused(q.op, q.path, r.frame.GetRefusal())
+	case answer == nil:
+		return nil, unexpected(q.op, q.path, r.frame)
+	default:
+		return answer, nil
 	}
-	if refusal := r.frame.GetRefusal(); refusal != nil {
-		return nil, refused(q.op, q.path, refusal)
-	}
-	return r.frame, nil
 }
 
 // Validate asks the service whether the grant still exists; it is a linearizable read. If it
@@ -50,18 +54,11 @@ func (g *Grant) Validate(ctx context.Context) error {
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(g.Owner()), Path: g.Path(), Token: uint64(g.Token()),
 	}}
-	f, err := s.link.ask(ctx, q)
-	if err != nil {
-		return err
-	}
-	answer := f.GetValidated()
-	switch {
-	case answer == nil:
-		return unexpected("validate", g.Path(), f)
-	case !answer.GetHeld():
+	answer, err := ask(ctx, s.link, q, (*lockstepv1.NodeFrame).GetValidated)
+	if err == nil && !answer.GetHeld() {
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld}
 	}
-	return nil
+	return err
 }
 
 // consistency returns the requested consistency as a message.
@@ -81,8 +78,10 @@ func readOptionsOf(opts []ReadOption) readOptions {
 	return options
 }
 
-// read fetches one page.
-func (c *Client) read(ctx context.Context, op, path string, o readOptions, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+// read sends a read, and returns the part of its answer that get selects.
+func read[A any](
+	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
+) (*A, error) {
 	if o.wrong == "" {
 		o.wrong = wrongText("the path", path)
 	}
@@ -94,7 +93,7 @@ func (c *Client) read(ctx context.Context, op, path string, o readOptions, frame
 	}
 	q := newQuery(op, path)
 	q.frame.Body = frame.GetBody()
-	return c.links[0].ask(ctx, q)
+	return ask(ctx, c.links[0], q, get)
 }
 
 // List is a listing that is fetched page by page while its items are used. It must not be used
@@ -129,13 +128,13 @@ type page[T any] struct {
 	more  bool
 }
 
-// list returns the listing whose pages fetch returns. fetch remembers where the next page begins.
-func list[T, U any](convert func(T) U, begin func() (fetch func() (page[T], error))) *List[U] {
+// list returns the listing whose pages fetch returns. fetch gets the last item of the page before, or nil for the first page.
+func list[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *List[U] {
 	l := new(List[U])
 	l.items = func(yield func(U, error) bool) {
-		fetch := begin()
+		var last T
 		for {
-			p, err := fetch()
+			p, err := fetch(last)
 			if err != nil {
 				var none U
 				yield(none, err)
@@ -143,8 +142,8 @@ func list[T, U any](convert func(T) U, begin func() (fetch func() (page[T], erro
 			}
 			l.read = readInfo(p.read)
 			l.read.More = p.more
-			for _, item := range p.items {
-				if !yield(convert(item), nil) {
+			for _, last = range p.items {
+				if !yield(convert(last), nil) {
 					return
 				}
 			}
@@ -160,69 +159,37 @@ func list[T, U any](convert func(T) U, begin func() (fetch func() (page[T], erro
 // linearizable, but the listing as a whole is not. Errors are ErrUnavailable, ReasonTooStale and
 // ErrInvalid.
 func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOption) *List[LockInfo] {
-	const op = "list locks"
 	options := readOptionsOf(opts)
-	return list(lockInfo, func() func() (page[*lockstepv1.Lock], error) {
-		after := ""
-		return func() (p page[*lockstepv1.Lock], err error) {
-			f, err := c.read(ctx, op, prefix, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{
-				Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: after,
-			}}})
-			l := f.GetLockList()
-			if err == nil && l == nil {
-				err = unexpected(op, prefix, f)
-			}
-			if n := len(l.GetLocks()); n > 0 {
-				after = l.GetLocks()[n-1].GetPath()
-			}
-			return page[*lockstepv1.Lock]{l.GetLocks(), l.GetInfo(), l.GetMore()}, err
-		}
+	return list(lockInfo, func(last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {
+		m := &lockstepv1.ListLocks{Prefix: prefix, Consistency: options.consistency(), Limit: options.page, After: last.GetPath()}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
+		l, err := read(ctx, c, "list locks", prefix, options, frame, (*lockstepv1.NodeFrame).GetLockList)
+		return page[*lockstepv1.Lock]{l.GetLocks(), l.GetInfo(), l.GetMore()}, err
 	})
 }
 
 // ListSessions lists the sessions, ordered by ID. Otherwise it is like ListLocks.
 func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
-	const op = "list sessions"
 	options := readOptionsOf(opts)
-	return list(sessionInfo, func() func() (page[*lockstepv1.SessionInfo], error) {
-		after := uint64(0)
-		return func() (p page[*lockstepv1.SessionInfo], err error) {
-			f, err := c.read(ctx, op, "", options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{
-				Consistency: options.consistency(), Limit: options.page, After: after,
-			}}})
-			l := f.GetSessionList()
-			if err == nil && l == nil {
-				err = unexpected(op, "", f)
-			}
-			if n := len(l.GetSessions()); n > 0 {
-				after = l.GetSessions()[n-1].GetSession()
-			}
-			return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore()}, err
-		}
+	return list(sessionInfo, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
+		m := &lockstepv1.ListSessions{Consistency: options.consistency(), Limit: options.page, After: last.GetSession()}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
+		l, err := read(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
+		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore()}, err
 	})
 }
 
 // ListWaiters lists the waiters at and below prefix, ordered by path and waiter. Otherwise it is like
 // ListLocks.
 func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOption) *List[WaiterInfo] {
-	const op = "list waiters"
 	options := readOptionsOf(opts)
-	return list(waiterInfo, func() func() (page[*lockstepv1.Waiter], error) {
-		afterPath, afterWaiter := "", uint64(0)
-		return func() (p page[*lockstepv1.Waiter], err error) {
-			f, err := c.read(ctx, op, prefix, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{
-				Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: afterPath, AfterWaiter: afterWaiter,
-			}}})
-			l := f.GetWaiterList()
-			if err == nil && l == nil {
-				err = unexpected(op, prefix, f)
-			}
-			if n := len(l.GetWaiters()); n > 0 {
-				last := l.GetWaiters()[n-1]
-				afterPath, afterWaiter = last.GetPath(), last.GetWaiter()
-			}
-			return page[*lockstepv1.Waiter]{l.GetWaiters(), l.GetInfo(), l.GetMore()}, err
+	return list(waiterInfo, func(last *lockstepv1.Waiter) (page[*lockstepv1.Waiter], error) {
+		m := &lockstepv1.ListWaiters{
+			Prefix: prefix, Consistency: options.consistency(), Limit: options.page, AfterPath: last.GetPath(), AfterWaiter: last.GetWaiter(),
 		}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: m}}
+		l, err := read(ctx, c, "list waiters", prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
+		return page[*lockstepv1.Waiter]{l.GetWaiters(), l.GetInfo(), l.GetMore()}, err
 	})
 }
 
@@ -231,14 +198,11 @@ func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOpt
 func (c *Client) Status(ctx context.Context, endpoint string) (Status, error) {
 	frame := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
 	if endpoint == "" {
-		f, err := c.read(ctx, "status", "", readOptions{}, frame)
+		answer, err := read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
 		if err != nil {
 			return Status{}, err
 		}
-		if f.GetStatus() == nil {
-			return Status{}, unexpected("status", "", f)
-		}
-		return status(f.GetStatus()), nil
+		return status(answer), nil
 	}
 	n, err := c.links[0].openOnly(ctx, endpoint, false /* asStranger */)
 	if errors.Is(err, errIdleEpoch) { // the status says what a restored node waits for
@@ -255,8 +219,8 @@ func (c *Client) Status(ctx context.Context, endpoint string) (Status, error) {
 	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
 		return Status{}, ofOperation("status", "", err)
 	}
-	f, err := n.readOne()
-	if err != nil {
+	f := new(lockstepv1.NodeFrame)
+	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
 		return Status{}, ofOperation("status", "", err)
 	}
 	if f.GetStatus() == nil {

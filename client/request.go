@@ -77,8 +77,6 @@ func (r *request) owner() OwnerID {
 // asksForLock reports whether the request is an acquire or a conversion.
 func (r *request) asksForLock() bool { return r.owner() != 0 }
 
-func asError(err error, target **Error) bool { return errors.As(err, target) }
-
 // do issues the request, unless the session accepts no more requests, and waits for its outcome.
 func (r *request) do(ctx context.Context) error {
 	s := r.session

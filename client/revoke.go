@@ -62,47 +62,30 @@ func RevokeReason(reason string) RevokeOption {
 // Errors are ReasonNotHeld if there is no such grant, ErrUnavailable, ErrOutcomeUnknown if the request
 // continues in the background, ErrSessionExpired, ReasonTakenOver and ErrInvalid.
 func (a *Admin) Revoke(ctx context.Context, path string, token Token, opts ...RevokeOption) (Revocation, error) {
-	s, err := a.session(ctx)
-	if err != nil {
-		return Revocation{}, err
-	}
-	return s.revoke(ctx, "revoke", &lockstepv1.Revoke{Path: path, Token: uint64(token)}, opts)
+	return a.revoke(ctx, "revoke", &lockstepv1.Revoke{Path: path, Token: uint64(token)}, opts)
 }
 
 // Break ends the grant with this token at once, without asking its holder. The holder may act on
 // the grant until it learns of its end, so only resources that check tokens are protected. Use it
 // in emergencies only. Errors are those of Revoke.
 func (a *Admin) Break(ctx context.Context, path string, token Token, opts ...RevokeOption) error {
-	s, err := a.session(ctx)
-	if err != nil {
-		return err
-	}
-	_, err = s.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Now: true}, opts)
+	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Now: true}, opts)
 	return err
 }
 
-func (s *Session) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, opts []RevokeOption) (Revocation, error) {
+func (a *Admin) revoke(ctx context.Context, op string, m *lockstepv1.Revoke, opts []RevokeOption) (Revocation, error) {
+	s, err := a.session(ctx)
+	if err != nil {
+		return Revocation{}, err
+	}
 	for _, set := range opts {
 		set(m)
 	}
 	if wrong := cmp.Or(wrongText("the path", m.GetPath()), wrongText("the reason", m.GetReason())); wrong != "" {
 		return Revocation{}, &Error{Op: op, Err: ErrInvalid, Detail: wrong}
 	}
-	if ctx.Err() != nil {
-		return Revocation{}, &Error{Op: op, Path: m.GetPath(), Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
-	}
-	var answer *lockstepv1.Revoked
-	var r *request
-	r = s.newRequest(op, m.GetPath(), func(d decision) {
-		if answer = d.answer.GetRevoked(); d.err == nil && answer == nil {
-			d.err = unexpected(op, m.GetPath(), d.answer)
-		}
-		r.tellLocked(d.err)
-	})
-	m.Header = &r.header
-	r.frame.Body = &lockstepv1.ClientFrame_Revoke{Revoke: m}
-	if err := r.do(ctx); err != nil {
-		return Revocation{}, err
-	}
-	return Revocation{Ended: answer.GetNumber() == 0, Number: answer.GetNumber()}, nil
+	r := s.newRequest(op, m.GetPath(), nil)
+	m.Header, r.frame.Body = &r.header, &lockstepv1.ClientFrame_Revoke{Revoke: m}
+	answer, err := change(ctx, r, (*lockstepv1.NodeFrame).GetRevoked)
+	return Revocation{Ended: err == nil && answer.GetNumber() == 0, Number: answer.GetNumber()}, err
 }

@@ -156,19 +156,12 @@ func RuleNone() Rule { return func(o *ruleOptions) { o.msg.Remove = true } }
 // ListRules lists all rules that were set. With a path, it lists the rules that apply there. Errors are
 // those of ListLocks.
 func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
-	const op = "list rules"
 	options := readOptionsOf(opts)
-	return list(rulesInfo, func() func() (page[*lockstepv1.Rules], error) {
-		return func() (p page[*lockstepv1.Rules], err error) {
-			f, err := c.read(ctx, op, path, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{
-				ListRules: &lockstepv1.ListRules{Path: path, Consistency: options.consistency()},
-			}})
-			l := f.GetRuleList()
-			if err == nil && l == nil {
-				err = unexpected(op, path, f)
-			}
-			return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo()}, err
-		}
+	return list(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {
+		m := &lockstepv1.ListRules{Path: path, Consistency: options.consistency()}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
+		l, err := read(ctx, c, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
+		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo()}, err
 	})
 }
 
@@ -195,18 +188,11 @@ type DeadlockLink struct {
 
 // ListDeadlocks lists the most recently broken deadlocks, oldest first. Errors are those of ListLocks.
 func (c *Client) ListDeadlocks(ctx context.Context, opts ...ReadOption) *List[Deadlock] {
-	const op = "list deadlocks"
 	options := readOptionsOf(opts)
-	return list(deadlock, func() func() (page[*lockstepv1.Deadlock], error) {
-		return func() (p page[*lockstepv1.Deadlock], err error) {
-			f, err := c.read(ctx, op, "", options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{
-				ListDeadlocks: &lockstepv1.ListDeadlocks{Consistency: options.consistency()},
-			}})
-			l := f.GetDeadlockList()
-			if err == nil && l == nil {
-				err = unexpected(op, "", f)
-			}
-			return page[*lockstepv1.Deadlock]{items: l.GetDeadlocks(), read: l.GetInfo()}, err
-		}
+	return list(deadlock, func(*lockstepv1.Deadlock) (page[*lockstepv1.Deadlock], error) {
+		m := &lockstepv1.ListDeadlocks{Consistency: options.consistency()}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
+		l, err := read(ctx, c, "list deadlocks", "", options, frame, (*lockstepv1.NodeFrame).GetDeadlockList)
+		return page[*lockstepv1.Deadlock]{items: l.GetDeadlocks(), read: l.GetInfo()}, err
 	})
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -347,7 +348,7 @@ func errTakenOver() *Error {
 // ofSession returns the error of an operation whose session is over.
 func ofSession(op, path string, why error) error {
 	var e *Error
-	if ok := asError(why, &e); !ok {
+	if !errors.As(why, &e) {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Cause: why}
 	}
 	return &Error{Op: op, Path: path, Err: e.Err, Reason: e.Reason, Detail: e.Detail, Cause: e.Cause}

@@ -61,23 +61,12 @@ func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil
 // ListLeft lists what outlives the session that made it, at and below prefix. With a principal, it lists only what that one
 // is charged for. Otherwise it is like ListLocks.
 func (c *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...ReadOption) *List[Left] {
-	const op = "list what was left behind"
 	options := readOptionsOf(opts)
-	return list(leftInfo, func() func() (page[*lockstepv1.Left], error) {
-		var after *lockstepv1.Left
-		return func() (p page[*lockstepv1.Left], err error) {
-			f, err := c.read(ctx, op, prefix, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{
-				Prefix: prefix, Principal: principal, Consistency: options.consistency(), Limit: options.page, After: after,
-			}}})
-			l := f.GetLeftList()
-			if err == nil && l == nil {
-				err = unexpected(op, prefix, f)
-			}
-			if n := len(l.GetLeft()); n > 0 {
-				after = l.GetLeft()[n-1]
-			}
-			return page[*lockstepv1.Left]{l.GetLeft(), l.GetInfo(), l.GetMore()}, err
-		}
+	return list(leftInfo, func(last *lockstepv1.Left) (page[*lockstepv1.Left], error) {
+		m := &lockstepv1.ListLeft{Prefix: prefix, Principal: principal, Consistency: options.consistency(), Limit: options.page, After: last}
+		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: m}}
+		l, err := read(ctx, c, "list what was left behind", prefix, options, frame, (*lockstepv1.NodeFrame).GetLeftList)
+		return page[*lockstepv1.Left]{l.GetLeft(), l.GetInfo(), l.GetMore()}, err
 	})
 }
 

@@ -76,17 +76,12 @@ func (v *Value) UnmarshalJSON(data []byte) error {
 // Value reads the value of the lock at path, whether or not the lock is held. If the lock has no
 // value, it returns the zero Value. Errors are those of ListLocks.
 func (c *Client) Value(ctx context.Context, path string, opts ...ReadOption) (Value, error) {
-	const op = "read value"
 	options := readOptionsOf(opts)
-	f, err := c.read(ctx, op, path, options, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{
-		Prefix: path, Consistency: options.consistency(), Limit: 1, // the lock itself is listed first
-	}}})
+	m := &lockstepv1.ListLocks{Prefix: path, Consistency: options.consistency(), Limit: 1} // the lock itself is listed first
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: m}}
+	page, err := read(ctx, c, "read value", path, options, frame, (*lockstepv1.NodeFrame).GetLockList)
 	if err != nil {
 		return Value{}, err
-	}
-	page := f.GetLockList()
-	if page == nil {
-		return Value{}, unexpected(op, path, f)
 	}
 	for _, l := range page.GetLocks() {
 		if v := value(l.GetValue()); v != nil && l.GetPath() == path {

@@ -120,6 +120,14 @@ func (w *watch) putLocked(item watchItem) {
 	}
 }
 
+// failLocked ends the watch with a last item, unless it has ended.
+func (w *watch) failLocked(why error) {
+	if !w.stopped {
+		w.putLocked(watchItem{err: ofOperation("watch", w.prefix, why), last: true})
+		w.stopped = true
+	}
+}
+
 func (w *watch) stop() {
 	w.hub.mu.Lock()
 	defer w.hub.mu.Unlock()
@@ -152,8 +160,7 @@ func (h *watchHub) add(w *watch) {
 	defer h.mu.Unlock()
 	h.all[w] = struct{}{}
 	if h.closed {
-		w.putLocked(watchItem{err: &Error{Op: "watch", Path: w.prefix, Err: ErrUnavailable, Reason: ReasonClosed}, last: true})
-		return
+		w.failLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
 	h.startLocked(w)
 }
@@ -187,9 +194,7 @@ func (h *watchHub) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed = true
-	for w := range h.all {
-		w.putLocked(watchItem{err: &Error{Op: "watch", Path: w.prefix, Err: ErrUnavailable, Reason: ReasonClosed}, last: true})
-	}
+	h.barLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 }
 
 // restored handles a new epoch, in which the old positions are meaningless.
@@ -205,7 +210,7 @@ func (h *watchHub) restored() {
 
 // startLocked starts the watch on the current stream, and opens a stream first if there is none.
 func (h *watchHub) startLocked(w *watch) {
-	if h.conn == nil || w.wire != 0 || w.stalled || w.stopped || h.closed {
+	if h.conn == nil || w.wire != 0 || w.stalled || w.stopped {
 		return
 	}
 	if h.channel == nil {
@@ -245,16 +250,13 @@ func (h *watchHub) openLocked() {
 		return
 	}
 	h.opening = true
-	n, c := h.conn, h.link.client
-	c.running.Go(func() {
-		ctx, cancel := c.withTimeout(n.ctx, c.cfg.DialTimeout)
-		channel, err := openChannel(ctx, n.carrier, transport.PurposeWatch, c.hello(), smallQueue)
-		cancel()
+	n := h.conn
+	h.link.client.running.Go(func() {
+		channel, err := n.open(transport.PurposeWatch)
 		if err != nil {
 			n.close(fmt.Errorf("watches on %s: %w", n.address, err))
 			return
 		}
-		context.AfterFunc(n.ctx, func() { channel.close(context.Cause(n.ctx)) })
 		h.mu.Lock()
 		if h.conn != n {
 			h.mu.Unlock()
@@ -426,14 +428,11 @@ func (h *watchHub) endedLocked(w *watch, end *lockstepv1.WatchEnded) {
 	case lockstepv1.WatchEnded_REASON_TOO_SLOW:
 		h.startLocked(w)
 	case lockstepv1.WatchEnded_REASON_INVALID:
-		w.putLocked(watchItem{err: &Error{Op: "watch", Path: w.prefix, Err: ErrInvalid, Detail: end.GetDetail()}, last: true})
-		w.stopped = true
+		w.failLocked(&Error{Err: ErrInvalid, Detail: end.GetDetail()})
 	case lockstepv1.WatchEnded_REASON_FORBIDDEN:
-		w.putLocked(watchItem{err: &Error{Op: "watch", Path: w.prefix, Err: ErrNotPermitted, Reason: ReasonForbidden, Detail: end.GetDetail()}, last: true})
-		w.stopped = true
+		w.failLocked(&Error{Err: ErrNotPermitted, Reason: ReasonForbidden, Detail: end.GetDetail()})
 	case lockstepv1.WatchEnded_REASON_QUOTA:
-		w.putLocked(watchItem{err: &Error{Op: "watch", Path: w.prefix, Err: ErrUnavailable, Reason: ReasonLimit, Detail: end.GetDetail()}, last: true})
-		w.stopped = true
+		w.failLocked(&Error{Err: ErrUnavailable, Reason: ReasonLimit, Detail: end.GetDetail()})
 	case lockstepv1.WatchEnded_REASON_STOPPED, lockstepv1.WatchEnded_REASON_UNSPECIFIED:
 		h.restartLocked(w)
 	default:

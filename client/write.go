@@ -79,49 +79,39 @@ func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts .
 			Detail: fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(msg.GetData()), MaxValue),
 		}
 	}
-	w := newWrite(s, opWrite, path)
-	msg.Header = &w.header
-	w.frame.Body = &lockstepv1.ClientFrame_SetValue{SetValue: msg}
-	if err := w.run(ctx); err != nil {
-		return 0, err
-	}
-	return Version(w.answer.GetValueSet().GetVersion()), nil
+	r := s.newWrite(opWrite, path)
+	msg.Header, r.frame.Body = &r.header, &lockstepv1.ClientFrame_SetValue{SetValue: msg}
+	set, err := change(ctx, r, (*lockstepv1.NodeFrame).GetValueSet)
+	return Version(set.GetVersion()), err
 }
 
 const opWrite = "write value"
 
-// write is a request that writes a value, rules or rights. It is withdrawn when its caller stops waiting.
+// newWrite returns a request for change that writes a value, rules or rights. It is withdrawn when its caller stops waiting.
 // Otherwise it might take effect after the caller has written something else.
-type write struct {
-	request
-	// answer is set when run has returned nil.
-	answer *lockstepv1.NodeFrame
+func (s *Session) newWrite(op, path string) *request {
+	r := s.newRequest(op, path, nil)
+	r.withdraws = true
+	return r
 }
 
-func newWrite(s *Session, op, path string) *write {
-	w := new(write)
-	w.init(s, op, path, w)
-	w.withdraws = true
-	return w
-}
-
-// run sends the write and waits for its outcome.
-func (w *write) run(ctx context.Context) error {
+// change sends a request that has no decider yet, waits for its outcome, and returns the part of its answer that get selects.
+func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return &Error{
-			Op: w.op, Path: w.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx),
+		return nil, notAsked(ctx, r.op, r.path, ErrUnavailable)
+	}
+	if wrong := wrongText("the path", r.path); wrong != "" {
+		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: wrong}
+	}
+	var answer *A
+	r.decider = deciderFunc(func(d decision) {
+		if answer = get(d.answer); d.err == nil && answer == nil {
+			d.err = unexpected(r.op, r.path, d.answer)
 		}
+		r.tellLocked(d.err)
+	})
+	if err := r.do(ctx); err != nil {
+		return nil, err
 	}
-	if wrong := wrongText("the path", w.path); wrong != "" {
-		return &Error{Op: w.op, Path: w.path, Err: ErrInvalid, Detail: wrong}
-	}
-	return w.do(ctx)
-}
-
-// decidedLocked implements decider.
-func (w *write) decidedLocked(d decision) {
-	if w.answer = d.answer; d.err == nil && d.answer.GetValueSet() == nil && d.answer.GetDone() == nil {
-		d.err = unexpected(w.op, w.path, d.answer)
-	}
-	w.tellLocked(d.err)
+	return answer, nil
 }
