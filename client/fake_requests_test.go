@@ -276,6 +276,6 @@ func (s *service) push(x *fakeSession, e *lockstepv1.Event) {
 	}
 	e.Session = x.info.GetSession()
 	x.on.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{
-		Session: e.GetSession(), Events: []*lockstepv1.Event{e}, Through: e.GetPosition(),
+		Session: e.GetSession(), Events: []*lockstepv1.Event{e},
 	}}})
 }

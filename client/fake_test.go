@@ -42,7 +42,7 @@ type service struct {
 	// swallow, if set, sees every answer. If it returns true, the answer is dropped.
 	swallow func(*lockstepv1.NodeFrame) bool
 	// beat, if set, sees every heartbeat bundle. If it returns false, the bundle gets no answer.
-	beat func(*lockstepv1.HeartbeatRequest) bool
+	beat func(*lockstepv1.SendHeartbeats) bool
 	// forgets makes the node forget once which sessions are bound, as a new leader does.
 	forgets bool
 	// silent is a node that answers neither requests nor heartbeats.
@@ -167,9 +167,9 @@ func (s *service) serve(node string, stream transport.Stream, bound map[uint64]b
 			must(transport.DecodeMessage(payload, f))
 			out.request(node, f)
 		case transport.PurposeHeartbeat:
-			f := new(lockstepv1.HeartbeatRequest)
+			f := new(lockstepv1.ClientFrame)
 			must(transport.DecodeMessage(payload, f))
-			out.heartbeats(node, f)
+			out.heartbeats(node, f.GetId(), f.GetSendHeartbeats())
 		case transport.PurposeWatch:
 			f := new(lockstepv1.WatchRequest)
 			must(transport.DecodeMessage(payload, f))
@@ -221,7 +221,7 @@ func (o *fakeStream) send(f *lockstepv1.NodeFrame) {
 	_ = o.out.TryEnqueueMessage(f)
 }
 
-func (o *fakeStream) heartbeats(node string, r *lockstepv1.HeartbeatRequest) {
+func (o *fakeStream) heartbeats(node string, id uint64, r *lockstepv1.SendHeartbeats) {
 	s := o.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -232,7 +232,7 @@ func (o *fakeStream) heartbeats(node string, r *lockstepv1.HeartbeatRequest) {
 		clear(o.bound)
 		s.forgets = false
 	}
-	reply := &lockstepv1.HeartbeatReply{Id: r.GetId(), Problem: s.problem}
+	reply := &lockstepv1.HeartbeatReply{}
 	for _, h := range r.GetHeartbeats() {
 		result := &lockstepv1.HeartbeatResult{Session: h.GetSession(), State: lockstepv1.HeartbeatResult_STATE_ALIVE}
 		x := s.sessions[h.GetSession()]
@@ -253,7 +253,11 @@ func (o *fakeStream) heartbeats(node string, r *lockstepv1.HeartbeatRequest) {
 		}
 		reply.Results = append(reply.Results, result)
 	}
-	_ = o.out.TryEnqueueMessage(reply)
+	f := &lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
+	if s.problem != nil {
+		f.Body = &lockstepv1.NodeFrame_Problem{Problem: s.problem}
+	}
+	_ = o.out.TryEnqueueMessage(f)
 }
 
 func (s *service) at() *lockstepv1.Position {

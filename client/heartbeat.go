@@ -121,22 +121,22 @@ func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
 // beat sends one bundle.
 func (c *conn) beat(sessions []*Session) error {
 	l := c.link
-	request := &lockstepv1.HeartbeatRequest{Heartbeats: make([]*lockstepv1.Heartbeat, len(sessions))}
+	heartbeats := make([]*lockstepv1.Heartbeat, len(sessions))
 	for i, s := range sessions {
-		request.Heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id), Incarnation: s.incarnation}
+		heartbeats[i] = &lockstepv1.Heartbeat{Session: uint64(s.id), Incarnation: s.incarnation}
 	}
 	l.mu.Lock()
 	b := c.beats
 	b.lastID++
-	request.Id = b.lastID
+	id := b.lastID
 	delete(b.bundles, b.lastID-MaxBundlesInFlight)
 	b.bundles[b.lastID] = bundle{stamp: l.client.stamp(), from: l.client.now(), sessions: sessions}
 	l.mu.Unlock()
-	return c.sendBeats(request)
+	return c.sendBeats(id, heartbeats)
 }
 
 // sendBeats sends a request on the heartbeat stream, and first opens the stream if necessary.
-func (c *conn) sendBeats(request *lockstepv1.HeartbeatRequest) error {
+func (c *conn) sendBeats(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
 	if c.beats.channel == nil {
 		channel, err := c.open(transport.PurposeHeartbeat)
 		if err != nil {
@@ -145,7 +145,8 @@ func (c *conn) sendBeats(request *lockstepv1.HeartbeatRequest) error {
 		c.beats.channel = channel
 		c.link.client.running.Go(func() { c.close(fmt.Errorf("heartbeats to %s: %w", c.address, c.readBeats(channel))) })
 	}
-	return c.beats.channel.out.TryEnqueueMessage(request)
+	body := &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: &lockstepv1.SendHeartbeats{Heartbeats: heartbeats}}
+	return c.beats.channel.out.TryEnqueueMessage(&lockstepv1.ClientFrame{Id: id, Body: body})
 }
 
 // readBeats handles answers until the stream fails.
@@ -161,7 +162,7 @@ func (c *conn) readBeats(ch *channel) error {
 		return err
 	}
 	for {
-		reply := new(lockstepv1.HeartbeatReply)
+		reply := new(lockstepv1.NodeFrame)
 		if err := transport.ReadMessage(ch.frames, reply); err != nil {
 			return err
 		}
@@ -170,8 +171,8 @@ func (c *conn) readBeats(ch *channel) error {
 }
 
 // replied handles the answer to one bundle.
-func (c *conn) replied(reply *lockstepv1.HeartbeatReply) {
-	if c.pong(reply) {
+func (c *conn) replied(reply *lockstepv1.NodeFrame) {
+	if c.pong(reply.GetId()) {
 		return
 	}
 	l := c.link
@@ -196,7 +197,7 @@ func (c *conn) replied(reply *lockstepv1.HeartbeatReply) {
 	for _, s := range b.sessions {
 		byID[s.id] = s
 	}
-	for _, r := range reply.GetResults() {
+	for _, r := range reply.GetHeartbeatReply().GetResults() {
 		if s := byID[SessionID(r.GetSession())]; s != nil {
 			c.judged(s, b, r)
 		}

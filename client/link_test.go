@@ -183,7 +183,7 @@ func TestSessionsShareConnections(t *testing.T) {
 		}
 		bundles := 0
 		s.with(func() {
-			s.beat = func(r *lockstepv1.HeartbeatRequest) bool {
+			s.beat = func(r *lockstepv1.SendHeartbeats) bool {
 				bundles++
 				assert.Len(t, r.GetHeartbeats(), 16)
 				return true

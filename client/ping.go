@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
 )
 
@@ -89,16 +88,16 @@ func (c *conn) sendPing() error {
 	}
 	c.beats.lastID++
 	c.ping.due, c.ping.id = false, c.beats.lastID
-	request := &lockstepv1.HeartbeatRequest{Id: c.ping.id}
+	id := c.ping.id
 	l.mu.Unlock()
-	return c.sendBeats(request)
+	return c.sendBeats(id, nil)
 }
 
-// pong reports whether a reply answers the ping.
-func (c *conn) pong(reply *lockstepv1.HeartbeatReply) bool {
+// pong reports whether the reply with this ID answers the ping.
+func (c *conn) pong(id uint64) bool {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	if c.ping.id == 0 || reply.GetId() != c.ping.id {
+	if c.ping.id == 0 || id != c.ping.id {
 		return false
 	}
 	probe.Reached(probe.ClientPinged)

@@ -243,7 +243,7 @@ func TestAcquireReturnsOnlyWithValidity(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		session := s.connect(t, "c").session(t)
-		s.with(func() { s.beat = func(*lockstepv1.HeartbeatRequest) bool { return false } })
+		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
 		pass(7 * time.Second)
 		require.Equal(t, StateJeopardy, session.State())
 		waiting := inBackground(t.Context(), session.Lock("/a"))
@@ -259,7 +259,7 @@ func TestAcquireReturnsOnlyWithValidity(t *testing.T) {
 		assert.True(t, got.grant.Held())
 
 		// An abandoned grant is released.
-		s.with(func() { s.beat = func(*lockstepv1.HeartbeatRequest) bool { return false } })
+		s.with(func() { s.beat = func(*lockstepv1.SendHeartbeats) bool { return false } })
 		pass(7 * time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
@@ -463,7 +463,7 @@ func TestFirstHeartbeatFollowsTheRequestAndNotTheAnswer(t *testing.T) {
 		c := s.connect(t, "c")
 		first := make(chan time.Time, 100)
 		s.with(func() {
-			s.beat = func(r *lockstepv1.HeartbeatRequest) bool {
+			s.beat = func(r *lockstepv1.SendHeartbeats) bool {
 				if len(r.GetHeartbeats()) > 0 {
 					first <- mono.Now()
 				}

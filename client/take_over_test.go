@@ -127,7 +127,7 @@ func TestTakeOverThatNobodyWaitedFor(t *testing.T) {
 				beats := 0
 				s.with(func() {
 					s.swallow = nil
-					s.beat = func(r *lockstepv1.HeartbeatRequest) bool { beats += len(r.GetHeartbeats()); return true }
+					s.beat = func(r *lockstepv1.SendHeartbeats) bool { beats += len(r.GetHeartbeats()); return true }
 				})
 				s.net.CutConnections("c2", "n1") // so that the dropped request is sent again
 				pass(30 * time.Second)

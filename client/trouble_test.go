@@ -196,7 +196,7 @@ func TestUndecidedHeartbeatsAreRepeatedSoon(t *testing.T) {
 		session := s.connect(t, "c").session(t)
 		beats := 0
 		s.with(func() {
-			s.beat = func(*lockstepv1.HeartbeatRequest) bool { beats++; return true }
+			s.beat = func(*lockstepv1.SendHeartbeats) bool { beats++; return true }
 			s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER}
 		})
 		pass(4 * time.Second)

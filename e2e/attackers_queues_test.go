@@ -8,11 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 )
 
@@ -314,11 +316,7 @@ func (h *hostile) heartbeats() error {
 				return err
 			}
 		}
-		request := &lockstepv1.HeartbeatRequest{}
-		for range 1024 {
-			request.Heartbeats = append(request.Heartbeats, &lockstepv1.Heartbeat{Session: r.session, Incarnation: 1})
-		}
-		frame, err := transport.AppendMessage(nil, request)
+		frame, err := transport.AppendMessage(nil, nodestest.Heartbeats(1, slices.Repeat([]uint64{r.session}, 1024)...))
 		if err != nil {
 			return err
 		}

@@ -9,8 +9,7 @@ import (
 )
 
 // SetACL replaces the access control list. Holders keep what they hold. Requests that wait for
-// locks which their principal may no longer acquire end with EndForbidden. Nodes of earlier versions do not know the
-// command, so a leader proposes it only when all members do.
+// locks which their principal may no longer acquire end with EndForbidden.
 //
 //lockstep:command 21
 type SetACL struct {

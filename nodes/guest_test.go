@@ -129,8 +129,8 @@ func (g *guest) beat() lockstepv1.HeartbeatResult_State {
 	if err != nil || reply.GetProblem() != nil {
 		return lockstepv1.HeartbeatResult_STATE_UNDECIDED
 	}
-	require.Len(g.t, reply.GetResults(), 1)
-	return reply.GetResults()[0].GetState()
+	require.Len(g.t, reply.GetHeartbeatReply().GetResults(), 1)
+	return reply.GetHeartbeatReply().GetResults()[0].GetState()
 }
 
 // granted waits until a grant on path has been pushed to the session.

@@ -110,6 +110,24 @@ func TestHandleChecksRightsAndRecordsRefusals(t *testing.T) {
 	})
 }
 
+func TestHandleKeepsSessionsAlive(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "p")
+		session := h.open()
+		beat := func(h handled) lockstepv1.HeartbeatResult_State {
+			return h.must(nodestest.Heartbeats(0, session)).GetHeartbeatReply().GetResults()[0].GetState()
+		}
+		before := c.Node(node).Stats().Requests
+		for range 10 {
+			sleep(c, ttl/4)
+			require.Equal(t, alive, beat(h))
+		}
+		assert.Equal(t, before, c.Node(node).Stats().Requests, "heartbeats do not count as requests")
+		assert.Equal(t, lockstepv1.HeartbeatResult_STATE_NOT_BOUND, beat(admit(t, c, node, "p")))
+		assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(nodestest.Heartbeats(0, make([]uint64, 1025)...)))
+	})
+}
+
 func TestHandleRefusesInvalidRequests(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		h := admit(t, c, node, "someone")

@@ -97,9 +97,7 @@ func TestFloodOfHeartbeatsKeepsNoOthersOut(t *testing.T) {
 		var flood []byte
 		for id := range uint64(quorum.DefaultConfig().Queue + 1) {
 			var err error
-			flood, err = transport.AppendMessage(flood, &lockstepv1.HeartbeatRequest{
-				Id: id + 1, Heartbeats: []*lockstepv1.Heartbeat{{Session: eager.session, Incarnation: 1}},
-			})
+			flood, err = transport.AppendMessage(flood, nodestest.Heartbeats(id+1, eager.session))
 			require.NoError(t, err)
 		}
 		stream, _ := nodestest.OpenStream(t, eager.conn, transport.PurposeHeartbeat)

@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -220,11 +221,7 @@ func TestHeartbeatsArriveAtALimitedRate(t *testing.T) {
 			g.move(node)
 			stream, frames := nodestest.OpenStream(t, g.conn, transport.PurposeHeartbeat)
 			require.NoError(t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
-			request := &lockstepv1.HeartbeatRequest{}
-			for range 1000 {
-				request.Heartbeats = append(request.Heartbeats, &lockstepv1.Heartbeat{Session: 999, Incarnation: 1})
-			}
-			bundle, err := transport.AppendMessage(nil, request)
+			bundle, err := transport.AppendMessage(nil, nodestest.Heartbeats(1, slices.Repeat([]uint64{999}, 1000)...))
 			require.NoError(t, err)
 			began := c.Clocks().Mono.Now()
 			go func() {
@@ -233,7 +230,9 @@ func TestHeartbeatsArriveAtALimitedRate(t *testing.T) {
 				}
 			}()
 			for range 60 {
-				require.NoError(t, transport.ReadMessage(frames, new(lockstepv1.HeartbeatReply)))
+				reply := new(lockstepv1.NodeFrame)
+				require.NoError(t, transport.ReadMessage(frames, reply))
+				require.Len(t, reply.GetHeartbeatReply().GetResults(), 1000, "they wait, and are not refused")
 			}
 			assert.Greater(t, c.Clocks().Mono.Since(began), 1500*time.Millisecond)
 			assert.Equal(t, alive, other.beat())

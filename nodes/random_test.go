@@ -200,13 +200,18 @@ func (s *storm) frames(purpose transport.Purpose) (all []proto.Message) {
 		var m proto.Message = new(lockstepv1.PeerRequest)
 		switch purpose {
 		case transport.PurposeHeartbeat:
-			m = new(lockstepv1.HeartbeatRequest)
+			m = new(lockstepv1.ClientFrame)
 		case transport.PurposeWatch:
 			m = new(lockstepv1.WatchRequest)
 		case transport.PurposeBulk:
 			m = new(lockstepv1.BackupRequest)
 		}
 		s.Fill(m)
+		if f, is := m.(*lockstepv1.ClientFrame); is && s.IntN(4) > 0 {
+			bundle := new(lockstepv1.SendHeartbeats)
+			s.Fill(bundle)
+			f.Id, f.Body = 1, &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}
+		}
 		all = append(all, m)
 	}
 	return all

@@ -307,9 +307,12 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 		unbound.GetAcquire().Header = nil
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, g.ops.Must(unbound).GetProblem().GetCode())
 
-		reply, err := g.beats.Send(&lockstepv1.HeartbeatRequest{Heartbeats: slices.Repeat([]*lockstepv1.Heartbeat{{}}, 5000)})
+		reply, err := g.beats.Beat(slices.Repeat([]uint64{0}, 5000)...)
 		require.NoError(t, err)
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, reply.GetProblem().GetCode())
+		reply, err = g.beats.Send(listLocks(nil, "/", "", 0))
+		require.NoError(t, err)
+		assert.Contains(t, reply.GetProblem().GetDetail(), "a heartbeat stream takes only heartbeats")
 
 		for name, bytes := range map[string][]byte{
 			"not a message":   transport.AppendFrame(nil, []byte{0xff, 0x01, 0x02}),

@@ -154,6 +154,12 @@ var attacks = map[protoreflect.Name]attack{
 	"shorten_ttl": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShortenTtl{ShortenTtl: &lockstepv1.ShortenTTL{Header: a.theirs(), TtlNs: int64(ttl), GraceNs: int64(grace)}}}
 	}, notBound},
+	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
+		return nodestest.Heartbeats(0, a.victim)
+	}, func(f *lockstepv1.NodeFrame) bool {
+		results := f.GetHeartbeatReply().GetResults()
+		return len(results) == 1 && results[0].GetState() == lockstepv1.HeartbeatResult_STATE_NOT_BOUND && results[0].GetTtlNs() == 0
+	}},
 	"list_members": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {

@@ -28,7 +28,7 @@ func speaksFor(t *testing.T, conn transport.Conn, victim *guest) []string {
 	}
 	reply, err := beats.Beat(victim.session)
 	require.NoError(t, err)
-	if reply.GetResults()[0].GetState() != lockstepv1.HeartbeatResult_STATE_NOT_BOUND {
+	if reply.GetHeartbeatReply().GetResults()[0].GetState() != lockstepv1.HeartbeatResult_STATE_NOT_BOUND {
 		may = append(may, "beats: "+reply.String())
 	}
 	return may

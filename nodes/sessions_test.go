@@ -218,7 +218,7 @@ func TestOnlyWhoHasTheSecretSpeaksForASession(t *testing.T) {
 			if reply.GetProblem() != nil {
 				assert.Equal(t, lockstepv1.Code_CODE_NOT_BOUND, reply.GetProblem().GetCode())
 			} else {
-				assert.Equal(t, lockstepv1.HeartbeatResult_STATE_NOT_BOUND, reply.GetResults()[0].GetState())
+				assert.Equal(t, lockstepv1.HeartbeatResult_STATE_NOT_BOUND, reply.GetHeartbeatReply().GetResults()[0].GetState())
 			}
 			bind := g.binding()
 			bind.GetBindSession().Secret = append([]byte("x"), g.secret...)

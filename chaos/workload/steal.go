@@ -107,11 +107,11 @@ func beatFor(ctx context.Context, conn transport.Conn, victim client.Credential)
 		return "", err
 	}
 	defer r.stream.Reset()
-	reply := new(lockstepv1.HeartbeatReply)
-	err = r.ask(reply, &lockstepv1.HeartbeatRequest{Id: 1, Heartbeats: []*lockstepv1.Heartbeat{
-		{Session: uint64(victim.Session), Incarnation: victim.Incarnation},
-	}})
-	for _, result := range reply.GetResults() {
+	beat := &lockstepv1.Heartbeat{Session: uint64(victim.Session), Incarnation: victim.Incarnation}
+	bundle := &lockstepv1.SendHeartbeats{Heartbeats: []*lockstepv1.Heartbeat{beat}}
+	reply := new(lockstepv1.NodeFrame)
+	err = r.ask(reply, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}})
+	for _, result := range reply.GetHeartbeatReply().GetResults() {
 		if v := result.GetState(); v != lockstepv1.HeartbeatResult_STATE_NOT_BOUND {
 			got = "a heartbeat is answered " + v.String()
 		}

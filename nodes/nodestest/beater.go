@@ -27,17 +27,22 @@ func NewBeater(tb testing.TB, conn transport.Conn) *Beater {
 	return b
 }
 
-// Beat sends one heartbeat for each session, with incarnation 1, and waits for the reply.
-func (b *Beater) Beat(sessions ...uint64) (*lockstepv1.HeartbeatReply, error) {
-	bundle := &lockstepv1.HeartbeatRequest{}
-	for _, id := range sessions {
-		bundle.Heartbeats = append(bundle.Heartbeats, &lockstepv1.Heartbeat{Session: id, Incarnation: 1})
+// Heartbeats returns a request with one heartbeat for each session, with incarnation 1.
+func Heartbeats(id uint64, sessions ...uint64) *lockstepv1.ClientFrame {
+	bundle := new(lockstepv1.SendHeartbeats)
+	for _, session := range sessions {
+		bundle.Heartbeats = append(bundle.Heartbeats, &lockstepv1.Heartbeat{Session: session, Incarnation: 1})
 	}
-	return b.Send(bundle)
+	return &lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_SendHeartbeats{SendHeartbeats: bundle}}
 }
 
-// Send sends a bundle and waits for its reply.
-func (b *Beater) Send(bundle *lockstepv1.HeartbeatRequest) (*lockstepv1.HeartbeatReply, error) {
+// Beat sends Heartbeats and waits for the reply.
+func (b *Beater) Beat(sessions ...uint64) (*lockstepv1.NodeFrame, error) {
+	return b.Send(Heartbeats(0, sessions...))
+}
+
+// Send gives a request the next ID, sends it, and waits for its reply.
+func (b *Beater) Send(bundle *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	b.last++
 	bundle.Id = b.last
 	frame, err := transport.AppendMessage(nil, bundle)
@@ -48,7 +53,7 @@ func (b *Beater) Send(bundle *lockstepv1.HeartbeatRequest) (*lockstepv1.Heartbea
 		return nil, err
 	}
 	for {
-		reply := new(lockstepv1.HeartbeatReply)
+		reply := new(lockstepv1.NodeFrame)
 		if err := transport.ReadMessage(b.frames, reply); err != nil {
 			return nil, err
 		}

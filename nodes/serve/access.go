@@ -108,7 +108,7 @@ func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
 // barred returns why the principal may not make a request, whatever its paths are, or nil.
 func (q *request) barred() *engine.Refused {
 	switch q.row.who {
-	case anybody, knowsSecret, ownSession, readsBelow, readsLock, readsHistory:
+	case anybody, knowsSecret, ownSession, eachSession, readsBelow, readsLock, readsHistory:
 		// The engine alone refuses the requests of sessions, because it remembers its answers. hidden checks the paths of reads.
 		return nil
 	case anyRight:

@@ -19,6 +19,8 @@ type Caller struct {
 	server *Server
 	conn   *conn
 	out    outlet
+	// purpose is that of the caller's stream, and of its relay.
+	purpose transport.Purpose
 	// inbox is the outlet of a caller without a stream, and nil for the others.
 	inbox *inbox
 	// Only the goroutine in submit touches these. relay leads to the leader, and is nil until needed. pause is how long
@@ -29,7 +31,7 @@ type Caller struct {
 	led, dismissed bool
 	pause          time.Duration
 	ignored        int
-	// reads holds one element for each pending read. answering is held while a large reply is
+	// reads holds one element for each pending read or bundle of heartbeats. answering is held while a large reply is
 	// prepared.
 	reads     chan struct{}
 	answering sync.Mutex
@@ -54,7 +56,7 @@ type outlet interface {
 // newCaller returns a caller on a connection that was entered for it. leave must follow.
 func (s *Server) newCaller(c *conn, out outlet) *Caller {
 	return &Caller{
-		server: s, conn: c, out: out, reads: make(chan struct{}, maxReads),
+		server: s, conn: c, out: out, purpose: transport.PurposeOps, reads: make(chan struct{}, maxReads),
 		pushed: map[engine.SessionID]struct{}{}, order: order{asked: map[requestKey]*request{}, turn: make(chan struct{}, 1)},
 	}
 }

@@ -40,7 +40,8 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // request to the leader under the caller's principal, and records refusals in the audit log. Handle ignores the request's ID,
 // and keeps no reference to the request. The answer must not be changed. Any number of goroutines may call Handle for one caller.
 //
-// A refusal is an answer. So is Queued: the grant or the end of the wait follows as an event, which Caller.Next returns.
+// SendHeartbeats keeps the caller's sessions alive. A refusal is an answer. So is Queued: the grant or the end of the wait follows
+// as an event, which Caller.Next returns.
 // The error is a *ProblemError, the cause of ctx, or wraps ErrEnded. With the last two and with CODE_UNKNOWN_OUTCOME, the request may
 // have taken effect. It takes effect once if it is repeated with the same header, by any caller that has bound its session.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {

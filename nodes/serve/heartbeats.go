@@ -1,7 +1,8 @@
 package serve
 
 import (
-	"context"
+	"cmp"
+	"fmt"
 	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -9,123 +10,72 @@ import (
 	"lockstep/internal/probe"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/lease"
-	"lockstep/nodes/peers"
+	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/wire"
-	"lockstep/transport"
 )
 
 // maxHeartbeats bounds the heartbeats in one request, because a reply is much larger than a
 // heartbeat.
 const maxHeartbeats = 1024
 
-// maxBundles is how many requests of one stream may be pending before the node stops reading from
+// maxBundles is how many requests of a heartbeat stream may be pending before the node stops reading from
 // it.
 const maxBundles = 64
 
 // bytesPerHeartbeat is more than a heartbeat takes in a frame. A longer frame counts for more heartbeats than it has.
 const bytesPerHeartbeat = 20
 
-// heartbeatBytes bounds the unsent data for one client.
+// heartbeatBytes bounds the unsent data for a heartbeat stream.
 const heartbeatBytes = 1 << 20
 
-// beatStream is one stream of heartbeats.
-type beatStream struct {
-	server *Server
-	conn   *conn
-	out    streamOutlet
-	relay  *relay
-	// undecided holds one element for each pending request.
-	undecided chan struct{}
+func checkHeartbeats(f *lockstepv1.ClientFrame) string {
+	if n := len(f.GetSendHeartbeats().GetHeartbeats()); n > maxHeartbeats {
+		return fmt.Sprintf("%d heartbeats at once: send at most %d", n, maxHeartbeats)
+	}
+	return ""
 }
 
-func (s *Server) serveHeartbeats(ctx context.Context, in *peers.Inbound) {
-	c := s.enter(ctx, in)
-	defer s.conns.leave(c)
-	b := &beatStream{server: s, conn: c, out: s.outletOf(in, heartbeatBytes), undecided: make(chan struct{}, maxBundles)}
-	err := b.read(ctx, in.Frames)
-	if b.relay != nil {
-		b.relay.close()
-	}
-	b.out.end(err)
+// pings reports whether the request only asks whether this node still runs.
+func (q *request) pings() bool {
+	return q.row.cost == beats && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
-func (b *beatStream) read(ctx context.Context, frames *transport.FrameReader) error {
-	for {
-		payload, err := frames.Read()
-		if err != nil {
-			return err
-		}
-		bundle := &lockstepv1.HeartbeatRequest{}
-		if err := transport.DecodeMessage(payload, bundle); err != nil {
-			return err
-		}
-		if !b.rest(ctx, max(len(bundle.GetHeartbeats()), len(payload)/bytesPerHeartbeat)) {
-			return context.Cause(ctx)
-		}
-		if n := len(bundle.GetHeartbeats()); n > maxHeartbeats {
-			b.send(&lockstepv1.HeartbeatReply{Id: bundle.GetId(), Problem: invalid("%d heartbeats at once: send at most %d", n, maxHeartbeats)})
-			continue
-		}
-		if len(bundle.GetHeartbeats()) == 0 { // the client asks whether this node still runs
-			b.send(&lockstepv1.HeartbeatReply{Id: bundle.GetId()})
-			continue
-		}
-		if t := b.server.tracker.Current(); t != nil {
-			b.undecided <- struct{}{}
-			b.lead(t, bundle)
-			continue
-		}
-		b.forward(ctx, bundle, payload)
+// heartbeats replies when all heartbeats in the request are decided.
+func heartbeats(q *request) {
+	if q.pings() {
+		q.reply(heartbeatReply(nil))
+		return
 	}
-}
-
-// rest waits while the client's principal has sent more heartbeats than it may. The node to which the client is connected
-// does this, also for the leader. It returns false if the stream has ended.
-func (b *beatStream) rest(ctx context.Context, n int) (goesOn bool) {
-	quota := b.conn.lookUp(b.server).quota.Requests
-	if quota == 0 || b.conn.relay {
-		return true
+	if !q.awaitRead() {
+		q.Failed(quorum.ErrFull)
+		return
 	}
-	for {
-		wait := b.server.meters.take(heartbeats+b.conn.key.principal, max(quota, heartbeatsPerSecond), max(n, 1), 1, b.server.clocks.Mono.Now())
-		if wait == 0 {
-			return true
-		}
-		if !b.server.sleep(ctx, wait) {
-			return false
-		}
-	}
-}
-
-// lead handles a request as the leader. It replies when all heartbeats in the request are decided.
-func (b *beatStream) lead(t *leadership.Leadership, bundle *lockstepv1.HeartbeatRequest) {
-	reply := &bundleReply{
-		stream: b, leadership: t,
-		reply: &lockstepv1.HeartbeatReply{Id: bundle.GetId()},
-		open:  len(bundle.GetHeartbeats()),
-	}
-	reply.reply.Results = make([]*lockstepv1.HeartbeatResult, reply.open)
-	ids := make([]engine.SessionID, 0, reply.open)
-	done := make([]leadership.HeartbeatDone, 0, reply.open)
-	for i, h := range bundle.GetHeartbeats() {
-		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
-		reply.reply.Results[i] = result
-		id := engine.SessionID(h.GetSession())
+	all := q.frame.GetSendHeartbeats().GetHeartbeats()
+	q.frame = nil // nobody is charged for it
+	b := &bundle{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), open: len(all)}
+	ids := make([]engine.SessionID, 0, len(all))
+	done := make([]leadership.HeartbeatDone, 0, len(all))
+	for i, h := range all {
+		id, incarnation, result := engine.SessionID(h.GetSession()), h.GetIncarnation(), &lockstepv1.HeartbeatResult{Session: h.GetSession()}
+		b.results[i] = result
 		switch {
-		case !b.conn.maySpeak(t, id, h.GetIncarnation()):
+		case !q.conn.maySpeak(q.leadership, id, incarnation):
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
-		case b.server.superseded(id, h.GetIncarnation()):
+			b.settle(nil)
+		case q.server.superseded(id, incarnation):
 			probe.Reached(probe.ServeHeardAnOldProcess)
 			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
+			b.settle(nil)
+		default:
+			ids = append(ids, id)
+			done = append(done, func(state lease.State, err error) { b.decided(result, incarnation, state, err) })
 		}
-		if result.GetState() != lockstepv1.HeartbeatResult_STATE_UNSPECIFIED {
-			reply.settle(nil)
-			continue
-		}
-		ids = append(ids, id)
-		done = append(done, func(state lease.State, err error) { reply.decided(result, h.GetIncarnation(), state, err) })
 	}
-	t.Heartbeat(ids, done)
+	q.leadership.Heartbeat(ids, done)
+}
+
+func heartbeatReply(results []*lockstepv1.HeartbeatResult) *lockstepv1.NodeFrame {
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: &lockstepv1.HeartbeatReply{Results: results}}}
 }
 
 // superseded reports whether the log has a newer incarnation of the session. A heartbeat from an
@@ -138,39 +88,33 @@ func (s *Server) superseded(id engine.SessionID, incarnation uint32) (yes bool) 
 	return yes
 }
 
-// bundleReply collects the results of the heartbeats in one request.
-type bundleReply struct {
-	stream     *beatStream
-	leadership *leadership.Leadership
+// bundle collects the results of the heartbeats in one request.
+type bundle struct {
+	*request
+	results []*lockstepv1.HeartbeatResult
 
-	mu    sync.Mutex
-	reply *lockstepv1.HeartbeatReply
-	open  int
+	mu sync.Mutex
+	// open counts the undecided heartbeats. err is why the first one failed.
+	open int
+	err  error
 }
 
 // decided fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (r *bundleReply) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state lease.State, err error) {
-	if err != nil {
-		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
-		r.settle(err)
-		return
-	}
-	switch state {
-	case lease.Fine:
-		r.describe(result, incarnation)
-	case lease.Expiring:
-		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
-	case lease.Unknown:
+func (b *bundle) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state lease.State, err error) {
+	switch {
+	case err == nil && state == lease.Fine:
+		b.describe(result, incarnation)
+	case err == nil && state == lease.Unknown:
 		result.State = lockstepv1.HeartbeatResult_STATE_GONE
-	case lease.NeedsAlive:
+	default:
 		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
 	}
-	r.settle(nil)
+	b.settle(err)
 }
 
-func (r *bundleReply) describe(result *lockstepv1.HeartbeatResult, incarnation uint32) {
-	r.stream.server.replica.Read(func(e *engine.Engine) {
+func (b *bundle) describe(result *lockstepv1.HeartbeatResult, incarnation uint32) {
+	b.server.replica.Read(func(e *engine.Engine) {
 		s, ok := e.Session(engine.SessionID(result.GetSession()))
 		switch {
 		case !ok || s.State == engine.SessionExpired:
@@ -178,7 +122,7 @@ func (r *bundleReply) describe(result *lockstepv1.HeartbeatResult, incarnation u
 		case incarnation < s.Incarnation:
 			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
 		default:
-			offer, sound := r.leadership.Terms(&s)
+			offer, sound := b.leadership.Terms(&s)
 			if !sound {
 				result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
 				return
@@ -191,46 +135,17 @@ func (r *bundleReply) describe(result *lockstepv1.HeartbeatResult, incarnation u
 	})
 }
 
-func (r *bundleReply) settle(err error) {
-	r.mu.Lock()
-	if err != nil && r.reply.Problem == nil {
-		r.reply.Problem = r.stream.server.problem(err)
+func (b *bundle) settle(err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.err = cmp.Or(b.err, err)
+	if b.open--; b.open > 0 {
+		return
 	}
-	r.open--
-	last := r.open == 0
-	r.mu.Unlock()
-	if last {
-		r.send()
+	if b.err != nil {
+		b.Failed(b.err)
+	} else {
+		b.reply(heartbeatReply(b.results))
 	}
-}
-
-func (r *bundleReply) send() {
-	r.stream.send(r.reply)
-	<-r.stream.undecided
-}
-
-func (b *beatStream) send(reply *lockstepv1.HeartbeatReply) {
-	if b.conn.greedy(b.out) || b.out.TryEnqueueMessage(reply) != nil {
-		b.out.stream.Reset()
-	}
-}
-
-// forward relays a request to the leader, which knows the bound sessions.
-func (b *beatStream) forward(ctx context.Context, bundle *lockstepv1.HeartbeatRequest, payload []byte) {
-	if p := b.server.forward(ctx, b.conn, transport.PurposeHeartbeat, &b.relay, payload, b.backward); p != nil {
-		b.send(&lockstepv1.HeartbeatReply{Id: bundle.GetId(), Problem: p})
-	}
-}
-
-func (b *beatStream) backward(r *relay) {
-	defer b.out.stream.Reset()
-	for {
-		payload, err := r.out.Read()
-		if err != nil {
-			return
-		}
-		if b.conn.greedy(b.out) || b.out.TryEnqueue(payload) != nil {
-			return
-		}
-	}
+	<-b.reads
 }

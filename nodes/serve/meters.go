@@ -36,7 +36,7 @@ const (
 	// at the session. This suffices for 40,000 sessions with the default TTL.
 	heartbeatsPerSecond = 20_000
 	// These begin the names of the meters for all this.
-	bindings, heartbeats = "\x00", "\x01"
+	bindingsMeter, heartbeatsMeter = "\x00", "\x01"
 )
 
 // manyMeters is the number of meters at which those of idle principals are dropped.
@@ -95,7 +95,7 @@ func (s *Server) chargeSearch(principal string, weight int) {
 // hasty refuses a request if the client's principal sends more in a second than its quota allows.
 func (q *request) hasty() *lockstepv1.Problem {
 	quota := q.conn.lookUp(q.server).quota.Requests
-	if quota == 0 {
+	if quota == 0 || q.row.cost == beats && q.conn.relay {
 		return nil
 	}
 	least, principal, weight := 1.0, q.principal(), 1
@@ -105,13 +105,19 @@ func (q *request) hasty() *lockstepv1.Problem {
 	}
 	switch q.row.cost {
 	case binds:
-		meter, quota = bindings+principal, max(quota, bindingsPerSecond)
+		meter, quota = bindingsMeter+principal, max(quota, bindingsPerSecond)
+	case beats:
+		meter, quota = heartbeatsMeter+principal, max(quota, heartbeatsPerSecond)
+		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.length/bytesPerHeartbeat)
 	case givesBack:
 		least, weight = 1-float64(quota), 1 // what it gives back was charged before
 	case ordinary, large, bySession, search:
 	}
 	weight = max(weight, 1+q.length/bytesPerRequest) // also for fields that the command does not keep
 	wait := q.server.meters.take(meter, quota, weight, least, q.server.clocks.Mono.Now())
+	for q.row.cost == beats && wait > 0 && q.server.sleep(q.ctx, wait) {
+		wait = q.server.meters.take(meter, quota, weight, least, q.server.clocks.Mono.Now())
+	}
 	if wait == 0 {
 		return nil
 	}

@@ -17,20 +17,20 @@ type streamOutlet struct {
 	stream transport.Stream
 }
 
-// outletOf returns an outlet that holds up to limit bytes which the client has not read.
-func (s *Server) outletOf(in *peers.Inbound, limit int) streamOutlet {
-	return streamOutlet{transport.NewCountedWriter(patient{in.Stream, s.clocks.Mono}, limit, unread(in.Account)), in.Stream}
-}
-
 func (o streamOutlet) end(why error) {
 	o.Fail(why)
 	o.stream.Reset()
 }
 
-// serveOps submits the requests of a stream until it ends.
-func (s *Server) serveOps(ctx context.Context, in *peers.Inbound) {
-	out := s.outletOf(in, answerBytes)
+// serveStream submits the requests of an ops stream or a heartbeat stream until it ends.
+func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
+	bytes, reads := answerBytes, maxReads
+	if in.Stream.Purpose() == transport.PurposeHeartbeat {
+		bytes, reads = heartbeatBytes, maxBundles
+	}
+	out := streamOutlet{transport.NewCountedWriter(patient{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
 	c := s.newCaller(s.enter(ctx, in), out)
+	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
 	ctx, gone := context.WithCancel(ctx)
 	defer gone() // drops this stream's commands that are still queued
 	err := c.submitAll(ctx, in.Frames)

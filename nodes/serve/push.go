@@ -131,7 +131,7 @@ func (p *pushes) collect(ev *engine.Event) {
 		r.events = &lockstepv1.SessionEvents{Session: uint64(ev.Session)}
 		p.pending = append(p.pending, r)
 	}
-	r.events.Events, r.events.Through = append(r.events.Events, wire.Event(ev)), wire.Position(ev.Position)
+	r.events.Events = append(r.events.Events, wire.Event(ev))
 	if ev.Kind == engine.EventSessionGone || ev.Kind == engine.EventSessionTakenOver {
 		p.forget(ev.Session)
 	}

@@ -63,11 +63,8 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 // misled reports whether another node leads now. The relay's target may never have led, so it need
 // not end the stream itself.
 func (s *Server) misled(r *relay) bool {
-	if r == nil {
-		return false
-	}
 	node, _ := s.raft.Leader()
-	return node != "" && node != r.node
+	return r != nil && node != "" && node != r.node
 }
 
 func (r *relay) close() {
@@ -75,35 +72,36 @@ func (r *relay) close() {
 	r.out.Stream.Reset()
 }
 
-// forward relays a frame of a client's stream to the leader, because only the leader knows the
-// bound sessions. If the stream has no relay yet, forward opens one and runs backward for it.
-func (s *Server) forward(ctx context.Context, c *conn, purpose transport.Purpose, r **relay, payload []byte, backward func(*relay)) *lockstepv1.Problem {
-	if c.relay {
+// forward relays a frame to the leader, because only the leader knows the bound sessions. If the caller has no relay yet,
+// forward opens one and runs backward for it.
+func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Problem {
+	s := c.server
+	if c.conn.relay {
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" does not lead")
 	}
-	if s.misled(*r) {
-		(*r).close() // also ends the client's stream; the client reconnects
+	if s.misled(c.relay) {
+		c.relay.close() // also ends the client's stream; the client reconnects
 		return nil
 	}
-	if *r == nil {
-		opened, problem := s.openRelay(ctx, c, purpose)
+	if c.relay == nil {
+		opened, problem := s.openRelay(ctx, c.conn, c.purpose)
 		if problem != nil {
 			return problem
 		}
-		*r = opened
+		c.relay = opened
 		s.track(opened)
 		go func() {
-			backward(opened)
+			c.backward(opened)
 			s.untrack(opened)
-			c.account.Add(share.Relays, -1)
+			c.conn.account.Add(share.Relays, -1)
 		}()
 	}
-	if c.account.Full(share.Frames) && (*r).writer.Pending() > smallBytes {
-		(*r).close() // the client sends faster than the leader reads
+	if c.conn.account.Full(share.Frames) && c.relay.writer.Pending() > smallBytes {
+		c.relay.close() // the client sends faster than the leader reads
 		return nil
 	}
-	if err := (*r).writer.TryEnqueue(payload); err != nil {
-		(*r).close() // pending requests on the relay have an unknown outcome
+	if err := c.relay.writer.TryEnqueue(payload); err != nil {
+		c.relay.close() // pending requests on the relay have an unknown outcome
 	}
 	return nil
 }

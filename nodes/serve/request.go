@@ -52,15 +52,13 @@ func (c *Caller) submit(ctx context.Context, payload []byte) error {
 	if err := transport.DecodeMessage(payload, f); err != nil {
 		return err
 	}
-	c.conn.count(0, c.server.clocks.Mono.Now())
-	if !c.conn.relay {
-		c.server.requests.Add(1)
-	}
-	if f.GetId() == 0 {
-		c.problem(0, invalid("a request has id 0, which is for pushes"))
-		return nil
-	}
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
+	if q.row.cost != beats {
+		c.conn.count(0, c.server.clocks.Mono.Now())
+		if !c.conn.relay {
+			c.server.requests.Add(1)
+		}
+	}
 	if q.examine() && q.route(payload) && q.admit() {
 		q.start()
 	}
@@ -85,6 +83,12 @@ func (q *request) examine() (fine bool) {
 
 // parse takes from the frame what the columns of its row refer to. It returns what is wrong with the request, or "".
 func (q *request) parse() (wrong string) {
+	switch {
+	case q.id == 0:
+		return "a request has id 0, which is for pushes"
+	case q.purpose == transport.PurposeHeartbeat && q.row.cost != beats:
+		return "a heartbeat stream takes only heartbeats: send other requests on an ops stream"
+	}
 	if q.row.fresh == inLog {
 		q.command = q.translate()
 		if header := engine.RequestOf(q.command); header != nil {
@@ -136,10 +140,12 @@ func (q *request) parseConsistency() (wrong string) {
 
 // route reports whether this node answers the request. Otherwise it relays the request to the leader.
 func (q *request) route(payload []byte) (here bool) {
-	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil {
+	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil || q.pings() {
 		return true
 	}
-	q.leadership = q.server.leading(q.ctx)
+	if q.leadership = q.server.tracker.Current(); q.leadership == nil && q.row.fresh != byLeaderAtOnce {
+		q.leadership = q.server.leading(q.ctx)
+	}
 	switch {
 	case q.leadership == nil && q.led:
 		// Its sessions get their events from this node. Those of another leader must not mix with them.
@@ -147,7 +153,7 @@ func (q *request) route(payload []byte) (here bool) {
 		q.dismiss()
 		return false
 	case q.leadership == nil:
-		if p := q.server.forward(q.ctx, q.conn, transport.PurposeOps, &q.relay, payload, q.backward); p != nil {
+		if p := q.forward(q.ctx, payload); p != nil {
 			q.fail(p)
 		}
 		return false
@@ -186,7 +192,7 @@ func (q *request) admit() (fine bool) {
 
 // start begins with the answer. Commands need no goroutine, and keep their order.
 func (q *request) start() {
-	if q.row.fresh == inLog || q.row.fresh == byLeader {
+	if q.row.fresh == inLog || q.row.fresh == byLeader || q.row.fresh == byLeaderAtOnce {
 		q.row.answer(q)
 		return
 	}

@@ -37,6 +37,8 @@ const (
 	knowsSecret
 	// ownSession needs the request's session bound on the connection.
 	ownSession
+	// eachSession is ownSession for several sessions. The answer says which of them are not bound.
+	eachSession
 	// affectsOthers is checked by the engine. While there are no rules, it is for operators.
 	affectsOthers
 	// operatorsOnly is for operators.
@@ -58,6 +60,8 @@ const (
 	inLog recency = iota + 1
 	// byLeader is like inLog for a request that is no command. Its answer asks for a quorum check if it needs one.
 	byLeader
+	// byLeaderAtOnce is like byLeader, but waits for no election. Any node answers a request that only pings it.
+	byLeaderAtOnce
 	// linearizable is answered by the leader after a quorum check.
 	linearizable
 	// asRequested is linearizable, unless the request's Consistency allows staleness. Then any node answers. The answer
@@ -80,6 +84,9 @@ const (
 	givesBack
 	// binds counts towards a larger quota of its own.
 	binds
+	// beats counts its heartbeats towards a larger quota of their own, at the node that the client is connected to. It waits
+	// when that is used up. No statistic counts it as a request.
+	beats
 	// large waits for the principal's turn, and is charged the time that its answer takes.
 	large
 	// bySession is large if its session has many grants and waiters.

@@ -171,10 +171,10 @@ func New(deps Deps) *Server {
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
 	s.replica.Subscribe(s)
 	p := deps.Peers
-	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveOps)
-	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeOps, s.serveOps)
-	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeHeartbeat, s.serveHeartbeats)
-	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeHeartbeat, s.serveHeartbeats)
+	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)
+	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeOps, s.serveStream)
+	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeHeartbeat, s.serveStream)
+	p.Handle(lockstepv1.Hello_KIND_RELAY, transport.PurposeHeartbeat, s.serveStream)
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeBulk, s.serveBackup)
 	return s
 }

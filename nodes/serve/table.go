@@ -19,6 +19,7 @@ var table = map[protoreflect.Name]*row{
 	"leave_session":     {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
 	"end_session":       {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
 	"shorten_ttl":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
+	"send_heartbeats":   {who: eachSession, fresh: byLeaderAtOnce, cost: beats, answer: heartbeats, check: checkHeartbeats},
 	"get_session":       {who: ownSession, fresh: linearizable, cost: bySession, answer: sessionState},
 
 	// Locks.

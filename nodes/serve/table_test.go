@@ -24,7 +24,7 @@ func TestEveryRequestHasAWholeRow(t *testing.T) {
 		assert.NotNil(t, r.answer, "say who answers it")
 		assert.Equal(t, r.fresh == inLog, wire.Command(frame) != nil, "the log decides commands, and only those")
 		assert.Equal(t, r.fresh == asRequested, fields.ByName("consistency") != nil, "a request with a Consistency gets what it asks for")
-		if r.fresh == inLog || r.fresh == byLeader {
+		if r.fresh == inLog || r.fresh == byLeader || r.fresh == byLeaderAtOnce {
 			assert.NotContains(t, []access{readsBelow, readsLock, readsHistory}, r.who, "only reads are checked for these rights")
 			assert.NotContains(t, []cost{large, bySession, search}, r.cost, "only reads are charged these costs")
 		}

@@ -11,7 +11,7 @@
 // A stream's purpose determines its message types:
 //
 //   ops        client: ClientFrame   node: NodeFrame
-//   heartbeat  client: HeartbeatRequest   node: HeartbeatReply
+//   heartbeat  client: ClientFrame with SendHeartbeats   node: NodeFrame
 //   watch      client: WatchRequest  node: WatchFrame
 //   bulk       client: BackupRequest   node: BackupFrame
 //
@@ -1073,6 +1073,7 @@ type ClientFrame struct {
 	//	*ClientFrame_Revoke
 	//	*ClientFrame_RevocationSeen
 	//	*ClientFrame_ShortenTtl
+	//	*ClientFrame_SendHeartbeats
 	//	*ClientFrame_ListMembers
 	//	*ClientFrame_ChangeMember
 	//	*ClientFrame_ListHistory
@@ -1335,6 +1336,15 @@ func (x *ClientFrame) GetShortenTtl() *ShortenTTL {
 	return nil
 }
 
+func (x *ClientFrame) GetSendHeartbeats() *SendHeartbeats {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_SendHeartbeats); ok {
+			return x.SendHeartbeats
+		}
+	}
+	return nil
+}
+
 func (x *ClientFrame) GetListMembers() *ListMembers {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_ListMembers); ok {
@@ -1485,6 +1495,10 @@ type ClientFrame_ShortenTtl struct {
 	ShortenTtl *ShortenTTL `protobuf:"bytes,42,opt,name=shorten_ttl,json=shortenTtl,proto3,oneof"`
 }
 
+type ClientFrame_SendHeartbeats struct {
+	SendHeartbeats *SendHeartbeats `protobuf:"bytes,100,opt,name=send_heartbeats,json=sendHeartbeats,proto3,oneof"`
+}
+
 type ClientFrame_ListMembers struct {
 	ListMembers *ListMembers `protobuf:"bytes,60,opt,name=list_members,json=listMembers,proto3,oneof"`
 }
@@ -1555,6 +1569,8 @@ func (*ClientFrame_RevocationSeen) isClientFrame_Body() {}
 
 func (*ClientFrame_ShortenTtl) isClientFrame_Body() {}
 
+func (*ClientFrame_SendHeartbeats) isClientFrame_Body() {}
+
 func (*ClientFrame_ListMembers) isClientFrame_Body() {}
 
 func (*ClientFrame_ChangeMember) isClientFrame_Body() {}
@@ -1606,6 +1622,7 @@ type NodeFrame struct {
 	//	*NodeFrame_Explanation
 	//	*NodeFrame_ValueSet
 	//	*NodeFrame_Revoked
+	//	*NodeFrame_HeartbeatReply
 	//	*NodeFrame_MemberList
 	//	*NodeFrame_History
 	//	*NodeFrame_Acl
@@ -1871,6 +1888,15 @@ func (x *NodeFrame) GetRevoked() *Revoked {
 	return nil
 }
 
+func (x *NodeFrame) GetHeartbeatReply() *HeartbeatReply {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_HeartbeatReply); ok {
+			return x.HeartbeatReply
+		}
+	}
+	return nil
+}
+
 func (x *NodeFrame) GetMemberList() *MemberList {
 	if x != nil {
 		if x, ok := x.Body.(*NodeFrame_MemberList); ok {
@@ -2002,6 +2028,10 @@ type NodeFrame_Revoked struct {
 	Revoked *Revoked `protobuf:"bytes,40,opt,name=revoked,proto3,oneof"`
 }
 
+type NodeFrame_HeartbeatReply struct {
+	HeartbeatReply *HeartbeatReply `protobuf:"bytes,100,opt,name=heartbeat_reply,json=heartbeatReply,proto3,oneof"`
+}
+
 type NodeFrame_MemberList struct {
 	MemberList *MemberList `protobuf:"bytes,60,opt,name=member_list,json=memberList,proto3,oneof"`
 }
@@ -2061,6 +2091,8 @@ func (*NodeFrame_Explanation) isNodeFrame_Body() {}
 func (*NodeFrame_ValueSet) isNodeFrame_Body() {}
 
 func (*NodeFrame_Revoked) isNodeFrame_Body() {}
+
+func (*NodeFrame_HeartbeatReply) isNodeFrame_Body() {}
 
 func (*NodeFrame_MemberList) isNodeFrame_Body() {}
 
@@ -2761,7 +2793,8 @@ type Acquire struct {
 	// 0 to 1,000. Only some queue policies use it.
 	Priority uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
 	// The age that the owner received when it was refused or had to give way, or 0 if that has not
-	// happened since its last grant. The service ignores it when all its nodes have a version that keeps ages.
+	// happened since its last grant. Clients need not send it: the service keeps the ages itself, and ignores
+	// this one, as soon as all members have answered its leader once.
 	Age uint64 `protobuf:"varint,53,opt,name=age,proto3" json:"age,omitempty"`
 	// The grant outlives the session. It then ends when an operator revokes it.
 	Persistent bool `protobuf:"varint,40,opt,name=persistent,proto3" json:"persistent,omitempty"`
@@ -4100,30 +4133,29 @@ func (x *Validated) GetPosition() *Position {
 	return nil
 }
 
-// HeartbeatRequest bundles heartbeats of sessions that are bound on the connection.
-type HeartbeatRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the bundle on this stream.
-	Id            uint64       `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Heartbeats    []*Heartbeat `protobuf:"bytes,2,rep,name=heartbeats,proto3" json:"heartbeats,omitempty"`
+// SendHeartbeats bundles at most 1,024 heartbeats of sessions that are bound on the connection. An ops stream
+// takes it, too, but there a large response may delay its response. Any node answers an empty bundle at once.
+type SendHeartbeats struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Heartbeats    []*Heartbeat           `protobuf:"bytes,1,rep,name=heartbeats,proto3" json:"heartbeats,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *HeartbeatRequest) Reset() {
-	*x = HeartbeatRequest{}
+func (x *SendHeartbeats) Reset() {
+	*x = SendHeartbeats{}
 	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *HeartbeatRequest) String() string {
+func (x *SendHeartbeats) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*HeartbeatRequest) ProtoMessage() {}
+func (*SendHeartbeats) ProtoMessage() {}
 
-func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
+func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
 	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -4135,19 +4167,12 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
-func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use SendHeartbeats.ProtoReflect.Descriptor instead.
+func (*SendHeartbeats) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
-func (x *HeartbeatRequest) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
-func (x *HeartbeatRequest) GetHeartbeats() []*Heartbeat {
+func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
 	if x != nil {
 		return x.Heartbeats
 	}
@@ -4206,12 +4231,10 @@ func (x *Heartbeat) GetIncarnation() uint32 {
 	return 0
 }
 
+// HeartbeatReply has a result for each heartbeat. If the response is a Problem instead, none was acknowledged.
 type HeartbeatReply struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Id      uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Results []*HeartbeatResult     `protobuf:"bytes,2,rep,name=results,proto3" json:"results,omitempty"`
-	// Set if no heartbeat of the bundle was acknowledged.
-	Problem       *Problem `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Results       []*HeartbeatResult     `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4246,23 +4269,9 @@ func (*HeartbeatReply) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
-func (x *HeartbeatReply) GetId() uint64 {
-	if x != nil {
-		return x.Id
-	}
-	return 0
-}
-
 func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
 	if x != nil {
 		return x.Results
-	}
-	return nil
-}
-
-func (x *HeartbeatReply) GetProblem() *Problem {
-	if x != nil {
-		return x.Problem
 	}
 	return nil
 }
@@ -4865,8 +4874,6 @@ type SessionEvents struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	Events  []*Event               `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// The session's events up to this position have been sent.
-	Through *Position `protobuf:"bytes,3,opt,name=through,proto3" json:"through,omitempty"`
 	// The session's sequence ends on this stream, for example because another stream has bound the
 	// session. The client must bind it again.
 	Interrupted   bool `protobuf:"varint,4,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
@@ -4914,13 +4921,6 @@ func (x *SessionEvents) GetSession() uint64 {
 func (x *SessionEvents) GetEvents() []*Event {
 	if x != nil {
 		return x.Events
-	}
-	return nil
-}
-
-func (x *SessionEvents) GetThrough() *Position {
-	if x != nil {
-		return x.Through
 	}
 	return nil
 }
@@ -8620,6 +8620,50 @@ func (x *EndSessionResponse) GetDone() *Done {
 	return nil
 }
 
+type SendHeartbeatsResponse struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	HeartbeatReply *HeartbeatReply        `protobuf:"bytes,100,opt,name=heartbeat_reply,json=heartbeatReply,proto3" json:"heartbeat_reply,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *SendHeartbeatsResponse) Reset() {
+	*x = SendHeartbeatsResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SendHeartbeatsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SendHeartbeatsResponse) ProtoMessage() {}
+
+func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
+func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
+	if x != nil {
+		return x.HeartbeatReply
+	}
+	return nil
+}
+
 type ShortenTTLResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Done          *Done                  `protobuf:"bytes,7,opt,name=done,proto3" json:"done,omitempty"`
@@ -8629,7 +8673,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8685,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8698,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -8673,7 +8717,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +8729,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +8742,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -8717,7 +8761,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8729,7 +8773,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8742,7 +8786,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -8765,7 +8809,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +8821,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +8834,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -8847,7 +8891,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8859,7 +8903,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8872,7 +8916,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -8925,7 +8969,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +8981,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +8994,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -8969,7 +9013,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8981,7 +9025,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8994,7 +9038,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -9013,7 +9057,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9025,7 +9069,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9038,7 +9082,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -9057,7 +9101,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9069,7 +9113,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9082,7 +9126,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -9101,7 +9145,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9113,7 +9157,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9126,7 +9170,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -9145,7 +9189,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9201,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9214,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -9189,7 +9233,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9201,7 +9245,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9214,7 +9258,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -9233,7 +9277,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9245,7 +9289,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9258,7 +9302,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -9277,7 +9321,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9289,7 +9333,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9302,7 +9346,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -9321,7 +9365,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9333,7 +9377,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9346,7 +9390,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -9365,7 +9409,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9377,7 +9421,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9390,7 +9434,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -9409,7 +9453,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9421,7 +9465,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9434,7 +9478,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -9453,7 +9497,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9465,7 +9509,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9478,7 +9522,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -9497,7 +9541,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9509,7 +9553,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9522,7 +9566,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -9541,7 +9585,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9553,7 +9597,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9566,7 +9610,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -9585,7 +9629,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9597,7 +9641,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9610,7 +9654,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -9629,7 +9673,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9641,7 +9685,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9654,7 +9698,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -9673,7 +9717,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +9729,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +9742,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -9717,7 +9761,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9729,7 +9773,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9742,7 +9786,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -9762,7 +9806,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9774,7 +9818,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9870,7 +9914,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xbb\r\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\x83\x0e\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -9902,14 +9946,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06revoke\x18( \x01(\v2\x13.lockstep.v1.RevokeH\x00R\x06revoke\x12F\n" +
 	"\x0frevocation_seen\x18) \x01(\v2\x1b.lockstep.v1.RevocationSeenH\x00R\x0erevocationSeen\x12:\n" +
 	"\vshorten_ttl\x18* \x01(\v2\x17.lockstep.v1.ShortenTTLH\x00R\n" +
-	"shortenTtl\x12=\n" +
+	"shortenTtl\x12F\n" +
+	"\x0fsend_heartbeats\x18d \x01(\v2\x1b.lockstep.v1.SendHeartbeatsH\x00R\x0esendHeartbeats\x12=\n" +
 	"\flist_members\x18< \x01(\v2\x18.lockstep.v1.ListMembersH\x00R\vlistMembers\x12@\n" +
 	"\rchange_member\x18= \x01(\v2\x19.lockstep.v1.ChangeMemberH\x00R\fchangeMember\x12=\n" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
 	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x124\n" +
 	"\tlist_left\x18n \x01(\v2\x15.lockstep.v1.ListLeftH\x00R\blistLeftB\x06\n" +
-	"\x04body\"\x91\f\n" +
+	"\x04body\"\xd9\f\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -9937,7 +9982,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\rdeadlock_list\x183 \x01(\v2\x19.lockstep.v1.DeadlockListH\x00R\fdeadlockList\x12<\n" +
 	"\vexplanation\x184 \x01(\v2\x18.lockstep.v1.ExplanationH\x00R\vexplanation\x124\n" +
 	"\tvalue_set\x18\x1e \x01(\v2\x15.lockstep.v1.ValueSetH\x00R\bvalueSet\x120\n" +
-	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedH\x00R\arevoked\x12:\n" +
+	"\arevoked\x18( \x01(\v2\x14.lockstep.v1.RevokedH\x00R\arevoked\x12F\n" +
+	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyH\x00R\x0eheartbeatReply\x12:\n" +
 	"\vmember_list\x18< \x01(\v2\x17.lockstep.v1.MemberListH\x00R\n" +
 	"memberList\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
@@ -10106,19 +10152,16 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04held\x18\x01 \x01(\bR\x04held\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12*\n" +
 	"\x11hold_remaining_ns\x18\x03 \x01(\x03R\x0fholdRemainingNs\x121\n" +
-	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"Z\n" +
-	"\x10HeartbeatRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
+	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"H\n" +
+	"\x0eSendHeartbeats\x126\n" +
 	"\n" +
-	"heartbeats\x18\x02 \x03(\v2\x16.lockstep.v1.HeartbeatR\n" +
+	"heartbeats\x18\x01 \x03(\v2\x16.lockstep.v1.HeartbeatR\n" +
 	"heartbeats\"G\n" +
 	"\tHeartbeat\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"\x88\x01\n" +
-	"\x0eHeartbeatReply\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x126\n" +
-	"\aresults\x18\x02 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12.\n" +
-	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\"\xcf\x03\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"H\n" +
+	"\x0eHeartbeatReply\x126\n" +
+	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\"\xcf\x03\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
@@ -10175,12 +10218,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eREASON_STOPPED\x10\x03\x12\x12\n" +
 	"\x0eREASON_INVALID\x10\x04\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x05\x12\x10\n" +
-	"\fREASON_QUOTA\x10\x06\"\xa8\x01\n" +
+	"\fREASON_QUOTA\x10\x06\"}\n" +
 	"\rSessionEvents\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
-	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12/\n" +
-	"\athrough\x18\x03 \x01(\v2\x15.lockstep.v1.PositionR\athrough\x12 \n" +
-	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
+	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12 \n" +
+	"\vinterrupted\x18\x04 \x01(\bR\vinterruptedJ\x04\b\x03\x10\x04\":\n" +
 	"\vConsistency\x12\x1e\n" +
 	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
 	"\t_stale_ns\"\xbc\x01\n" +
@@ -10482,7 +10524,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x14LeaveSessionResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\";\n" +
 	"\x12EndSessionResponse\x12%\n" +
-	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\";\n" +
+	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"^\n" +
+	"\x16SendHeartbeatsResponse\x12D\n" +
+	"\x0fheartbeat_reply\x18d \x01(\v2\x1b.lockstep.v1.HeartbeatReplyR\x0eheartbeatReply\";\n" +
 	"\x12ShortenTTLResponse\x12%\n" +
 	"\x04done\x18\a \x01(\v2\x11.lockstep.v1.DoneR\x04done\"T\n" +
 	"\x12GetSessionResponse\x12>\n" +
@@ -10543,14 +10587,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
 	"\rALONE_SERVING\x10\x02\x12\x11\n" +
-	"\rALONE_REBUILT\x10\x032\xf1\x04\n" +
+	"\rALONE_REBUILT\x10\x032\xc5\x05\n" +
 	"\x0eSessionService\x12I\n" +
 	"\vOpenSession\x12\x18.lockstep.v1.OpenSession\x1a .lockstep.v1.OpenSessionResponse\x12I\n" +
 	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12U\n" +
 	"\x0fTakeOverSession\x12\x1c.lockstep.v1.TakeOverSession\x1a$.lockstep.v1.TakeOverSessionResponse\x12L\n" +
 	"\fLeaveSession\x12\x19.lockstep.v1.LeaveSession\x1a!.lockstep.v1.LeaveSessionResponse\x12F\n" +
 	"\n" +
-	"EndSession\x12\x17.lockstep.v1.EndSession\x1a\x1f.lockstep.v1.EndSessionResponse\x12F\n" +
+	"EndSession\x12\x17.lockstep.v1.EndSession\x1a\x1f.lockstep.v1.EndSessionResponse\x12R\n" +
+	"\x0eSendHeartbeats\x12\x1b.lockstep.v1.SendHeartbeats\x1a#.lockstep.v1.SendHeartbeatsResponse\x12F\n" +
 	"\n" +
 	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
 	"\n" +
@@ -10593,7 +10638,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 123)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -10638,7 +10683,7 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*HeldGrant)(nil),               // 40: lockstep.v1.HeldGrant
 	(*Validate)(nil),                // 41: lockstep.v1.Validate
 	(*Validated)(nil),               // 42: lockstep.v1.Validated
-	(*HeartbeatRequest)(nil),        // 43: lockstep.v1.HeartbeatRequest
+	(*SendHeartbeats)(nil),          // 43: lockstep.v1.SendHeartbeats
 	(*Heartbeat)(nil),               // 44: lockstep.v1.Heartbeat
 	(*HeartbeatReply)(nil),          // 45: lockstep.v1.HeartbeatReply
 	(*HeartbeatResult)(nil),         // 46: lockstep.v1.HeartbeatResult
@@ -10700,48 +10745,49 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*TakeOverSessionResponse)(nil), // 102: lockstep.v1.TakeOverSessionResponse
 	(*LeaveSessionResponse)(nil),    // 103: lockstep.v1.LeaveSessionResponse
 	(*EndSessionResponse)(nil),      // 104: lockstep.v1.EndSessionResponse
-	(*ShortenTTLResponse)(nil),      // 105: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 106: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 107: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 108: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 109: lockstep.v1.ConvertResponse
-	(*ReleaseResponse)(nil),         // 110: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 111: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 112: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 113: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 114: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 115: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 116: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 117: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 118: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 119: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 120: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 121: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 122: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 123: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 124: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 125: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 126: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 127: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 128: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 129: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 130: lockstep.v1.Member
-	(*Problem)(nil),                 // 131: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 132: lockstep.v1.Refusal
-	(*Position)(nil),                // 133: lockstep.v1.Position
-	(Mode)(0),                       // 134: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 135: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 136: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 137: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 138: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 139: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 140: lockstep.v1.Event
-	(*Lock)(nil),                    // 141: lockstep.v1.Lock
-	(Policy)(0),                     // 142: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 143: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 144: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 145: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 146: lockstep.v1.LockDelay
+	(*SendHeartbeatsResponse)(nil),  // 105: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 106: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 107: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 108: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 109: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 110: lockstep.v1.ConvertResponse
+	(*ReleaseResponse)(nil),         // 111: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 112: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 113: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 114: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 115: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 116: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 117: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 118: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 119: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 120: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 121: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 122: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 123: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 124: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 125: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 126: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 127: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 128: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 129: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 130: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 131: lockstep.v1.Member
+	(*Problem)(nil),                 // 132: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 133: lockstep.v1.Refusal
+	(*Position)(nil),                // 134: lockstep.v1.Position
+	(Mode)(0),                       // 135: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 136: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 137: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 138: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 139: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 140: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 141: lockstep.v1.Event
+	(*Lock)(nil),                    // 142: lockstep.v1.Lock
+	(Policy)(0),                     // 143: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 144: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 145: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 146: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 147: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -10749,9 +10795,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	130, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	130, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	131, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	131, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	131, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	132, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -10776,128 +10822,128 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	32,  // 29: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
 	34,  // 30: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	35,  // 31: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	83,  // 32: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	84,  // 33: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	87,  // 34: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	82,  // 35: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	73,  // 36: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	76,  // 37: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
-	131, // 38: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	132, // 39: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	16,  // 40: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 41: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 42: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 43: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	25,  // 44: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	26,  // 45: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	28,  // 46: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	37,  // 47: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	39,  // 48: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	42,  // 49: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	59,  // 50: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	61,  // 51: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	63,  // 52: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	93,  // 53: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	54,  // 54: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	66,  // 55: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	68,  // 56: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	70,  // 57: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	31,  // 58: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	33,  // 59: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	85,  // 60: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	89,  // 61: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	74,  // 62: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	77,  // 63: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	133, // 64: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	129, // 65: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	133, // 66: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	133, // 67: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	133, // 68: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	14,  // 69: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 70: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	133, // 71: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	14,  // 72: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	134, // 73: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	135, // 74: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	136, // 75: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	136, // 76: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	133, // 77: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	133, // 78: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	14,  // 79: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	133, // 80: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	14,  // 81: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	134, // 82: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	14,  // 83: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	133, // 84: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	14,  // 85: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	133, // 86: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	14,  // 87: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 88: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 89: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 90: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	136, // 91: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	136, // 92: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	133, // 93: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	137, // 94: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	40,  // 95: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	138, // 96: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	139, // 97: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	133, // 98: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	13,  // 99: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	136, // 100: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	136, // 101: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	133, // 102: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	44,  // 103: lockstep.v1.HeartbeatRequest.heartbeats:type_name -> lockstep.v1.Heartbeat
-	46,  // 104: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	131, // 105: lockstep.v1.HeartbeatReply.problem:type_name -> lockstep.v1.Problem
-	3,   // 106: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	133, // 107: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	48,  // 108: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	49,  // 109: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	133, // 110: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	51,  // 111: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	59,  // 112: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	52,  // 113: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	53,  // 114: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	133, // 115: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	140, // 116: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	133, // 117: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 118: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	133, // 119: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	140, // 120: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	133, // 121: lockstep.v1.SessionEvents.through:type_name -> lockstep.v1.Position
-	133, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	43,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	83,  // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	84,  // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	87,  // 35: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	82,  // 36: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	73,  // 37: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	76,  // 38: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	132, // 39: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	133, // 40: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	16,  // 41: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 42: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 43: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 44: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	25,  // 45: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	26,  // 46: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	28,  // 47: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	37,  // 48: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	39,  // 49: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	42,  // 50: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	59,  // 51: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	61,  // 52: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	63,  // 53: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	93,  // 54: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	54,  // 55: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	66,  // 56: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	68,  // 57: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	70,  // 58: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	31,  // 59: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	33,  // 60: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	45,  // 61: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	85,  // 62: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	89,  // 63: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	74,  // 64: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	77,  // 65: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	134, // 66: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	130, // 67: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	134, // 68: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	134, // 69: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	134, // 70: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	14,  // 71: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 72: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	134, // 73: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	14,  // 74: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	135, // 75: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	136, // 76: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	137, // 77: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	137, // 78: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	134, // 79: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	134, // 80: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	14,  // 81: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	134, // 82: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	14,  // 83: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	135, // 84: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	14,  // 85: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	134, // 86: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	14,  // 87: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	134, // 88: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	14,  // 89: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 90: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 91: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 92: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	137, // 93: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	137, // 94: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	134, // 95: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	138, // 96: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	40,  // 97: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	139, // 98: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	140, // 99: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	134, // 100: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	13,  // 101: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	137, // 102: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	137, // 103: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	134, // 104: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	44,  // 105: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	46,  // 106: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 107: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	134, // 108: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	48,  // 109: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	49,  // 110: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	134, // 111: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	51,  // 112: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	59,  // 113: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	52,  // 114: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	53,  // 115: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	134, // 116: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	141, // 117: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	134, // 118: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 119: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	134, // 120: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	141, // 121: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	134, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
 	57,  // 123: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
 	55,  // 124: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	141, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	142, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
 	56,  // 126: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
 	55,  // 127: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	137, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	138, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
 	56,  // 129: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
 	55,  // 130: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	138, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	139, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
 	56,  // 132: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	14,  // 133: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	142, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	143, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	143, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	144, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	55,  // 136: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	144, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	145, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
 	56,  // 138: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
 	55,  // 139: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	145, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	146, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
 	56,  // 141: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
 	55,  // 142: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	141, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	144, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	142, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	145, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	71,  // 145: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	137, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	138, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	56,  // 147: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	138, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	139, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	72,  // 149: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	134, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	136, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	146, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	138, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	135, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	137, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	147, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	139, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
 	55,  // 154: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	79,  // 155: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	80,  // 156: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
@@ -10913,115 +10959,118 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	74,  // 166: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
 	6,   // 167: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
 	86,  // 168: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	130, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	131, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
 	88,  // 170: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
 	88,  // 171: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
 	91,  // 172: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
 	90,  // 173: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
 	88,  // 174: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
 	88,  // 175: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	130, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	130, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	133, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	131, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	131, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	134, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
 	97,  // 179: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
 	95,  // 180: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
 	94,  // 181: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
 	96,  // 182: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	131, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	132, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
 	16,  // 184: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 185: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 186: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
 	23,  // 187: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
 	23,  // 188: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 189: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	39,  // 190: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	61,  // 191: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 192: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 193: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 194: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 195: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	28,  // 196: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	37,  // 197: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	42,  // 198: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	31,  // 199: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	33,  // 200: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 201: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 202: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	66,  // 203: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	59,  // 204: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	63,  // 205: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	77,  // 206: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	68,  // 207: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	70,  // 208: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	89,  // 209: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	93,  // 210: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	85,  // 211: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	85,  // 212: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	74,  // 213: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 214: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 215: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 216: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 217: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 218: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 219: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	35,  // 220: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	38,  // 221: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	60,  // 222: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	24,  // 223: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 224: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	27,  // 225: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	36,  // 226: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	41,  // 227: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	30,  // 228: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	32,  // 229: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	34,  // 230: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	64,  // 231: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	65,  // 232: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	58,  // 233: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	62,  // 234: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	76,  // 235: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	67,  // 236: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	69,  // 237: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	87,  // 238: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	92,  // 239: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	83,  // 240: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	84,  // 241: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	73,  // 242: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	82,  // 243: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	100, // 244: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	101, // 245: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	102, // 246: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	103, // 247: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	104, // 248: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	105, // 249: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	106, // 250: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	107, // 251: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	108, // 252: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	109, // 253: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	110, // 254: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	111, // 255: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	112, // 256: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	113, // 257: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	114, // 258: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	115, // 259: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	116, // 260: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	117, // 261: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	118, // 262: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	119, // 263: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	120, // 264: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	121, // 265: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	122, // 266: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	123, // 267: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	124, // 268: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	125, // 269: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	126, // 270: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	127, // 271: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	128, // 272: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	244, // [244:273] is the sub-list for method output_type
-	215, // [215:244] is the sub-list for method input_type
-	215, // [215:215] is the sub-list for extension type_name
-	215, // [215:215] is the sub-list for extension extendee
-	0,   // [0:215] is the sub-list for field type_name
+	45,  // 189: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 190: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	39,  // 191: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	61,  // 192: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 193: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 194: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 195: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 196: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	28,  // 197: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	37,  // 198: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	42,  // 199: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	31,  // 200: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	33,  // 201: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 202: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 203: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	66,  // 204: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	59,  // 205: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	63,  // 206: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	77,  // 207: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	68,  // 208: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	70,  // 209: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	89,  // 210: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	93,  // 211: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	85,  // 212: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	85,  // 213: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	74,  // 214: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 215: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 216: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 217: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 218: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 219: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 220: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	43,  // 221: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	35,  // 222: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	38,  // 223: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	60,  // 224: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	24,  // 225: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 226: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	27,  // 227: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	36,  // 228: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	41,  // 229: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	30,  // 230: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	32,  // 231: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	34,  // 232: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	64,  // 233: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	65,  // 234: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	58,  // 235: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	62,  // 236: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	76,  // 237: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	67,  // 238: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	69,  // 239: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	87,  // 240: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	92,  // 241: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	83,  // 242: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	84,  // 243: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	73,  // 244: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	82,  // 245: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	100, // 246: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	101, // 247: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	102, // 248: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	103, // 249: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	104, // 250: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	105, // 251: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	106, // 252: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	107, // 253: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	108, // 254: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	109, // 255: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	110, // 256: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	111, // 257: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	112, // 258: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	113, // 259: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	114, // 260: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	115, // 261: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	116, // 262: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	117, // 263: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	118, // 264: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	119, // 265: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	120, // 266: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	121, // 267: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	122, // 268: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	123, // 269: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	124, // 270: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	125, // 271: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	126, // 272: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	127, // 273: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	128, // 274: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	129, // 275: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	246, // [246:276] is the sub-list for method output_type
+	216, // [216:246] is the sub-list for method input_type
+	216, // [216:216] is the sub-list for extension type_name
+	216, // [216:216] is the sub-list for extension extendee
+	0,   // [0:216] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -11054,6 +11103,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_Revoke)(nil),
 		(*ClientFrame_RevocationSeen)(nil),
 		(*ClientFrame_ShortenTtl)(nil),
+		(*ClientFrame_SendHeartbeats)(nil),
 		(*ClientFrame_ListMembers)(nil),
 		(*ClientFrame_ChangeMember)(nil),
 		(*ClientFrame_ListHistory)(nil),
@@ -11084,6 +11134,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Explanation)(nil),
 		(*NodeFrame_ValueSet)(nil),
 		(*NodeFrame_Revoked)(nil),
+		(*NodeFrame_HeartbeatReply)(nil),
 		(*NodeFrame_MemberList)(nil),
 		(*NodeFrame_History)(nil),
 		(*NodeFrame_Acl)(nil),
@@ -11107,11 +11158,11 @@ func file_lockstep_v1_client_proto_init() {
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -11121,7 +11172,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   123,
+			NumMessages:   124,
 			NumExtensions: 0,
 			NumServices:   3,
 		},
