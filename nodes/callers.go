@@ -1,6 +1,12 @@
 package nodes
 
 import (
+	"context"
+	"errors"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/watch"
+	"lockstep/nodes/peers"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
@@ -12,4 +18,40 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 		return nil, err
 	}
 	return n.server.Admit(peer)
+}
+
+// Watch serves one watch of a caller from Admit. It checks the request's fields and the caller's rights and quota as on a watch
+// stream, and calls send with one frame at a time. It returns nil after the frame that ends the watch, which may be a refusal.
+// The error is that of send or the cause of ctx, wraps serve.ErrEnded, or says that this node is no member. Any number of
+// goroutines may call Watch for one caller.
+func (n *Node) Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error {
+	ctx, cancel := caller.Within(ctx)
+	defer cancel()
+	deps, err := n.watcher(ctx, caller.Principal())
+	if err != nil {
+		return err
+	}
+	return n.hub.Watch(ctx, deps, start, send)
+}
+
+func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
+	deps, err := n.watcher(ctx, in.Peer.Principal)
+	if err != nil {
+		in.Conn.Close(err.Error())
+		return
+	}
+	n.hub.Serve(ctx, deps, in.Stream, in.Frames)
+}
+
+// watcher returns what the watches of a principal are checked with, or why this node has no events.
+func (n *Node) watcher(ctx context.Context, principal string) (watch.Deps, error) {
+	if why := n.identity.Load().LeftOut(); why != "" {
+		return watch.Deps{}, errors.New(why)
+	}
+	return watch.Deps{
+		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
+		Recovered: func() bool { return n.server.Recovered(ctx) },
+		Operator:  func() bool { return n.preferred(principal) },
+		Bug:       func(bug any) { n.server.Survived(principal, bug) },
+	}, nil
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/rights"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/nodestest"
@@ -125,6 +126,51 @@ func TestHandleKeepsSessionsAlive(t *testing.T) {
 		assert.Equal(t, before, c.Node(node).Stats().Requests, "heartbeats do not count as requests")
 		assert.Equal(t, lockstepv1.HeartbeatResult_STATE_NOT_BOUND, beat(admit(t, c, node, "p")))
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(nodestest.Heartbeats(0, make([]uint64, 1025)...)))
+	})
+}
+
+func TestWatchWithoutAStreamIsChecked(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		ops, victim := governed(t, c)
+		h := admit(t, c, node, "stranger")
+		var paths []string
+		var ended lockstepv1.WatchEnded_Reason
+		note := func(_ context.Context, f *lockstepv1.WatchFrame) error {
+			for _, e := range f.GetEvents().GetEvents() {
+				paths = append(paths, e.GetPath())
+			}
+			ended = f.GetEnded().GetReason()
+			return nil
+		}
+		watch := func(prefix string, send func(context.Context, *lockstepv1.WatchFrame) error) error {
+			return c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: prefix}, send)
+		}
+		require.NoError(t, watch("no path", note))
+		assert.Equal(t, lockstepv1.WatchEnded_REASON_INVALID, ended)
+		require.NoError(t, watch("/victim", note))
+		assert.Equal(t, lockstepv1.WatchEnded_REASON_FORBIDDEN, ended)
+
+		set := aclFrame(ops, 1, allow("ops", "/", rights.Admin), allow(hush, "/", rights.Acquire), allow("stranger", "/mine", rights.Read))
+		set.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "stranger", Watches: 1}}
+		require.NotNil(t, ops.ops.Must(set).GetDone())
+		sleep(c, time.Second)
+		over := make(chan error, 1)
+		go func() { over <- watch("/", note) }()
+		synctest.Wait()
+		require.NoError(t, watch("/mine", note))
+		assert.Equal(t, lockstepv1.WatchEnded_REASON_QUOTA, ended)
+		victim.acquire("/victim/1")
+		victim.acquire("/mine/1")
+		sleep(c, time.Second)
+		h.Close()
+		require.ErrorIs(t, <-over, serve.ErrEnded)
+		assert.Equal(t, []string{"/mine/1"}, paths)
+
+		h = admit(t, c, node, "stranger")
+		require.ErrorIs(t, watch("/mine", func(ctx context.Context, _ *lockstepv1.WatchFrame) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}), context.DeadlineExceeded, "a watcher that does not read")
 	})
 }
 

@@ -159,19 +159,6 @@ func (n *Node) build() error {
 	return nil
 }
 
-func (n *Node) serveWatches(ctx context.Context, in *peers.Inbound) {
-	if why := n.identity.Load().LeftOut(); why != "" {
-		in.Conn.Close(why)
-		return
-	}
-	n.hub.Serve(ctx, watch.Deps{
-		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: in.Peer.Principal, ACL: n.server.ACL,
-		Recovered: func() bool { return n.server.Recovered(ctx) },
-		Operator:  func() bool { return n.preferred(in.Peer.Principal) },
-		Bug:       func(bug any) { n.server.Survived(in.Peer.Principal, bug) },
-	}, in.Stream, in.Frames)
-}
-
 // Healthy returns nil if the node runs and takes part in Raft.
 func (n *Node) Healthy() error {
 	raft := n.raft.Load()

@@ -46,9 +46,8 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // have taken effect. It takes effect once if it is repeated with the same header, by any caller that has bound its session.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.inbox
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(in.ctx, func() { cancel(in.Err()) })()
+	ctx, cancel := caller.Within(ctx)
+	defer cancel()
 	id, answered := in.expect()
 	if err := caller.hand(ctx, &lockstepv1.ClientFrame{Id: id, Body: request.GetBody()}); err != nil {
 		in.collect(id)
@@ -67,6 +66,19 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 		return nil, &ProblemError{answer.GetProblem()}
 	}
 }
+
+// Within returns a context that also ends with a caller from Admit. Its cause then wraps ErrEnded.
+func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(c.inbox.ctx, func() { cancel(c.inbox.Err()) })
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
+// Principal returns whose requests the caller makes.
+func (c *Caller) Principal() string { return c.principal() }
 
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.
