@@ -213,6 +213,21 @@ func (h *hostile) listings() error {
 	})
 }
 
+// states asks for the state of a large session again and again, and causes answers that have to wait behind it.
+func (h *hostile) states() error {
+	return h.raids(2, func(r *raid) (err error) {
+		for i := 0; i < 2000 && err == nil; i++ {
+			err = r.acquire(0, r.link(i))
+			time.Sleep(7 * time.Millisecond) // within the quota of requests
+		}
+		state := &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: r.session}}
+		for h.begin(); err == nil; {
+			err = errors.Join(r.send(&lockstepv1.ClientFrame{Body: state}), r.acquire(0, r.link(0)))
+		}
+		return err
+	})
+}
+
 // ask makes an owner wait for a lock.
 func (r *raid) ask(owner uint64, path string) error {
 	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{

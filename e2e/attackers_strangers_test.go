@@ -59,7 +59,7 @@ func relayForOperator(asNode transport.Network, address string, node *lockstepv1
 	}
 	defer conn.Close("done")
 	hello := func(h *lockstepv1.Hello) *lockstepv1.Hello {
-		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = 1, node.GetCluster(), node.GetEpoch(), noMember, node.GetNode()
+		h.Version, h.Cluster, h.Epoch, h.FromNode, h.ToNode = node.GetVersion(), node.GetCluster(), node.GetEpoch(), noMember, node.GetNode()
 		return h
 	}
 	for conn.Context().Err() == nil {
@@ -91,7 +91,11 @@ func greet(conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hel
 		return nil, err
 	}
 	welcome := new(lockstepv1.Welcome)
-	return welcome, transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
+	err = transport.ReadMessage(transport.NewFrameReader(stream, transport.MaxFrame), welcome)
+	if p := welcome.GetProblem(); p.GetCode() == lockstepv1.Code_CODE_VERSION {
+		panic("the attack gets no further than its Hello: " + p.GetDetail())
+	}
+	return welcome, err
 }
 
 // foreignHost asks for the metrics as a web page does whose name points to the node, with as many connections as a browser opens.

@@ -56,6 +56,7 @@ var attacks = []attack{
 	{name: "requests for deep paths", rights: "acquire", run: (*hostile).deepPaths},
 	{name: "queues and unread answers", rights: "acquire", run: (*hostile).queues},
 	{name: "large listings", rights: "acquire", run: (*hostile).listings, prepares: true},
+	{name: "states of sessions", rights: "acquire", run: (*hostile).states, prepares: true},
 	{name: "searches for deadlocks", rights: "acquire", run: (*hostile).deadlocks, prepares: true},
 	{name: "searches in nested sessions", rights: "acquire", run: (*hostile).nested, prepares: true},
 	{name: "long requests", run: (*hostile).long},
