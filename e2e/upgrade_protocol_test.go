@@ -23,8 +23,8 @@ func speaksProtocol1(t *testing.T) bool {
 	return filepath.Base(filepath.Dir(harness.Previous(t, "lockstepd"))) == lastOfProtocol1
 }
 
-// TestUpgradeFromProtocol1 stops all nodes and starts them with this version, as docs/operations.md says. Sessions, locks and
-// values survive. Clients and nodes of the other version are told what to do.
+// TestUpgradeFromProtocol1 stops all nodes and starts them with this version, as docs/operations.md says. Sessions, locks,
+// queues and values survive, from snapshots and from the log. Clients and nodes of the other version are told what to do.
 func TestUpgradeFromProtocol1(t *testing.T) {
 	if !speaksProtocol1(t) {
 		t.Skip("the last released version speaks this protocol: TestUpgradeUnderLoad upgrades from it")
@@ -44,7 +44,7 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 	}
 	handle, work := filepath.Join(t.TempDir(), "handle"), filepath.Join(t.TempDir(), "work")
 	var holder *harness.Process
-	harness.StartCluster(t, harness.Options{Before: func(c *harness.Cluster) {
+	harness.StartCluster(t, harness.Options{Serve: snapshotsOften, Before: func(c *harness.Cluster) {
 		u.Cluster = c
 		u.startAll(t, u.oldNode, u.oldNode, u.oldNode)
 		harness.Eventually(t, "the old cluster to serve", func() bool {
@@ -53,6 +53,14 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 		})
 		must(u.old, "acquire", "/upgrade/handle", "--ttl", "5m", "--file", handle)
 		must(u.old, "set", "/upgrade/value", "old")
+		code, out := u.run(t, u.old, "lock", "/upgrade/persistent", "--persistent", "--", "false")
+		require.Equal(t, 1, code, out)
+		waiter := u.start(t, u.old, "lock", "/upgrade/persistent", "--ttl", "5m", "--", "true")
+		waiter.Line(t, "lockstep: waiting for /upgrade/persistent")
+		harness.Eventually(t, "a snapshot of the old version", func() bool {
+			must(u.old, "lock", "/upgrade/busy", "--", "true")
+			return u.newestSnapshot(t, c.Nodes[0]) > 0
+		})
 		const job = `echo "token $LOCKSTEP_TOKEN"; while :; do echo >>"$0"; sleep 0.05; done`
 		holder = u.start(t, u.old, "lock", "/upgrade/held", "--ttl", "10s", "--", "sh", "-c", job, work)
 		holder.Line(t, "token ")
@@ -75,13 +83,36 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 	must(u.new, "release", "@"+handle)
 	must(u.new, "lock", "/upgrade/handle", "--try", "--", "true")
 
+	refused(u.new, "/upgrade/persistent", "lock", "/upgrade/persistent", "--try", "--", "true")
+	waiters, err := u.Client(t).ListWaiters(t.Context(), "/upgrade/persistent").Collect()
+	require.NoError(t, err)
+	require.Len(t, waiters, 1)
+	must(u.new, "release", "/upgrade/persistent", "--force", "--reason", "the job is repaired")
+
 	// The old holder cannot reach the cluster. Its command has ended before another one gets the lock.
 	next := u.start(t, u.new, "lock", "/upgrade/held", "--", "sh", "-c", `rm "$0"; echo "token $LOCKSTEP_TOKEN"; sleep 0.5`, work)
 	assert.Greater(t, number(t, next.Line(t, "token ")), number(t, holder.Line(t, "token ")))
 	require.Zero(t, next.Wait(t), next.Output())
 	assert.NotZero(t, holder.Wait(t))
-	_, err := os.Stat(work)
+	_, err = os.Stat(work)
 	require.ErrorIs(t, err, os.ErrNotExist)
+
+	// A node cannot go back once it has data that the old version does not know. It goes on with the new one.
+	must(u.new, "acl", "allow", "operator", "/", "admin")
+	back := u.Followers(u.WaitLeader(t))[0]
+	before := u.newestSnapshot(t, u.WaitLeader(t)) + 2*snapshotEntries
+	harness.Eventually(t, "a snapshot of the new version", func() bool {
+		must(u.new, "lock", "/upgrade/busy", "--", "true")
+		return u.newestSnapshot(t, back) > before
+	})
+	u.stop(t, back)
+	back.Program = u.oldNode
+	back.Start(t)
+	assert.NotZero(t, back.Process.Wait(t))
+	assert.Contains(t, back.Process.Output(), "written by a newer version: upgrade this node")
+	back.Program = ""
+	back.Start(t)
+	u.settle(t)
 }
 
 // startAll starts each node with its program. "" is this version.

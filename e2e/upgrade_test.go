@@ -31,6 +31,13 @@ const ttl = 30 * time.Second
 // snapshot from the leader.
 const trailing = 32
 
+// snapshotEntries is the number of log entries after which a node with the options snapshotsOften makes a snapshot.
+const snapshotEntries = 64
+
+var snapshotsOften = []string{
+	"--raft-snapshot-threshold", fmt.Sprint(snapshotEntries), "--raft-snapshot-interval", "1s", "--raft-trailing-logs", fmt.Sprint(trailing),
+}
+
 // upgrade is a cluster in use whose nodes and clients run two versions.
 type upgrade struct {
 	*harness.Cluster
@@ -66,7 +73,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 		u.old, u.oldNode = alias(t, u.new), alias(t, harness.Binary(t, "lockstepd"))
 	}
 	u.Cluster = harness.StartCluster(t, harness.Options{
-		Serve: []string{"--raft-snapshot-threshold", "64", "--raft-snapshot-interval", "1s", "--raft-trailing-logs", fmt.Sprint(trailing)},
+		Serve: snapshotsOften,
 		Before: func(c *harness.Cluster) {
 			for _, n := range c.Nodes {
 				n.Program = u.oldNode
@@ -99,10 +106,8 @@ func TestUpgradeUnderLoad(t *testing.T) {
 		u.use(t, fmt.Sprintf("new-%d", i+1))
 	}
 
-	harness.Eventually(t, "all nodes to understand rights", func() bool {
-		code, out = u.run(t, u.new, "acl", "allow", "operator", "/", "admin")
-		return code == 0
-	})
+	code, out = u.run(t, u.new, "acl", "allow", "operator", "/", "admin")
+	require.Zero(t, code, out)
 	u.use(t, "rights")
 	code, out = u.run(t, u.old, "release", "/upgrade/persistent/new", "--force")
 	require.Zero(t, code, out)
@@ -181,7 +186,7 @@ func (u *upgrade) replace(t *testing.T, n *harness.Node, program string) {
 	missed := u.newestSnapshot(t, n)
 	harness.Eventually(t, "a snapshot of the leader", func() bool {
 		leader := u.Leader()
-		return leader != nil && u.newestSnapshot(t, leader) > missed+64+2*trailing
+		return leader != nil && u.newestSnapshot(t, leader) > missed+snapshotEntries+2*trailing
 	})
 	n.Program = program
 	n.Start(t)
