@@ -25,12 +25,11 @@ type Caller struct {
 	inbox *inbox
 	// Only the goroutine in submit touches these. relay leads to the leader, and is nil until needed. pause is how long
 	// submit rests, because the caller has sent more than it may. ignored counts the refusals since the last request
-	// that was not refused for this reason. led is set once this node has served the caller as leader, and dismissed once
-	// it has no longer done so.
-	relay          *relay
-	led, dismissed bool
-	pause          time.Duration
-	ignored        int
+	// that was not refused for this reason. unlead is nil until this node has served the caller as leader; see lead.
+	relay   *relay
+	unlead  func() bool
+	pause   time.Duration
+	ignored int
 	// reads holds one element for each pending read or bundle of heartbeats. answering is held while a large reply is
 	// prepared.
 	reads     chan struct{}
@@ -64,7 +63,9 @@ func (s *Server) newCaller(c *conn, out outlet) *Caller {
 // leave is called after the last submit.
 func (c *Caller) leave() {
 	c.server.pushes.remove(c)
-	c.server.unlead(c)
+	if c.unlead != nil {
+		c.unlead()
+	}
 	if c.relay != nil {
 		c.relay.close()
 	}

@@ -63,9 +63,25 @@ func (s *Server) awaitChange(ctx context.Context, changed <-chan struct{}) bool 
 	}
 }
 
-// followLeader wakes the requests that wait for a leader, and ends relays to a node that no longer leads. Their
-// clients reconnect and repeat what the old leader has not answered.
-func (s *Server) followLeader() {
+// farewell is how long streams stay open after their leadership has ended. In this time they carry
+// the last replies, which report unknown outcomes for commands that were in flight.
+const farewell = 50 * time.Millisecond
+
+// lead lets the caller end with the first leadership that serves it, because its bindings and events belong to that one. Its client
+// then looks for the new leader.
+func (c *Caller) lead(t *leadership.Leadership) {
+	if c.unlead == nil {
+		c.unlead = t.AfterEnd(func() {
+			probe.Reached(probe.ServeStreamsOfALeadershipEnded)
+			c.server.clocks.Mono.AfterFunc(farewell, func() { c.out.end(errLeadershipOver) })
+		})
+	}
+}
+
+// LeadershipChanged is called when a leadership has begun or ended, and when there may be another leader. It wakes the requests that
+// wait for a leader, and ends relays to a node that no longer leads. Their clients reconnect and repeat what the old leader has
+// not answered.
+func (s *Server) LeadershipChanged() {
 	leader, _ := s.raft.Leader()
 	s.mu.Lock()
 	if leader != "" {
@@ -85,12 +101,12 @@ func (s *Server) followLeader() {
 	}
 }
 
-// track makes followLeader end the relay once another node leads.
+// track makes LeadershipChanged end the relay once another node leads.
 func (s *Server) track(r *relay) {
 	s.mu.Lock()
 	s.relays[r] = struct{}{}
 	s.mu.Unlock()
-	if s.misled(r) { // followLeader may have run before
+	if s.misled(r) { // LeadershipChanged may have run before
 		r.close()
 	}
 }

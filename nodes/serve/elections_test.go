@@ -48,7 +48,7 @@ func TestRequestsWaitInEveryElection(t *testing.T) {
 		}
 		elect := func(leader string) {
 			raft.leader = leader
-			s.followLeader()
+			s.LeadershipChanged()
 		}
 		raft.asked = func() { elect("n2") }
 		assert.Zero(t, waits(), "n2 was elected just after the request had found no leader")

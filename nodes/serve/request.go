@@ -147,10 +147,9 @@ func (q *request) route(payload []byte) (here bool) {
 		q.leadership = q.server.leading(q.ctx)
 	}
 	switch {
-	case q.leadership == nil && q.led:
+	case q.leadership == nil && q.unlead != nil:
 		// Its sessions get their events from this node. Those of another leader must not mix with them.
 		q.Failed(leadership.ErrOver)
-		q.dismiss()
 		return false
 	case q.leadership == nil:
 		if p := q.forward(q.ctx, payload); p != nil {
@@ -161,7 +160,7 @@ func (q *request) route(payload []byte) (here bool) {
 		q.relay.close() // also ends this caller: sessions bound at another leader receive no events here
 		return false
 	}
-	q.server.lead(q.Caller)
+	q.lead(q.leadership)
 	return true
 }
 

@@ -9,7 +9,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/internal/probe"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/raftwire"
@@ -145,8 +144,6 @@ type Server struct {
 	backups atomic.Pointer[lockstepv1.ScheduledBackups]
 
 	mu sync.Mutex
-	// led holds the callers served in the current leadership.
-	led map[*Caller]struct{}
 	// relays holds the open relays to leaders.
 	relays map[*relay]struct{}
 	// changed is closed and replaced when there may be another leader. leaderless is when this node first had
@@ -164,7 +161,7 @@ func New(deps Deps) *Server {
 		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker, peers: deps.Peers, members: deps.Members, operators: deps.Operators,
 		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
-		led: map[*Caller]struct{}{}, relays: map[*relay]struct{}{}, changed: make(chan struct{}),
+		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		making: share.NewTurns(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
@@ -192,67 +189,10 @@ func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	s.pushes.applied(a)
 }
 
-// Restored implements replica.Sink. It closes client streams, because their clients would miss
-// events.
+// Restored implements replica.Sink. The sessions that are bound here have missed events.
 func (s *Server) Restored(e *engine.Engine) {
 	s.noteACL(e)
 	s.pushes.interruptAll()
-	go s.dropLed("the node's state was restored from a snapshot")
-}
-
-// LeadershipChanged is called when a leadership has begun or ended, and when there may be another leader.
-// Bindings and pushes belong to one leadership, so the server closes the streams of an earlier one, and their
-// clients look for the new leader.
-func (s *Server) LeadershipChanged() {
-	s.followLeader()
-	if s.tracker.Current() == nil {
-		go s.dropLed("this node has stopped leading")
-	}
-}
-
-// farewell is how long streams stay open after their leadership has ended. In this time they carry
-// the last replies, which report unknown outcomes for commands that were in flight.
-const farewell = 50 * time.Millisecond
-
-func (s *Server) dropLed(why string) {
-	s.mu.Lock()
-	led := s.led
-	s.led = map[*Caller]struct{}{}
-	s.mu.Unlock()
-	if len(led) > 0 {
-		probe.Reached(probe.ServeStreamsOfALeadershipEnded)
-		s.logger.Info("closing client streams", "streams", len(led), "reason", why)
-	}
-	s.clocks.Mono.AfterFunc(farewell, func() {
-		for c := range led {
-			c.out.end(errLeadershipOver)
-		}
-	})
-}
-
-// dismiss ends a caller of an earlier leadership, which dropLed may have missed.
-func (c *Caller) dismiss() {
-	if !c.dismissed {
-		c.dismissed = true
-		c.server.clocks.Mono.AfterFunc(farewell, func() { c.out.end(errLeadershipOver) })
-	}
-}
-
-// lead records that this node serves a caller as leader.
-func (s *Server) lead(c *Caller) {
-	if c.led {
-		return
-	}
-	s.mu.Lock()
-	s.led[c] = struct{}{}
-	s.mu.Unlock()
-	c.led = true
-}
-
-func (s *Server) unlead(c *Caller) {
-	s.mu.Lock()
-	delete(s.led, c)
-	s.mu.Unlock()
 }
 
 // leader returns the current leader, or nil if none is known.

@@ -25,7 +25,7 @@ func (t *Leadership) watchDeadlines() {
 	for {
 		timer, due := t.nextDeadline()
 		select {
-		case <-t.end:
+		case <-t.lasts.Done():
 		case <-t.wake:
 		case <-due:
 		}

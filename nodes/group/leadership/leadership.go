@@ -33,7 +33,9 @@ type Leadership struct {
 
 	over atomic.Bool
 	wake chan struct{} // holds one signal: the next deadline may be earlier
-	end  chan struct{}
+	// lasts ends with the leadership.
+	lasts context.Context
+	end   context.CancelFunc
 
 	// mu is held from a decision of the lease table until the command is in the proposer's queue,
 	// so that the log has the decisions in the table's order.
@@ -102,12 +104,15 @@ func (t *Leadership) Confirm(urgent bool, done quorum.Done) { t.rounds.Confirm(u
 // Stats returns the proposer's counters.
 func (t *Leadership) Stats() propose.Stats { return t.proposer.Stats() }
 
+// AfterEnd calls f on a goroutine of its own when the leadership has ended, unless stop was called before.
+func (t *Leadership) AfterEnd(f func()) (stop func() bool) { return context.AfterFunc(t.lasts, f) }
+
 // close ends the leadership and everything that belongs to it.
 func (t *Leadership) close() {
 	if t.over.Swap(true) {
 		return
 	}
-	close(t.end)
+	t.end()
 	t.proposer.Close()
 	t.rounds.Close()
 	t.logger.Info("leadership over", "term", t.term)

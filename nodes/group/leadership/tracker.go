@@ -180,7 +180,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 	}
 	t := &Leadership{
 		tracker: o, raft: raft, term: term, began: e.Time(), origin: o.clocks.Mono.Now(),
-		logger: o.deps.Logger, wake: make(chan struct{}, 1), end: make(chan struct{}),
+		logger: o.deps.Logger, wake: make(chan struct{}, 1),
 		lengthening: map[engine.SessionID]bool{}, reviving: map[engine.SessionID]int{},
 	}
 	var seeds []lease.Seed
@@ -189,6 +189,7 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 			seeds = append(seeds, lease.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Silence})
 		}
 	}
+	t.lasts, t.end = context.WithCancel(context.Background())
 	t.leases, t.load = lease.New(0, seeds), lease.NewLoad(o.cfg.Lengthening)
 	t.rounds = quorum.New(o.cfg.Confirm, o.node, term, o.deps.Voters, o.clocks.Mono)
 	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono, o.deps.Tracing)
