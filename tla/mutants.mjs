@@ -34,15 +34,17 @@ for (let i = 2; i < process.argv.length; i += 2) {
 }
 
 // The seeds in which the simulator's own oracles find a mutant are tried first.
-const known = new Map([...readFileSync(join(here, '../sim/mutants/known.txt'), 'utf8').matchAll(/^([a-z-]+) (\d+)$/gm)]
-  .map(([, mutant, seed]) => [mutant, Number(seed)]));
+const known = new Map([...readFileSync(join(here, '../sim/mutants/known.txt'), 'utf8').matchAll(/^([a-z-]+) (\d+)(?: (\S+))?$/gm)]
+  .map(([, mutant, seed, time]) => [mutant, { seed: Number(seed), time }]));
 
 // hunt runs one seed after the other with a mutant until the specifications reject a step.
 async function hunt(mutant) {
   const how = mutants[mutant] ?? asMutants;
-  const list = [...(how === asMutants && known.has(mutant) ? [known.get(mutant)] : []), ...seeds(mutant, tries)].slice(0, tries);
-  for (const [i, seed] of list.entries()) {
-    const file = await record({ sim: options.sim, out: options.out, seed, more: [...how, mutant], name: mutant });
+  const fresh = seeds(mutant, tries).map((seed) => ({ seed }));
+  const list = [...(how === asMutants && known.has(mutant) ? [known.get(mutant)] : []), ...fresh].slice(0, tries);
+  for (const [i, { seed, time }] of list.entries()) {
+    const more = [...how, mutant, ...(time ? ['--time', time] : [])];
+    const file = await record({ sim: options.sim, out: options.out, seed, more, name: mutant });
     if (!file) continue;
     const played = spawnSync(process.execPath, [join(here, 'trace.mjs'), file], { encoding: 'utf8' });
     if (played.status === 10) {

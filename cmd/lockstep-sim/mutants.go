@@ -31,7 +31,8 @@ swarm must report the canary, a mutant that acts in one run of a hundred. Finall
 looks, for each oracle, for a mutant that is missed without it: otherwise the oracle is useless.
 
 --write updates ` + knownFile + `. Without it the command only says what should change.
---best N compares N seeds for each mutant and keeps the one that catches it soonest.
+--best N looks for short runs: it tries N new seeds for 2 s, then for longer and longer, and
+keeps the fastest run that catches the mutant.
 
 ` + "`lockstep-sim mutants list`" + ` says what each mutant does.`,
 		Example: `  lockstep-sim mutants
@@ -46,7 +47,7 @@ looks, for each oracle, for a mutant that is missed without it: otherwise the or
 	flags := cmd.Flags()
 	flags.StringVar(&m.run, "run", "", "only mutants whose name matches this regular expression")
 	flags.IntVar(&m.seeds, "seeds", 300, "maximum number of new seeds for each mutant")
-	flags.IntVar(&cfg.Best, "best", 0, "compare this many seeds for each mutant and keep the one that catches it soonest")
+	flags.IntVar(&cfg.Best, "best", 0, "try this many new seeds in short runs first, and keep the fastest that catches the mutant")
 	flags.StringVar(&m.of, "seeds-of", "lockstep", "derive the new seeds from this text")
 	flags.BoolVar(&m.fresh, "fresh", false, "ignore the seeds that caught mutants before")
 	flags.BoolVar(&m.write, "write", false, "write the seeds that catch mutants to "+knownFile)

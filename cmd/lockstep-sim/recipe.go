@@ -57,14 +57,14 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 			return swarm.Recipe{}, err
 		}
 	}
-	if r.mutant != "" {
-		return r.ofMutant(cmd)
-	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
 	for flag, few := range map[string]bool{"time": r.duration <= 0, "clients": r.clients <= 0, "rate": r.rate <= 0, "steps": r.steps <= 0} {
 		if few && cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --%s %v: want more than 0, or leave it out", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
+	}
+	if r.mutant != "" {
+		return r.ofMutant(cmd)
 	}
 	recipe := swarm.Recipe{Mutants: r.mutants, Silent: r.silent, Steps: r.steps}
 	l := &recipe.Limits
@@ -82,18 +82,18 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 }
 
 // ofMutant returns the recipe that package mutants uses for a mutant. Flags that would change it
-// are errors.
+// are errors, except --time, which cuts the run short.
 func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 	mutant, err := catalog.Find(r.mutant)
 	if err != nil {
 		return swarm.Recipe{}, usage("%s: --mutant: %w", cmd.CommandPath(), err)
 	}
-	for _, flag := range []string{"full", "scene", "time", "kinds", "calm", "clients", "rate", "with-mutant"} {
+	for _, flag := range []string{"full", "scene", "kinds", "calm", "clients", "rate", "with-mutant"} {
 		if cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --mutant already sets --%s: leave out one of them", cmd.CommandPath(), flag)
 		}
 	}
-	recipe := mutants.RecipeOf(mutant.Name)
+	recipe := mutants.RecipeOf(mutant.Name, r.duration)
 	recipe.Silent, recipe.Steps = r.silent, r.steps
 	return recipe, nil
 }

@@ -2,6 +2,7 @@ package mutants
 
 import (
 	"context"
+	"time"
 
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
@@ -12,15 +13,23 @@ import (
 // report it.
 const canaryNeighbours = 2
 
+// canaryUntil is the length of the runs of that swarm: a lock is soon granted twice.
+const canaryUntil = 6 * time.Second
+
 // Canary checks the whole path from a run to a report: a swarm must find the mutant that takes
 // effect in one run of a hundred. The swarm consists of the known seed and its neighbours. If there
 // is no known seed, or the mutant no longer takes effect in it, Canary plays fresh seeds until one
 // fails.
 func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
-	r := Trial{Mutant: catalog.Canary, Expected: expected(catalog.Canary), Does: "one run of a hundred fails: a swarm must report it"}
+	r := Trial{Reproducer: Reproducer{Mutant: catalog.Canary}, Does: "one run of a hundred fails: a swarm must report it"}
+	canary, err := catalog.Find(catalog.Canary)
+	if err != nil {
+		return r, err
+	}
+	r.Expected = canary.Caught
 	batches := [][]uint64{}
 	if known, is := cfg.Known.Seeds[catalog.Canary]; is {
-		batches = append(batches, swarm.SeedsFrom(known-min(known, canaryNeighbours), 2*canaryNeighbours+1))
+		batches = append(batches, swarm.SeedsFrom(known.Seed-min(known.Seed, canaryNeighbours), 2*canaryNeighbours+1))
 	}
 	const batch = 20
 	for fresh := cfg.Fresh; len(fresh) > 0; fresh = fresh[min(batch, len(fresh)):] {
@@ -38,9 +47,8 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 			if !Caught(j) || !r.isExpected(swarm.Oracles(j.Findings)) {
 				continue // the canary did not cause this failure
 			}
-			r.Known = i == 0 && run.Seed == cfg.Known.Seeds[catalog.Canary]
-			r.caught(run.Seed, j)
-			r.Replay = RecipeOf(catalog.Canary).Command(run.Seed)
+			r.Known = i == 0 && run.Seed == cfg.Known.Seeds[catalog.Canary].Seed
+			r.caught(Reproducer{catalog.Canary, run.Seed, canaryUntil}, j)
 			return r, nil
 		}
 	}
@@ -48,18 +56,10 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 }
 
 func sing(ctx context.Context, cfg Config, deps swarm.Deps, seeds []uint64) (*swarm.Report, error) {
-	s, err := swarm.New(swarm.Config{Recipe: RecipeOf(catalog.Canary), Seeds: seeds, Workers: cfg.Workers, Patience: cfg.Patience}, deps)
+	recipe := RecipeOf(catalog.Canary, canaryUntil)
+	s, err := swarm.New(swarm.Config{Recipe: recipe, Seeds: seeds, Workers: cfg.Workers, Patience: cfg.Patience}, deps)
 	if err != nil {
 		return nil, err
 	}
 	return s.Run(ctx)
-}
-
-func expected(bug string) []string {
-	for _, d := range catalog.All() {
-		if d.Name == bug {
-			return d.Caught
-		}
-	}
-	return nil
 }

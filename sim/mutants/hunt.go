@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"lockstep/chaos/plan"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
@@ -24,8 +23,8 @@ type Config struct {
 	Known Known
 	// Fresh seeds are tried afterwards, in this order.
 	Fresh []uint64
-	// Best is the number of seeds to try even if one of them has caught the mutant. The hunt keeps
-	// the seed that catches it fastest and reliably. 0 keeps the first seed that catches it.
+	// Best is the number of fresh seeds that are first tried in short runs, and then in longer and longer ones. The hunt
+	// keeps the fastest run of the first length that catches the mutant. 0 keeps the first whole run that catches it.
 	Best int
 	// Workers is the number of mutants that are hunted concurrently, each on its own core.
 	Workers int
@@ -42,9 +41,9 @@ func DefaultConfig(cores int) Config {
 
 // Trial is what the seeds have shown about one mutant.
 type Trial struct {
-	Mutant string `json:"mutant"`
-	Does   string `json:"does"`
-	// Caught is set if an expected oracle had a finding in the run of Seed. By lists all oracles
+	Reproducer
+	Does string `json:"does"`
+	// Caught is set if an expected oracle had a finding in the run of the Reproducer. By lists all oracles
 	// with findings, and at least one of them is in Expected.
 	Caught   bool     `json:"caught"`
 	By       []string `json:"by,omitempty"`
@@ -53,7 +52,6 @@ type Trial struct {
 	// They say nothing about the expected oracles.
 	Others  []string      `json:"others,omitempty"`
 	Verdict judge.Verdict `json:"verdict,omitzero"`
-	Seed    uint64        `json:"seed,omitzero"`
 	// Known is set if the seed was already known.
 	Known bool `json:"known,omitzero"`
 	// Seeds is the number of seeds tried, and Took the real time that they took. Faulty counts the
@@ -65,6 +63,8 @@ type Trial struct {
 	Says string `json:"says,omitempty"`
 	// Replay is the command that reproduces the finding.
 	Replay string `json:"replay,omitempty"`
+	// fastest is the real time of the run that caught the mutant.
+	fastest time.Duration
 }
 
 // Hunt activates one mutant after the other and plays seeds until the mutant is caught, or until
@@ -94,75 +94,85 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([
 	return slices.DeleteFunc(results, func(r Trial) bool { return r.Mutant == "" }), err
 }
 
-func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Trial, error) {
-	r := Trial{Mutant: d.Name, Does: d.Does, Expected: d.Caught}
-	recipe := RecipeOf(d.Name)
-	known, isKnown := cfg.Known.Seeds[d.Name]
-	seeds := cfg.Fresh
-	if isKnown {
-		seeds = append([]uint64{known}, seeds...)
+// cuts are the lengths of the runs that Config.Best compares, in the order in which it tries them.
+var cuts = []time.Duration{2 * time.Second, 6 * time.Second, 14 * time.Second, 0}
+
+// rounds returns the runs to try for a mutant. The runs of one round compete.
+func rounds(cfg Config, mutant string) (all [][]Reproducer) {
+	if w, known := cfg.Known.Seeds[mutant]; known {
+		all = append(all, []Reproducer{w})
+		// What a change of the code has moved out of a short run is often still in a longer one.
+		for _, until := range cuts {
+			if w.Until > 0 && (until > w.Until || until == 0) {
+				all = append(all, []Reproducer{{mutant, w.Seed, until}})
+			}
+		}
 	}
-	var best time.Duration
-	for i, seed := range seeds {
-		if r.Took >= cfg.Within && cfg.Within > 0 || r.Caught && i >= cfg.Best {
+	best := min(cfg.Best, len(cfg.Fresh))
+	for _, until := range cuts {
+		var round []Reproducer
+		for _, seed := range cfg.Fresh[:best] {
+			round = append(round, Reproducer{mutant, seed, until})
+		}
+		all = append(all, round)
+	}
+	for _, seed := range cfg.Fresh[best:] {
+		all = append(all, []Reproducer{{Mutant: mutant, Seed: seed}})
+	}
+	return all
+}
+
+// hunt plays rounds until one has caught the mutant, and keeps the fastest run of that round.
+func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Trial, error) {
+	r := Trial{Reproducer: Reproducer{Mutant: d.Name}, Does: d.Does, Expected: d.Caught}
+	for _, round := range rounds(cfg, d.Name) {
+		if r.Caught || r.Took >= cfg.Within && cfg.Within > 0 {
 			break
 		}
-		p := recipe.Draw(seed)
-		opts := judge.Options{Mutants: recipe.Mutants, SmallIsFine: true, Patience: cfg.Patience}
-		j, err := without.play(ctx, p, opts)
-		if err != nil {
-			return r, fmt.Errorf("mutants: %s, seed %d: %w", d.Name, seed, err)
+		for _, w := range round {
+			if err := r.try(ctx, cfg, w, without); err != nil {
+				return r, fmt.Errorf("mutants: %s, seed %s: %w", d.Name, w.run(), err)
+			}
 		}
-		r.Seeds++
-		r.Took += j.Wall
-		if !Caught(j) {
-			continue
-		}
-		sound, err := without.findings(ctx, p, judge.Options{SmallIsFine: true, Patience: cfg.Patience})
-		if err != nil {
-			return r, fmt.Errorf("mutants: seed %d without %s: %w", seed, d.Name, err)
-		}
-		j.Findings = beyond(j.Findings, sound)
-		if !Caught(j) {
-			r.Faulty = append(r.Faulty, seed)
-			continue
-		}
-		if by := swarm.Oracles(j.Findings); !r.isExpected(by) {
-			r.Others = append(r.Others, fmt.Sprintf("%s in seed %d", strings.Join(by, ", "), seed))
-			continue
-		}
-		cost, err := costOf(ctx, cfg, without.play, p, opts, j)
-		if err != nil {
-			return r, fmt.Errorf("mutants: %s, seed %d: %w", d.Name, seed, err)
-		}
-		if r.Caught && cost >= best {
-			continue
-		}
-		best = cost
-		r.caught(seed, j)
-		r.Known = isKnown && seed == known
-		r.Replay = recipe.Command(seed)
 	}
+	r.Known = r.Caught && r.Reproducer == cfg.Known.Seeds[d.Name]
 	return r, nil
 }
 
-// doubt multiplies the cost of a seed that did not catch a mutant a second time.
-const doubt = 10
-
-// costOf returns the cost, in real time, of a seed that has caught a mutant. It is used to choose
-// the best seed. A seed that caught the mutant by luck would be useless after the next change.
-func costOf(ctx context.Context, cfg Config, play swarm.Play, p plan.Plan, opts judge.Options, j *judge.Judged) (time.Duration, error) {
-	if cfg.Best == 0 {
-		return j.Wall, nil
-	}
-	again, err := play(ctx, p, opts)
+// try plays a run, and keeps it if it is the fastest so far that catches the mutant.
+func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plain) error {
+	p := w.recipe().Draw(w.Seed)
+	opts := judge.Options{Mutants: []string{w.Mutant}, SmallIsFine: true, Patience: cfg.Patience}
+	j, err := without.play(ctx, p, opts)
 	if err != nil {
-		return 0, err
+		return err
 	}
-	if !Caught(again) {
-		return doubt * j.Wall, nil
+	r.Seeds++
+	r.Took += j.Wall
+	if !Caught(j) || r.Caught && j.Wall >= r.fastest {
+		return nil
 	}
-	return max(j.Wall, again.Wall), nil
+	sound, err := without.findings(ctx, p, judge.Options{SmallIsFine: true, Patience: cfg.Patience})
+	if err != nil {
+		return fmt.Errorf("without the mutant: %w", err)
+	}
+	j.Findings = beyond(j.Findings, sound)
+	if !Caught(j) {
+		r.Faulty = append(r.Faulty, w.Seed)
+		return nil
+	}
+	if by := swarm.Oracles(j.Findings); !r.isExpected(by) {
+		r.Others = append(r.Others, fmt.Sprintf("%s in seed %d", strings.Join(by, ", "), w.Seed))
+		return nil
+	}
+	if cfg.Best > 0 && j.Digest == (swarm.Digest{}) {
+		// A native run that caught the mutant by luck would miss it in the guest.
+		if again, err := without.play(ctx, p, opts); err != nil || !Caught(again) {
+			return err
+		}
+	}
+	r.caught(w, j)
+	return nil
 }
 
 // beyond returns the findings of oracles that found nothing without the mutant.
@@ -177,8 +187,9 @@ func Caught(j *judge.Judged) bool {
 	return !j.Stopped && j.Verdict.Proven() && len(j.Findings) > 0
 }
 
-func (r *Trial) caught(seed uint64, j *judge.Judged) {
-	r.Caught, r.Seed, r.Verdict = true, seed, j.Verdict
+func (r *Trial) caught(w Reproducer, j *judge.Judged) {
+	r.Caught, r.Reproducer, r.Verdict, r.fastest = true, w, j.Verdict, j.Wall
+	r.Replay = w.recipe().Command(w.Seed)
 	r.By = swarm.Oracles(j.Findings)
 	r.Says = j.Findings[0].String()
 }

@@ -37,7 +37,8 @@ func (c catches) play(t *testing.T, seeds ...uint64) swarm.Play {
 		if !begun[bug] {
 			begun[bug] = true
 			for _, s := range seeds {
-				drawn[bug+RecipeOf(bug).Draw(s).String()] = s
+				drawn[bug+RecipeOf(bug, 0).Draw(s).String()] = s
+				drawn[bug+RecipeOf(bug, canaryUntil).Draw(s).String()] = s
 			}
 		}
 		return drawn[bug+p.String()]
@@ -69,6 +70,14 @@ func describe(t *testing.T, names ...string) []catalog.Mutant {
 	return all
 }
 
+func seedsOf(all ...Reproducer) map[string]Reproducer {
+	seeds := map[string]Reproducer{}
+	for _, w := range all {
+		seeds[w.Mutant] = w
+	}
+	return seeds
+}
+
 func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	play := catches(func(bug string, seed uint64) []string {
 		switch {
@@ -82,7 +91,7 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	var told []string
 	cfg := Config{
 		Bugs: describe(t, "retry-counts-again", "release-ignores-count", "readers-pass-writer", "dead-waiters-stay"), Fresh: []uint64{1, 2, 3}, Workers: 2,
-		Known: Known{Seeds: map[string]uint64{"release-ignores-count": 9}},
+		Known: Known{Seeds: seedsOf(Reproducer{"release-ignores-count", 9, 0})},
 	}
 	results, err := Hunt(t.Context(), cfg, play, func(r Trial) { told = append(told, r.Line()) })
 	require.NoError(t, err)
@@ -108,32 +117,33 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	assert.Contains(t, table.String(), "NOBODY")
 }
 
-// The seeds to keep catch a mutant repeatedly and fast.
+// The runs to keep are short, and catch a mutant repeatedly and fast.
 func TestBestSeedIsKept(t *testing.T) {
-	plays := map[uint64]int{}
-	walls := map[uint64]time.Duration{1: 9 * time.Second, 2: time.Second, 3: 2 * time.Second, 4: 3 * time.Second, 5: time.Millisecond}
+	const bug = "retry-counts-again"
 	seeds := swarm.SeedsFrom(1, 5)
-	inner := catches(func(bug string, seed uint64) []string {
-		if plays[seed]++; bug == "none" || seed == 2 && plays[seed] > 1 {
-			return nil
+	walls := map[uint64]time.Duration{1: 9 * time.Second, 2: time.Second, 3: 2 * time.Second, 4: 3 * time.Second, 5: time.Millisecond}
+	plays := map[string]int{}
+	play := func(_ context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
+		seed := seeds[slices.IndexFunc(seeds, func(s uint64) bool { return RecipeOf(bug, 0).Draw(s).Seed == p.Seed })]
+		j := &judge.Judged{Verdict: judge.OK, Wall: walls[seed]}
+		plays[p.String()]++
+		if len(opts.Mutants) > 0 && p.Settings.Duration > 3*time.Second && (seed != 2 || plays[p.String()] == 1) {
+			j.Verdict, j.Findings = judge.Safety, []judge.Finding{{Oracle: catalog.WIT}}
 		}
-		return []string{catalog.WIT}
-	}).play(t, seeds...)
-	play := func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		j, err := inner(ctx, p, opts)
-		for seed, wall := range walls {
-			if RecipeOf("retry-counts-again").Draw(seed).String() == p.String() {
-				j.Wall = wall
-			}
-		}
-		return j, err
+		return j, nil
 	}
-	for best, want := range map[int]uint64{0: 1, 2: 1, 4: 3} {
+	for best, want := range map[int]string{
+		0: "--seed 1 --mutant " + bug, 2: "--seed 1 --mutant " + bug + " --time 6s", 4: "--seed 3 --mutant " + bug + " --time 6s",
+	} {
 		clear(plays)
-		results, err := Hunt(t.Context(), Config{Bugs: describe(t, "retry-counts-again"), Fresh: seeds, Best: best}, play, func(Trial) {})
+		results, err := Hunt(t.Context(), Config{Bugs: describe(t, bug), Fresh: seeds, Best: best}, play, func(Trial) {})
 		require.NoError(t, err)
-		assert.Equal(t, want, results[0].Seed, "of the best of %d", best)
+		assert.Equal(t, "bin/lockstep-sim run "+want, results[0].Replay, "of the best of %d", best)
 	}
+	stale := Known{Seeds: seedsOf(Reproducer{bug, 4, 2 * time.Second})}
+	results, err := Hunt(t.Context(), Config{Bugs: describe(t, bug), Fresh: seeds, Known: stale}, play, func(Trial) {})
+	require.NoError(t, err)
+	assert.Equal(t, Reproducer{bug, 4, 6 * time.Second}, results[0].Reproducer, "a known run that misses is played for longer")
 }
 
 // A seed that fails without the mutant shows nothing about it.
@@ -197,9 +207,9 @@ func TestOracleIsNeededIfABugLivesWithoutIt(t *testing.T) {
 	for _, n := range needs {
 		by[n.Oracle] = n
 	}
-	assert.Equal(t, Reproducer{"watch-skips-event", 1}, by[catalog.WATCH].Reproducer)
+	assert.Equal(t, Reproducer{"watch-skips-event", 1, 0}, by[catalog.WATCH].Reproducer)
 	assert.True(t, by[catalog.WATCH].Lives)
-	assert.Equal(t, Reproducer{"dead-waiters-stay", 2}, by[catalog.LIVE].Reproducer, "seed 1 is found by WIT as well")
+	assert.Equal(t, Reproducer{"dead-waiters-stay", 2, 0}, by[catalog.LIVE].Reproducer, "seed 1 is found by WIT as well")
 	assert.False(t, by[catalog.FENCE].Lives)
 	assert.Contains(t, by[catalog.FENCE].Line(), "NOT NEEDED")
 	assert.Contains(t, Report{Oracles: needs}.NotNeeded(), catalog.FENCE)
@@ -227,7 +237,7 @@ func TestSwarmReportsTheCanary(t *testing.T) {
 				}
 				return nil
 			}).play(t, seeds...)
-			cfg := Config{Known: Known{Seeds: map[string]uint64{catalog.Canary: c.known}}, Fresh: swarm.SeedsFrom(1, 30), Workers: 2}
+			cfg := Config{Known: Known{Seeds: seedsOf(Reproducer{catalog.Canary, c.known, 0})}, Fresh: swarm.SeedsFrom(1, 30), Workers: 2}
 			r, err := Canary(t.Context(), cfg, swarm.Deps{Play: play, Now: clockwork.NewRealClock().Now})
 			require.NoError(t, err)
 			assert.Equal(t, c.want, r.Caught)
@@ -241,13 +251,16 @@ func TestSwarmReportsTheCanary(t *testing.T) {
 
 func TestKnownPrintsWhatItReads(t *testing.T) {
 	k := Known{
-		Seeds: map[string]uint64{"retry-counts-again": 3, "guard-accepts-floor": 1 << 40},
-		Needs: map[string]Reproducer{catalog.WATCH: {"watch-skips-event", 5}},
+		Seeds: seedsOf(Reproducer{"retry-counts-again", 3, 2 * time.Second}, Reproducer{"guard-accepts-floor", 1 << 40, 0}),
+		Needs: map[string]Reproducer{catalog.WATCH: {"watch-skips-event", 5, time.Minute}},
 	}
 	back, err := ReadKnown(strings.NewReader(k.String()))
 	require.NoError(t, err)
 	assert.Equal(t, k, back)
-	for _, text := range []string{"M99 1", "retry-counts-again", "retry-counts-again x", "only retry-counts-again 1", "only WOT retry-counts-again 1", "only WIT retry-counts-again x"} {
+	for _, text := range []string{
+		"M99 1", "retry-counts-again", "retry-counts-again x", "only retry-counts-again 1", "only WOT retry-counts-again 1",
+		"only WIT retry-counts-again x", "retry-counts-again 1 2", "retry-counts-again 1 -2s", "retry-counts-again 1 2s 2s",
+	} {
 		_, err := ReadKnown(strings.NewReader(text))
 		require.ErrorIs(t, err, ErrKnown, text)
 	}
@@ -260,23 +273,24 @@ func TestWhatIsKnownCanBeRead(t *testing.T) {
 }
 
 func TestReportTeachesNewSeeds(t *testing.T) {
-	before := Known{Seeds: map[string]uint64{"retry-counts-again": 3, "release-ignores-count": 4}, Needs: map[string]Reproducer{catalog.WIT: {"retry-counts-again", 3}}}
+	old, stays := Reproducer{"retry-counts-again", 3, 0}, Reproducer{"release-ignores-count", 4, 0}
+	found := Reproducer{"retry-counts-again", 8, time.Second}
+	before := Known{Seeds: seedsOf(old, stays), Needs: map[string]Reproducer{catalog.WIT: old}}
 	after := Report{
-		Mutants: []Trial{{Mutant: "retry-counts-again", Caught: true, Seed: 8}, {Mutant: "release-ignores-count"}},
-		Oracles: []Need{{Oracle: catalog.LIVE, Lives: true, Reproducer: Reproducer{"dead-waiters-stay", 2}}},
+		Mutants: []Trial{{Reproducer: found, Caught: true}, {Reproducer: Reproducer{Mutant: stays.Mutant}}},
+		Oracles: []Need{{Oracle: catalog.LIVE, Lives: true, Reproducer: Reproducer{"dead-waiters-stay", 2, 0}}},
 	}.Learned(before)
-	assert.Equal(t, map[string]uint64{"retry-counts-again": 8, "release-ignores-count": 4}, after.Seeds)
-	assert.Equal(t, map[string]Reproducer{catalog.WIT: {"retry-counts-again", 3}, catalog.LIVE: {"dead-waiters-stay", 2}}, after.Needs)
-	assert.Equal(t, uint64(3), before.Seeds["retry-counts-again"], "what was known before is left alone")
+	assert.Equal(t, seedsOf(found, stays), after.Seeds)
+	assert.Equal(t, map[string]Reproducer{catalog.WIT: {"retry-counts-again", 3, 0}, catalog.LIVE: {"dead-waiters-stay", 2, 0}}, after.Needs)
+	assert.Equal(t, old, before.Seeds["retry-counts-again"], "what was known before is left alone")
 }
 
 // Every recipe draws valid plans.
 func TestRecipesDrawSoundPlans(t *testing.T) {
 	for _, d := range catalog.All() {
-		recipe := RecipeOf(d.Name)
-		assert.Equal(t, []string{d.Name}, recipe.Mutants)
-		for seed := range uint64(5) {
-			p := recipe.Draw(seed)
+		assert.Equal(t, []string{d.Name}, RecipeOf(d.Name, 0).Mutants)
+		for seed, until := range []time.Duration{0, 0, 0, 0, 0, cuts[0]} {
+			p := RecipeOf(d.Name, until).Draw(uint64(seed))
 			require.NoError(t, p.Validate(), "%s, seed %d", d.Name, seed)
 			back, err := plan.Parse(p.String())
 			require.NoError(t, err)

@@ -66,7 +66,7 @@ func candidates(cfg Config, oracle string, results []Trial) []Reproducer {
 	}
 	for _, r := range results {
 		if slices.Equal(r.By, []string{oracle}) {
-			add(Reproducer{r.Mutant, r.Seed})
+			add(r.Reproducer)
 		}
 	}
 	bugs := slices.Clone(cfg.Bugs)
@@ -74,7 +74,7 @@ func candidates(cfg Config, oracle string, results []Trial) []Reproducer {
 	for _, seed := range cfg.Fresh {
 		for _, d := range bugs {
 			if slices.Contains(d.Caught, oracle) {
-				add(Reproducer{d.Name, seed})
+				add(Reproducer{Mutant: d.Name, Seed: seed})
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func need(ctx context.Context, cfg Config, oracle string, candidates []Reproduce
 			break
 		}
 		n.Tried++
-		recipe := RecipeOf(w.Mutant)
+		recipe := w.recipe()
 		opts := judge.Options{Mutants: recipe.Mutants, SmallIsFine: true, Patience: cfg.Patience, Silent: []string{oracle}}
 		without, err := play(ctx, recipe.Draw(w.Seed), opts)
 		if err != nil {

@@ -3,6 +3,7 @@ package mutants
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -48,16 +49,12 @@ func (r Report) all() []Trial {
 // Learned updates the known seeds. Seeds that still catch their mutant stay, and the others are
 // replaced.
 func (r Report) Learned(before Known) Known {
-	after := Known{Seeds: map[string]uint64{}, Needs: map[string]Reproducer{}}
-	for bug, seed := range before.Seeds {
-		after.Seeds[bug] = seed
-	}
-	for oracle, w := range before.Needs {
-		after.Needs[oracle] = w
-	}
+	after := Known{Seeds: map[string]Reproducer{}, Needs: map[string]Reproducer{}}
+	maps.Copy(after.Seeds, before.Seeds)
+	maps.Copy(after.Needs, before.Needs)
 	for _, m := range r.all() {
 		if m.Caught {
-			after.Seeds[m.Mutant] = m.Seed
+			after.Seeds[m.Mutant] = m.Reproducer
 		}
 	}
 	for _, n := range r.Oracles {
@@ -80,8 +77,8 @@ func (r Trial) Line() string {
 	if !r.Caught {
 		return fmt.Sprintf("%s  LIVES%s after %d seeds, %v: %s", r.Mutant, note, r.Seeds, r.Took.Round(time.Millisecond), r.Does)
 	}
-	return fmt.Sprintf("%s  caught by %s%s in seed %d, after %d seeds, %v: %s",
-		r.Mutant, strings.Join(r.By, ", "), note, r.Seed, r.Seeds, r.Took.Round(time.Millisecond), shortened(r.Says))
+	return fmt.Sprintf("%s  caught by %s%s in seed %s, after %d seeds, %v: %s",
+		r.Mutant, strings.Join(r.By, ", "), note, r.run(), r.Seeds, r.Took.Round(time.Millisecond), shortened(r.Says))
 }
 
 // Line describes a need on one line.
@@ -89,7 +86,7 @@ func (n Need) Line() string {
 	if !n.Lives {
 		return fmt.Sprintf("%-6s  NOT NEEDED: without it no bug lived in %d runs", n.Oracle, n.Tried)
 	}
-	return fmt.Sprintf("%-6s  without it %s lives in seed %d: %s", n.Oracle, n.Mutant, n.Seed, shortened(n.Says))
+	return fmt.Sprintf("%-6s  without it %s lives in seed %s: %s", n.Oracle, n.Mutant, n.run(), shortened(n.Says))
 }
 
 func shortened(text string) string {
@@ -108,7 +105,7 @@ func (r Report) WriteTable(w io.Writer) error {
 	for _, m := range r.all() {
 		by, seed := "NOBODY", "-"
 		if m.Caught {
-			by, seed = strings.Join(m.By, " "), fmt.Sprint(m.Seed)
+			by, seed = strings.Join(m.By, " "), m.run()
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%d\t%.1fs\t%s\n", m.Mutant, by, strings.Join(m.Expected, " "), seed, m.Seeds, m.Took.Seconds(), m.Does)
 	}
