@@ -1,9 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,65 +22,90 @@ const seedsHead = `# The seeds that the gate plays, chosen by ` + "`make seeds`"
 # renews them on purpose. "full" stands behind a seed that is played at full depth.
 `
 
-// coverTimes is how many times each candidate is run.
-const coverTimes = 2
+// batch is the number of candidates that are played before the best of them are confirmed.
+const batch = 300
 
 func (a *app) seedsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "seeds",
 		Short: "Choose the seeds for CI by their coverage",
-		Long: `Runs --candidates random seeds several times each, and chooses --count of them that together
-cover every kind of fault, every coverage mark and every oracle in little time. It lists what no
-candidate covers reliably. It never chooses a candidate that fails, and then exits with the code
-of that verdict.
+		Long: `Runs 300 random seeds, natively if it can, and chooses --count of them that together cover every
+kind of fault, every coverage mark and every oracle in little time. It repeats those in the guest,
+as CI will, and adds others for what they lack there. While something is missing, it goes on with
+300 more, up to --candidates, and fails after those. It never chooses a candidate that fails, and
+then exits with the code of that verdict.
 
---write replaces ` + seedsFile + `, which ` + "`make sim-ci`" + ` runs.`,
-		Example: `  lockstep-sim seeds --native bin/world.test --candidates 600 --write
+--write replaces ` + seedsFile + `, which ` + "`make sim-ci`" + ` runs, after every 300.`,
+		Example: `  lockstep-sim seeds --write
   lockstep-sim swarm --seeds-in ` + seedsFile + ` --coverage`,
 		Args: noArguments,
 	}
-	var candidates, count int
+	c := choosing{app: a}
+	var candidates int
 	var of string
-	var write bool
 	flags := cmd.Flags()
-	flags.IntVar(&candidates, "candidates", 600, "how many seeds to try")
-	flags.IntVar(&count, "count", 80, "how many of them to choose")
+	flags.IntVar(&candidates, "candidates", 4*batch, "how many seeds to try at most")
+	flags.IntVar(&c.count, "count", 80, "how many of them to choose")
 	flags.StringVar(&of, "seeds-of", "lockstep", "derive the candidates from this text")
-	flags.BoolVar(&write, "write", false, "write the chosen seeds to "+seedsFile)
+	flags.BoolVar(&c.write, "write", false, "write the chosen seeds to "+seedsFile)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if candidates < 1 || count < 1 {
-			return usage("%s: --candidates %d, --count %d: want at least 1 of each", cmd.CommandPath(), candidates, count)
+		if candidates < 1 || c.count < 1 {
+			return usage("%s: --candidates %d, --count %d: want at least 1 of each", cmd.CommandPath(), candidates, c.count)
 		}
-		cfg := swarm.DefaultConfig(a.workers)
-		cfg.Seeds, cfg.Full = swarm.SeedsOf(of, candidates), inHunts
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
-			worst := judge.OK
-			covered, err := swarm.Cover(cmd.Context(), cfg, play, coverTimes, func(done int, c swarm.Covered) {
-				if f := c.Failed; f != nil {
-					fmt.Fprint(a.stderr, swarm.Told(*f, cfg.Command(f.Seed)))
-					if judge.Compare(f.Verdict, worst) < 0 {
-						worst = f.Verdict
-					}
-				}
-				if done%20 == 0 {
-					fmt.Fprintf(a.stderr, "%d of %d candidates done\n", done, candidates)
-				}
-			})
+		return a.playingExactly(cmd.Context(), func(exact swarm.Play) error {
+			deps, err := a.huntingDeps(cmd.Context(), exact, a.stderr)
 			if err != nil {
 				return err
 			}
-			chosen := swarm.Choose(covered, count)
-			fmt.Fprint(a.stdout, chosen)
-			if missing := swarm.NotCovered(covered); len(missing) > 0 {
-				fmt.Fprintf(a.stderr, "no candidate covers this reliably:\n  %s\n", strings.Join(missing, "\n  "))
-			}
-			if write {
-				err = os.WriteFile(seedsFile, []byte(seedsHead+chosen.String()), 0o644)
-			}
-			return errors.Join(err, came(worst))
+			return c.choose(cmd.Context(), swarm.SeedsOf(of, candidates), deps.Play, exact)
 		})
 	}
 	return cmd
+}
+
+type choosing struct {
+	app   *app
+	count int
+	write bool
+}
+
+func (c choosing) choose(ctx context.Context, seeds []uint64, fast, exact swarm.Play) error {
+	cfg := swarm.DefaultConfig(c.app.workers)
+	cfg.Full = inHunts
+	worst, runs := judge.OK, 0
+	tell := func(one swarm.Covered) {
+		if f := one.Failed; f != nil {
+			fmt.Fprint(c.app.stderr, swarm.Told(*f, cfg.Command(f.Seed)))
+			worst = slices.MinFunc([]judge.Verdict{worst, f.Verdict}, judge.Compare)
+		}
+		if runs++; runs%20 == 0 {
+			fmt.Fprintf(c.app.stderr, "%d runs done\n", runs)
+		}
+	}
+	var candidates, sure []swarm.Covered
+	for cfg.Seeds = range slices.Chunk(seeds, batch) {
+		more, err := swarm.Cover(ctx, cfg, fast, tell)
+		if err != nil {
+			return err
+		}
+		candidates = append(candidates, more...)
+		if sure, err = swarm.Confirm(ctx, cfg, exact, sure, candidates, c.count, tell); err != nil {
+			return err
+		}
+		chosen := swarm.Choose(sure, c.count)
+		if c.write {
+			if err := os.WriteFile(seedsFile, []byte(seedsHead+chosen.String()), 0o644); err != nil {
+				return err
+			}
+		}
+		missing := swarm.NotCovered(sure)
+		if len(missing) == 0 {
+			fmt.Fprint(c.app.stdout, chosen)
+			return came(worst)
+		}
+		fmt.Fprintf(c.app.stderr, "none of %d candidates covers:\n  %s\n", len(candidates), strings.Join(missing, "\n  "))
+	}
+	return errors.Join(errors.New("the chosen seeds do not cover everything"), came(worst))
 }
 
 // readSeeds reads a list of seeds.

@@ -79,66 +79,59 @@ func (c Chosen) String() string {
 	return b.String()
 }
 
-// Covered describes what all runs of one seed have in common.
+// Covered describes the run of one seed.
 type Covered struct {
 	Seed uint64
 	// Full is set if the seed was played at full depth.
 	Full bool
-	// Wall is the real time of the slowest run.
+	// Wall is the real time of the run.
 	Wall time.Duration
-	// Features lists the coverage marks reached, the faults injected and the oracles that compared
-	// something in every run.
+	// Features lists the coverage marks reached, the faults injected and the oracles that compared something. A failed run has none.
 	Features []string
-	// Failed is the run that failed, or nil.
+	// Failed is the run if it failed, or nil.
 	Failed *Run
 }
 
-// Cover plays each seed several times and returns what its runs have in common, in the order of the
-// seeds. Any change of the code changes the order of events in every run, so only what happened in
-// all runs can be expected to happen again. Cover calls tell after each seed, never concurrently.
-func Cover(ctx context.Context, cfg Config, play Play, times int, tell func(done int, c Covered)) ([]Covered, error) {
+// Cover plays each seed and returns what its run covers, in the order of the seeds. It calls tell after each seed, never
+// concurrently.
+func Cover(ctx context.Context, cfg Config, play Play, tell func(Covered)) ([]Covered, error) {
 	covered := make([]Covered, len(cfg.Seeds))
 	var telling sync.Mutex
-	done := 0
 	playing, ctx := errgroup.WithContext(ctx)
 	playing.SetLimit(cfg.Workers)
 	for i, seed := range cfg.Seeds {
 		playing.Go(func() error {
-			c, err := cover(ctx, cfg, play, seed, times)
+			j, err := play(ctx, cfg.Draw(seed), judge.Options{Patience: cfg.Patience})
 			if err != nil {
-				return err
+				return fmt.Errorf("swarm: seed %d: %w", seed, err)
+			}
+			c := Covered{Seed: seed, Full: cfg.Full != nil && cfg.Full(seed), Wall: j.Wall, Features: features(j)}
+			if j.Verdict != judge.OK {
+				c.Features, c.Failed = nil, new(RunOf(seed, j))
 			}
 			telling.Lock()
 			defer telling.Unlock()
 			covered[i] = c
-			done++
-			tell(done, c)
+			tell(c)
 			return nil
 		})
 	}
 	return covered, playing.Wait()
 }
 
-// cover plays one seed until a run fails or all runs are done. A failed seed has no features.
-func cover(ctx context.Context, cfg Config, play Play, seed uint64, times int) (Covered, error) {
-	c := Covered{Seed: seed, Full: cfg.Full != nil && cfg.Full(seed)}
-	for n := range times {
-		j, err := play(ctx, cfg.Draw(seed), judge.Options{Patience: cfg.Patience})
+// Confirm plays the best candidates with exact, because a native run only suggests what its seed covers in the guest. It adds
+// their runs to sure until there are n, and no candidate that is left has a feature that all of them lack.
+func Confirm(ctx context.Context, cfg Config, exact Play, sure, candidates []Covered, n int, tell func(Covered)) ([]Covered, error) {
+	for {
+		if cfg.Seeds = extend(sure, candidates, n).Seeds; len(cfg.Seeds) == 0 {
+			return sure, nil
+		}
+		more, err := Cover(ctx, cfg, exact, tell)
 		if err != nil {
-			return Covered{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
+			return nil, err
 		}
-		if j.Verdict != judge.OK {
-			run := RunOf(seed, j)
-			return Covered{Seed: seed, Full: c.Full, Failed: &run}, nil
-		}
-		found := features(j)
-		if n == 0 {
-			c.Features = found
-		}
-		c.Features = slices.DeleteFunc(c.Features, func(f string) bool { return !slices.Contains(found, f) })
-		c.Wall = max(c.Wall, j.Wall)
+		sure = append(sure, more...)
 	}
-	return c, nil
 }
 
 // features returns the features of a run; see Covered.Features.
@@ -163,12 +156,21 @@ func features(j *judge.Judged) []string {
 }
 
 // Choose selects n seeds that together cover every feature, and then as many features as possible
-// twice, three times and so on. It prefers fast runs.
-func Choose(of []Covered, n int) Chosen {
+// twice, three times and so on. It prefers fast runs. It selects more if n do not cover every feature.
+func Choose(of []Covered, n int) Chosen { return extend(nil, of, n) }
+
+// extend returns the seeds that Choose would add to those that are taken already.
+func extend(taken, of []Covered, n int) Chosen {
 	var c Chosen
 	have := map[string]int{}
 	rest := slices.Clone(of)
-	for wanted := 1; len(c.Seeds) < n && len(rest) > 0 && wanted <= len(of); {
+	for _, t := range taken {
+		for _, f := range t.Features {
+			have[f]++
+		}
+		rest = slices.DeleteFunc(rest, func(one Covered) bool { return one.Seed == t.Seed })
+	}
+	for wanted := 1; (wanted == 1 || len(taken)+len(c.Seeds) < n) && len(rest) > 0 && wanted <= n; {
 		worth := func(one Covered) float64 {
 			missing := 0
 			for _, f := range one.Features {
@@ -176,7 +178,7 @@ func Choose(of []Covered, n int) Chosen {
 					missing++
 				}
 			}
-			return float64(missing) / (one.Wall + time.Second).Seconds()
+			return float64(missing) / float64(one.Wall+1)
 		}
 		best := 0
 		for i := range rest {
@@ -200,7 +202,7 @@ func Choose(of []Covered, n int) Chosen {
 	return c
 }
 
-// NotCovered returns the coverage marks, faults and oracles that no seed covers in every run.
+// NotCovered returns the coverage marks, faults and oracles that no seed covers.
 func NotCovered(of []Covered) []string {
 	var all []string
 	for _, m := range probe.AllCoverage() {

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,36 +39,45 @@ func TestChooseCoversEverythingOnceThenTwice(t *testing.T) {
 		{Seed: 5, Features: nil},
 	}
 	assert.Equal(t, Chosen{Seeds: []uint64{1, 4}, Full: []uint64{4}}, Choose(all, 2), "what is rare is chosen although it is slow")
+	assert.Equal(t, []uint64{1, 4}, Choose(all, 1).Seeds, "every feature is covered, however few seeds are wanted")
 	assert.Equal(t, []uint64{1, 4, 3}, Choose(all, 3).Seeds)
 	assert.Equal(t, []uint64{1, 4, 3, 2}, Choose(all, 9).Seeds, "a seed without any feature is never chosen")
 }
 
-// A feature that only one of two runs of a seed shows may disappear with the next change.
-func TestCoverKeepsWhatHappensEveryTime(t *testing.T) {
+// A feature that a seed shows natively may be missing from its run in the guest.
+func TestConfirmTrustsOnlyExactRuns(t *testing.T) {
+	marks := probe.AllCoverage()
+	always, lucky, rare := "mark "+marks[0].String(), "mark "+marks[1].String(), "mark "+marks[2].String()
+	is := func(j *judge.Judged, seed uint64) bool { return j.Plan.Seed == (Recipe{}).Draw(seed).Seed }
 	w := newWorld(func(j *judge.Judged, play int) {
+		j.Result.World.Faults = nil
 		if play == 2 {
 			j.Result.Marks[1].Times = 0
 		}
-		if j.Plan.Seed == (Recipe{}).Draw(3).Seed {
+		if !is(j, 2) && (play == 2 || !is(j, 1)) {
+			j.Result.Marks[2].Times = 0
+		}
+		if is(j, 3) {
 			fails(j, judge.Safety, catalog.WIT, "wrong")
 		}
 	})
 	told := 0
-	all, err := Cover(t.Context(), Config{Seeds: SeedsFrom(1, 3), Workers: 2}, w.play, 2, func(int, Covered) { told++ })
+	cfg, tell := Config{Seeds: SeedsFrom(1, 3), Workers: 2}, func(Covered) { told++ }
+	all, err := Cover(t.Context(), cfg, w.play, tell)
 	require.NoError(t, err)
 	assert.Equal(t, 3, told)
 	require.Len(t, all, 3)
 	require.NotNil(t, all[2].Failed)
 	assert.Equal(t, judge.Safety, all[2].Failed.Verdict)
 	assert.Equal(t, []uint64{1, 2}, Choose(all, 3).Seeds, "a seed that fails is not chosen")
-	marks := probe.AllCoverage()
-	always, sometimes := "mark "+marks[0].String(), "mark "+marks[1].String()
-	for i, c := range all[:2] {
-		assert.Equal(t, uint64(i+1), c.Seed)
-		assert.True(t, slices.Contains(c.Features, always))
-		assert.True(t, slices.Contains(c.Features, "oracle WIT"))
-		assert.False(t, slices.Contains(c.Features, sometimes))
-	}
-	assert.True(t, slices.Contains(NotCovered(all), sometimes))
-	assert.False(t, slices.Contains(NotCovered(all), always))
+	assert.Equal(t, []uint64{1}, Choose(all, 1).Seeds)
+
+	sure, err := Confirm(t.Context(), cfg, w.play, nil, all, 1, tell)
+	require.NoError(t, err)
+	require.Len(t, sure, 2, "seed 1 was lucky")
+	assert.Equal(t, []uint64{2}, Choose(sure, 1).Seeds)
+	assert.Subset(t, sure[1].Features, []string{always, rare, "oracle WIT"})
+	assert.Contains(t, NotCovered(sure), lucky)
+	assert.NotContains(t, NotCovered(sure), always)
+	assert.NotContains(t, NotCovered(sure), rare)
 }
