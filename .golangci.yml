@@ -11,7 +11,7 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 1h # in `make ci` the linters wait for all other work
 
 linters:
   default: none

@@ -31,6 +31,9 @@ GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # skipped without a reason.
 REPORT := $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --raw-command -- $(GO) run ./internal/skips
 
+# Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
+build service guest native wasip1 release previous unit probes race cover alerts lint generate: export GOGC ?= 400
+
 # Everything but the tests with real processes, which `make e2e` runs alone so
 # that nothing else competes with their clocks.
 UNIT_PACKAGES = $(call some,unit packages,$(shell $(GO) list ./... | grep -v '^lockstep/e2e'))
@@ -274,10 +277,14 @@ sim-ci: build guest ## the seeds of the gate: they bring about every fault and r
 	@rm -rf $(BIN)/histories
 	@$(SIM) swarm --seeds-in sim/testdata/seeds.txt --coverage --histories "$(HISTORIES)" $(SIM_ARGS)
 
-.PHONY: seeds
-seeds: build native ## choose the seeds of the gate anew, and those that catch mutants (half an hour)
-	@$(SIM) seeds --native $(NATIVE) --write
-	@$(SIM) mutants --native $(NATIVE) --fresh --best 4 --write
+# Native runs propose, and the guest decides: after these, sim-ci and mutants-ci pass until the guest changes.
+.PHONY: seeds seeds-sim seeds-mutants
+seeds: seeds-sim seeds-mutants ## choose the seeds of the gate anew, and those that catch mutants (a quarter of an hour)
+seeds-sim: build guest native ## only those of sim-ci
+	@$(SIM) seeds --write $(SIM_ARGS)
+seeds-mutants: build guest native ## only those that catch mutants (RUN=regexp chooses)
+	@$(SIM) mutants --native $(NATIVE) --fresh --best 4 --within 1m --only hunt,oracles --write $(if $(RUN),--run '$(RUN)') || true
+	@$(MAKE) mutants SIM_ARGS='--best 4 --write $(SIM_ARGS)' # with a new build, which knows the proposals
 
 ##@ Specify it
 
@@ -285,6 +292,8 @@ seeds: build native ## choose the seeds of the gate anew, and those that catch m
 CHECKER := tla/node_modules/.package-lock.json
 $(CHECKER): tla/package.json tla/package-lock.json
 	cd tla && npm ci --no-audit --no-fund
+.PHONY: checker
+checker: $(CHECKER)
 
 .PHONY: tla
 tla: $(CHECKER) ## check every specification, and that each of its mutants is found (RUN=Module chooses)
@@ -402,18 +411,32 @@ generate: ## regenerate the protobuf code with the pinned tools, and what repeat
 generate-check: generate ## fail when the generated code differs from what is committed
 	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || { echo 'generated code is stale: commit what make generate wrote'; exit 1; }
 
-# In the order of what is likely to fail soon.
-CI_PARTS := test package lint alerts probes generate-check cover plans sim-ci mutants-ci tla tla-trace chaos-ci race
+# These write files that the other parts read.
+CI_FIRST := generate-check build guest wasip1 checker
+# These have tests with real clocks, and run one after the other. The first three mostly sleep.
+CI_CLOCKS := e2e chaos-ci package unit probes cover race
+# These come out the same however slowly they run, and get the processor only while the others leave it idle. The simulator
+# goes first, because it hardly uses the disk, on which the nodes of the first three wait.
+CI_IDLE := plans mutants-ci sim-ci tla-trace tla alerts lint
 
+# A part's output is printed when it ends, and is in bin/ci meanwhile. After a failure no other part begins.
 .PHONY: ci
 ci: ## the gate: the same verdict for the same commit, every time
-	@export CI=true; start=$$SECONDS; times=; \
-	for part in $(CI_PARTS); do \
-	  began=$$SECONDS; echo "##### $$part"; $(MAKE) $$part; took=$$((SECONDS - began)); \
-	  echo "##### $$part: $$took s"; times+="$$part $$took"$$'\n'; \
-	done; \
-	printf '%s' "$$times" | awk -v all=$$((SECONDS - start)) '{ printf "##### %-15s %5d s %4.0f %%\n", $$1, $$2, 100 * $$2 / (all ? all : 1) } \
-	  END { printf "##### all %17d s\n", all }'; \
+	@export CI=true; logs='$(BIN)/ci'; rm -rf "$$logs"; mkdir -p "$$logs"; \
+	parts() { \
+	  for part in $$1; do \
+	    [ ! -e "$$logs/failed" ] || break; \
+	    echo "##### $$part begins after $$SECONDS s"; TIMEFORMAT="$$part %R %U %S"; \
+	    { time "$${@:2}" $$part > "$$logs/$$part.log" 2>&1; } 2>> "$$logs/times" || echo $$part >> "$$logs/failed"; \
+	    echo "##### $$part ends after $$SECONDS s" | cat "$$logs/$$part.log" -; \
+	  done; \
+	}; \
+	idle='chrt --idle 0'; $$idle true 2> /dev/null || idle='nice -n 19'; \
+	parts '$(CI_FIRST)' $(MAKE); \
+	{ parts '$(CI_CLOCKS)' $(MAKE) >&3 | parts '$(CI_IDLE)' $$idle $(MAKE) -o build -o guest 'SIM_ARGS=--patience 1h $(SIM_ARGS)'; } 3>&1; \
+	awk -v all=$$SECONDS '{ printf "##### %-15s %5d s %5d s of a core\n", $$1, $$2, $$3 + $$4; cpu += $$3 + $$4 } \
+	  END { printf "##### %-15s %5d s %5d s of a core\n", "all", all, cpu }' "$$logs/times"; \
+	if [ -e "$$logs/failed" ]; then sed "s|.*|!!! & failed: see $$logs/&.log|" "$$logs/failed"; exit 1; fi; \
 	git log -1 --format="##### %h passed, $$(git rev-list --count HEAD) commits"
 
 .PHONY: clean

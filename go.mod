@@ -2,6 +2,9 @@ module lockstep
 
 go 1.26.0
 
+// Parts of `make ci` write there while others look for packages.
+ignore ./bin
+
 require (
 	charm.land/bubbletea/v2 v2.3.0
 	github.com/anishathalye/porcupine v1.3.1

@@ -60,6 +60,28 @@ func TestReportsOfTests(t *testing.T) {
 	}
 }
 
+// The gate fails with any of its parts, wherever that runs. The target history fails without a file.
+func TestGateFailsWithAnyPart(t *testing.T) {
+	for _, failing := range []string{"", "CI_FIRST", "CI_CLOCKS", "CI_IDLE"} {
+		t.Run(failing, func(t *testing.T) {
+			args := []string{"ci", "GO=true", "BIN=" + t.TempDir(), "CI_FIRST=service", "CI_CLOCKS=release", "CI_IDLE=woven"}
+			if failing != "" {
+				args = append(args, failing+"=history help")
+			}
+			out, err := exec.CommandContext(t.Context(), "make", args...).CombinedOutput()
+			if failing == "" {
+				require.NoError(t, err, "%s", out)
+				assert.Regexp(t, `(?s)release ends.*passed`, string(out))
+				assert.Regexp(t, `(?s)woven ends.*passed`, string(out))
+				return
+			}
+			require.Error(t, err, "%s", out)
+			assert.Regexp(t, `(?s)which history\?.*!!! history failed`, string(out))
+			assert.NotContains(t, string(out), "help begins")
+		})
+	}
+}
+
 // A hunt goes on in the guest if the native program does not build. Here nothing builds, and echo
 // takes the simulator's place.
 func TestHuntGoesOnWithoutTheNativeProgram(t *testing.T) {

@@ -116,6 +116,9 @@ func TestNamesAreTheFieldsOwn(t *testing.T) {
 		}
 	}
 	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
+		if file == "bin" {
+			return filepath.SkipDir // other parts of the gate write there meanwhile
+		}
 		if err != nil || entry.IsDir() || path.Ext(file) != ".go" || strings.HasSuffix(file, ".pb.go") {
 			return err
 		}
