@@ -133,7 +133,8 @@ func (n *Node) build() error {
 	}); err != nil {
 		return err
 	}
-	n.tracker = leadership.New(cfg.Node, leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening}, leadership.Deps{
+	leaderships := leadership.Config{Propose: cfg.Batches, Confirm: cfg.Rounds, Lengthening: cfg.Lengthening}
+	n.tracker = leadership.New(cfg.Node, leaderships, leadership.Deps{
 		Voters: voters{n}, Clocks: deps.Clocks, Logger: deps.Logger, Tracing: deps.Tracing, Observer: deps.Observer,
 		Changed: func() { n.server.LeadershipChanged() }, Operator: n.preferred,
 	})

@@ -229,7 +229,8 @@ data directory. Then name the highest token that any resource has seen with --ab
 		}
 		state.Later = auditfiles.LastEpoch(s.AuditDirectory())
 		begun, err := offline.Create(s.Data, state, epoch.Config{
-			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above, Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above,
+			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return directoryError(err)

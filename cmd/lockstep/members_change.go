@@ -108,7 +108,10 @@ func (a *app) changeCommand(cmd *cobra.Command, change func(*client.Admin, conte
 			return changeError(err)
 		}
 		if _, found := memberOf(members, args[0]); !found { // it may have been misspelt
-			return &client.Error{Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`"}
+			return &client.Error{
+				Op: cmd.Name() + " member " + args[0], Err: client.ErrInvalid, Reason: client.ReasonMembership,
+				Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`",
+			}
 		}
 		if members, err = change(c.Admin(), ctx, args[0]); err != nil {
 			return changeError(err)
@@ -198,7 +201,8 @@ wrong. If these nodes are down on purpose, add --force.`,
 				if _, err := set(ctx, node, address); err != nil {
 					return changeError(err)
 				}
-				return render.Say(a.stdout, `Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
+				return render.Say(a.stdout,
+					`Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
 Correct the endpoints in the configuration of clients, too. Clients that are running find it by themselves.
 `, c.Cluster(), node, address)
 			})

@@ -93,7 +93,8 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	measured, stores := metrics.New(), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
 	node, err := nodes.New(cfg, nodes.Deps{
-		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder, Applied: seen, Observer: measured, Audit: records,
+		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder,
+		Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return identity.report(network) },
 		DiskFree: func() uint64 {
 			bytes, _ := directory.Free() // 0: unknown

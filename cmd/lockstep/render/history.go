@@ -78,9 +78,7 @@ func why(r *client.HistoryRecord) string {
 	if r.By != "" {
 		text = "by " + client.Revoker{Principal: r.By, Label: r.ByClient, Reason: r.Reason}.String()
 	}
-	if r.Lost > 0 {
-		text += fmt.Sprintf(" (and %d more before)", r.Lost)
-	}
+	text += onlyIf(r.Lost > 0, fmt.Sprintf(" (and %d more before)", r.Lost))
 	if r.Relay != "" { // first, because clients write the rest
 		text = strings.TrimSuffix("through "+r.Relay+": "+text, ": ")
 	}

@@ -68,9 +68,7 @@ func (t *teller) state() string {
 			also = "but"
 		}
 		waiting += fmt.Sprintf(" for it, %s requests wait for %s", also, near[0].Path)
-		if more := len(near) - 1; more > 0 {
-			waiting += fmt.Sprintf(" and %d more above or below it", more)
-		}
+		waiting += onlyIf(len(near) > 1, fmt.Sprintf(" and %d more above or below it", len(near)-1))
 	}
 	return strings.Join(append(parts, waiting), "; ")
 }
@@ -151,9 +149,7 @@ func (t *teller) because(w *client.ExplainedWaiter, o *client.Blocker) string {
 	if o.Holder.Session == w.Session && o.Holder.Owner == w.Owner {
 		return s + ": this is its own grant, which must end before it can get another"
 	}
-	if o.WaitsFor != "" {
-		s += "; its holder is itself waiting for " + o.WaitsFor
-	}
+	s += onlyIf(o.WaitsFor != "", "; its holder is itself waiting for "+o.WaitsFor)
 	if o.TakeoverWait != 0 {
 		s += fmt.Sprintf("; another process has taken over the session, and its locks stay held until the old process is certain to have stopped, %s", until(o.TakeoverWait, t.Lock.Now))
 	}
@@ -180,13 +176,9 @@ func (t *teller) holding(g *client.GrantInfo) string {
 		return fmt.Sprintf("held (%s) for %s by a persistent grant whose session has ended: an operator must clear it", way(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
 	}
 	s := fmt.Sprintf("held (%s) by %s for %s, token %v", way(g.Mode, g.Permits, 0), t.who(g.Session), t.ago(g.SinceTime), g.Token)
-	if g.Until != 0 {
-		s += ", until its hold ends " + until(g.Until, t.Lock.Now)
-	}
+	s += onlyIf(g.Until != 0, ", until its hold ends "+until(g.Until, t.Lock.Now))
+	s += onlyIf(g.Revocation != 0, "; it has been asked to release the lock, and may still act on it until it answers")
 	holder := t.sessions[g.Session]
-	if g.Revocation != 0 {
-		s += "; it has been asked to release the lock, and may still act on it until it answers"
-	}
 	switch {
 	case holder.Left:
 		s += fmt.Sprintf("; it is kept for the next step of a pipeline, and is freed %s unless it is renewed", "in "+span(holder.TTL-max(holder.Heard, holder.Silence)))

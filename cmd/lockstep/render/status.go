@@ -143,26 +143,32 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	p.certificates(c)
 	switch {
 	case leader != nil && leader.CountsHidden:
-		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. How much is locked is only shown to those who may read everything.\n",
+		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. "+
+			"How much is locked is only shown to those who may read everything.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case leader != nil:
 		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
 			counted(leader.Waiters, "waiter"), leader.LastToken)
 	case c.Cluster == "":
-		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n--endpoints or --data.\n")
+		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
+			"--endpoints or --data.\n")
 	case c.ClusterID == "":
 		p.say("Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
 	case 2*answering > voters && c.tooFar() != "":
-		p.say("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. Until that is changed,\nlocks can be neither taken nor released.\n",
+		p.say("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. "+
+			"Until that is changed,\nlocks can be neither taken nor released.\n",
 			answering, voters)
 	case 2*answering > voters && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.Waits != "" }):
 		p.say("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
 	case 2*answering > voters:
-		p.say("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\nlocks can be neither taken nor released, and holders keep theirs while they are valid.\n",
+		p.say("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\n"+
+			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n",
 			answering, voters)
 	default:
-		p.say("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\nand holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\nor let them reach each other again.\n",
+		p.say("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+
+			"and holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\n"+
+			"or let them reach each other again.\n",
 			answering, voters)
 	}
 	return p.print(w)

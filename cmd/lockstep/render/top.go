@@ -236,16 +236,11 @@ func (t *Top) headline() string {
 		if n.Status == nil || c.Leader != "" && n.Node != c.Leader {
 			continue
 		}
-		s += fmt.Sprintf(" · %s", counted(n.Status.Sessions, "session"))
-		if t.Jeopardy > 0 {
-			s += fmt.Sprintf(" (%d in jeopardy)", t.Jeopardy)
-		}
+		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(t.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", t.Jeopardy))
 		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
 		break
 	}
-	if t.Period > 0 {
-		s += fmt.Sprintf(" · %.0f grants/s", t.Grants)
-	}
+	s += onlyIf(t.Period > 0, fmt.Sprintf(" · %.0f grants/s", t.Grants))
 	return fmt.Sprintf("%s: %s", cmp.Or(c.Cluster, "Lockstep"), s)
 }
 

@@ -70,7 +70,8 @@ func (l *Loaded) Validate() error {
 	c.files()
 	c.raft()
 	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30, "%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
-	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit, "%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
+	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,
+		"%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
