@@ -81,8 +81,6 @@ type witness struct {
 	byWait map[requestName][]*stand
 	// forbidden holds the requests that stopped waiting because their principals lost the right.
 	forbidden map[requestName]bool
-	// ended holds the requests whose cancellation was answered without a word about a grant.
-	ended map[requestName]bool
 
 	// Reads, ordered by log position. next is the next one to check; checked ones may still have to
 	// be shown to be fresh.
@@ -159,7 +157,7 @@ type fate struct {
 
 func newWitness(log *history.Log) *witness {
 	w := &witness{
-		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()), ended: map[requestName]bool{},
+		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()),
 		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{}, byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
 		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName]*operation{}, changing: map[ownerName]*operation{}, grants: map[uint64]*stand{},
 	}
@@ -179,9 +177,6 @@ func (w *witness) entry(l history.Line, e history.Entry) {
 	results, changes := w.replay(l, e)
 	for i := range e.Commands {
 		w.executed(l, e.Index, &e.Commands[i], results[i])
-		if c := &e.Commands[i]; results[i].Cancel == history.CancelWasEnded {
-			w.ended[requestName{session: c.Session, number: c.Target}] = true
-		}
 	}
 	w.changed(l, changes)
 }

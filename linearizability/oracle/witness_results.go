@@ -54,12 +54,9 @@ func (w *witness) changedNothing(l history.Line, op *operation) {
 	for _, a := range op.requests {
 		grants = append(grants, w.waitedFor(a)...)
 	}
-	// Only below level 1 can the answer to a cancellation conceal that the request was granted at once.
-	concealed := op.call.Operation != history.OpConvert &&
-		slices.ContainsFunc(op.requests, func(a *asked) bool { return w.ended[nameOf(&a.command)] })
 	for _, r := range w.resultsOf(op) {
 		for _, told := range r.Grants() {
-			if g := w.grants[told.Token]; g != nil && r.Kind == history.ResultGranted && !concealed {
+			if g := w.grants[told.Token]; g != nil && r.Kind == history.ResultGranted {
 				grants = append(grants, g)
 			}
 		}

@@ -107,7 +107,8 @@ func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
 	r.keeps(oracle.Witness)
 }
 
-func TestWitnessKnowsWhatACancellationTellsAtEachLevel(t *testing.T) {
+// Below level 1, the answer to a cancellation does not mention a grant that has ended. The answer to the acquire does.
+func TestWitnessCatchesATimeoutAfterALostGrantAtEachLevel(t *testing.T) {
 	for level := range uint64(2) {
 		r := newRun(t)
 		a := r.join("c1")
@@ -123,10 +124,6 @@ func TestWitnessKnowsWhatACancellationTellsAtEachLevel(t *testing.T) {
 		withdrawal.AckedThrough = c.AckedThrough
 		a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
 		a.returned(op, refused("ErrTimeout"))
-		if level == 0 {
-			r.keeps(oracle.Witness)
-		} else {
-			r.breaks(oracle.Witness, "granted and not given back")
-		}
+		r.breaks(oracle.Witness, "granted and not given back")
 	}
 }
