@@ -61,6 +61,9 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 	portion := e.portions.looks
 	switch how {
 	case searchAtOnce:
+		if e.limits.NoGlances {
+			return nil, false
+		}
 		portion /= glances
 	case searchAfterRules:
 		portion /= 2 * glances

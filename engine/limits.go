@@ -104,9 +104,14 @@ type Limits struct {
 	FreedPerEntry uint32
 	// ValueBytes bounds the total size of all values.
 	ValueBytes uint32
-	// Moves is 0, or a smaller portion that takes the place of MovesPerEntry: at least 8. With it, the small workloads of
-	// tests leave work to later entries. Snapshots do not contain it, so Restore takes it from its Config.
+
+	// With the next two fields, the small workloads of tests leave work to later entries. Snapshots do not contain them, so
+	// Restore takes them from its Config.
+
+	// Moves is 0, or a smaller portion that takes the place of MovesPerEntry: at least 8.
 	Moves uint32
+	// NoGlances gives requests no looks for their searches for deadlocks, as if earlier requests had spent them all.
+	NoGlances bool
 }
 
 // all returns the limits in the order in which they are encoded.

@@ -53,7 +53,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
 		return nil, fmt.Errorf("%w: want %d, it is of %d", ErrEpoch, cfg.Epoch, st.epoch)
 	}
-	st.limits.Moves = cfg.Limits.Moves
+	st.limits.Moves, st.limits.NoGlances = cfg.Limits.Moves, cfg.Limits.NoGlances
 	if cfg.Limits != (Limits{}) && cfg.Limits != st.limits {
 		return nil, fmt.Errorf("%w: want %+v, it has %+v", ErrLimits, cfg.Limits, st.limits)
 	}

@@ -81,6 +81,8 @@ type Settings struct {
 	WaitsPerSession, DuePerEntry, FreedPerEntry, ValueBytes int
 	// MovesPerEntry is the engine's portion of work on queues; 0 means that of the product.
 	MovesPerEntry int
+	// NoGlances gives requests no looks, so that later entries do all searches for deadlocks.
+	NoGlances bool
 
 	// Connections and the following settings configure the clients.
 	Connections                                 int

@@ -218,7 +218,7 @@ func (s *Service) enqueue(w *waiter) history.Result {
 		return s.decided(w, "")
 	}
 	if detects(scheme) {
-		if links, waits := s.breakDeadlock(w); !waits {
+		if links, waits := s.glance(w); !waits {
 			return s.decided(w, links)
 		}
 	}

@@ -80,11 +80,11 @@ func detects(s history.Scheme) bool {
 func (s *Service) settleWithout(g *grant) {
 	s.settle()
 	w := g.session.waitOf(g.owner)
-	if w == nil || !detects(s.rulesOf(w.requested[0].Path).scheme) {
+	if w == nil || !s.fit(w) || !detects(s.rulesOf(w.requested[0].Path).scheme) {
 		return
 	}
 	if slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {
-		s.breakDeadlock(w)
+		s.glance(w)
 	}
 }
 

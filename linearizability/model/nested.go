@@ -9,25 +9,41 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// searchStep is the log time between two searches for the deadlocks that grants have completed.
+// searchStep is the log time between two searches for the deadlocks that commands have left.
 const searchStep = time.Second
 
-// doubted is an owner that was granted something while a session inside of it waited.
+// doubted is an owner whose waits, and those of the sessions inside of it, must still be examined for deadlocks.
 type doubted struct {
 	history.Outer
 	principal string
-	// through is the last request that has been examined. again is set if there was another grant since.
-	through uint64
-	again   bool
+	// next is the lowest ID of a request that has not been examined. again is the ID at which another pass begins, or 0.
+	next, again uint64
 }
 
 // doubt notes a new grant of an owner if a session inside of it waits: whoever waits for the grant now waits for that session.
 func (s *Service) doubt(g *grant) {
 	o := history.Outer{Session: g.session.id, Owner: g.owner}
 	if s.nested && slices.ContainsFunc(s.waitingFor(o), func(w *waiter) bool { return !w.mine(g) }) {
-		d := cmp.Or(s.doubted[o], &doubted{Outer: o, principal: g.session.principal})
-		s.doubted[o], d.again = d, d.through > 0
+		s.doubtFrom(g.session, g.owner, 1)
 	}
+}
+
+// doubtFrom notes that the requests for which an owner waits must be examined, from an ID on.
+func (s *Service) doubtFrom(x *session, owner, id uint64) {
+	o := history.Outer{Session: x.id, Owner: owner}
+	d := cmp.Or(s.doubted[o], &doubted{Outer: o, principal: x.principal, next: id})
+	if s.doubted[o] = d; id < d.next {
+		d.again = min(cmp.Or(d.again, id), id)
+	}
+}
+
+// glance is breakDeadlock for a request that may just have closed a cycle. Without looks, it leaves that to searchDoubted.
+func (s *Service) glance(w *waiter) (links history.List[history.Link], waits bool) {
+	if !s.limits.NoGlances || s.level < charged {
+		return s.breakDeadlock(w)
+	}
+	s.doubtFrom(w.session, w.owner, w.id)
+	return "", true
 }
 
 // waitingFor returns the requests of an owner and of the sessions inside of it, in log order.
@@ -37,8 +53,8 @@ func (s *Service) waitingFor(o history.Outer) []*waiter {
 	})
 }
 
-// searchInside breaks the deadlocks that grants have completed. The principals take turns at being the first.
-func (s *Service) searchInside() {
+// searchDoubted breaks the deadlocks of doubted owners. The principals take turns at being the first.
+func (s *Service) searchDoubted() {
 	var principals []string
 	for _, d := range s.doubted {
 		principals = append(principals, d.principal)
@@ -59,21 +75,21 @@ func (s *Service) nextDoubted(principal string) *doubted {
 		return nil
 	}
 	return slices.MinFunc(all, func(a, b *doubted) int {
-		return cmp.Or(cmp.Compare(a.through, b.through), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Owner, b.Owner))
+		return cmp.Or(cmp.Compare(a.next, b.next), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Owner, b.Owner))
 	})
 }
 
 // examineNext examines the next request for which an owner waits.
 func (s *Service) examineNext(d *doubted) {
-	rest := slices.DeleteFunc(s.waitingFor(d.Outer), func(w *waiter) bool { return w.id <= d.through })
+	rest := slices.DeleteFunc(s.waitingFor(d.Outer), func(w *waiter) bool { return w.id < d.next })
 	switch {
 	case len(rest) > 0:
 		w := rest[0]
-		if d.through = w.id; s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) {
+		if d.next = w.id + 1; s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) {
 			s.breakDeadlock(w)
 		}
-	case d.again:
-		d.through, d.again = 0, false
+	case d.again != 0:
+		d.next, d.again = d.again, 0
 	default:
 		delete(s.doubted, d.Outer)
 	}

@@ -94,7 +94,7 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.step(s.review)
 	searches := before/searchStep < s.now/searchStep
 	if searches {
-		s.searchInside()
+		s.searchDoubted()
 	}
 	if searches || s.level < charged {
 		s.searchReordered()

@@ -70,6 +70,7 @@ func historyLimits(l engine.Limits) history.Limits {
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
 		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
+		NoGlances: l.NoGlances,
 	}
 }
 
@@ -78,6 +79,7 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	limits, same := limitsOf(rng)
+	limits.NoGlances, same.NoGlances = seed%3 == 0, seed%3 == 0
 	e := engine.New(engine.Config{Limits: limits, Epoch: 1})
 	m := model.New(same)
 	w := newWorld(rng)
