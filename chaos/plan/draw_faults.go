@@ -113,7 +113,10 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 		case len(d.limits.Kinds) > 0 && !forced:
 		case k.Needs.Has(fault.CanMangle) && d.plan.Settings.Network != Datagrams: // streams have nothing to mangle
 		case forced || k.On == 0 && int(rank%100) < share || k.On != 0 && share == fewKinds && rank%100 < pairShare:
-			if rank /= 2; k.On == 0 && k.Needs.Has(fault.CanExchange) {
+			if rank /= 2; k.On == fault.EventOtherDisk {
+				// Three voters can spare a disk only until their membership first changes, so these pairs come first.
+				rank >>= 32
+			} else if k.Needs.Has(fault.CanExchange) {
 				// A lost disk plus a crash can remove the quorum, so such kinds come last.
 				rank |= 1 << 63
 			}

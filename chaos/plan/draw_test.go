@@ -153,6 +153,9 @@ func TestSwarmCoversEverything(t *testing.T) {
 	assert.Len(t, texts, seeds)
 	for _, k := range fault.Kinds() {
 		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10, "%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])
+		if k.On != 0 { // a pair counts as possible only in seeds that have pairs
+			assert.Greater(t, possible[k.Name], seeds/8, "%s is possible in few seeds", k.Name)
+		}
 	}
 	for _, name := range actionNames() {
 		assert.NotZero(t, steps[name], name)

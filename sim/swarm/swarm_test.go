@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/chaos/fault"
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
@@ -267,6 +268,8 @@ func TestGates(t *testing.T) {
 	idle := func(j *judge.Judged, _ int) { delete(j.Oracles, catalog.WATCH) }
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
+	// Only a quarter of the seeds have faults that begin at events, so all pairs take more seeds than all other kinds.
+	timed := Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Can: fault.EverythingCan &^ fault.CanReport}}}
 	for _, c := range []struct {
 		name  string
 		cfg   Config
@@ -282,6 +285,7 @@ func TestGates(t *testing.T) {
 		{"a mark that is never reached", chance, 300, unmarked, "1 marks were not reached in 300 runs: " + first},
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "WATCH compared nothing in 10 runs"},
+		{"all faults that begin at times are covered", timed, 60, nil, ""},
 		{"everything is covered", coverage, 200, nil, ""},
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
