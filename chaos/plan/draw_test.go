@@ -98,8 +98,9 @@ func TestUsualSettingsAreProductions(t *testing.T) {
 	s, n, c := DefaultSettings(), nodes.DefaultConfig(), client.DefaultConfig("x")
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
-		n.WriteDeadline, n.ProposalQueue, n.BatchCommands, n.BatchBytes, n.BatchLinger, n.RoundLinger, n.RoundAgain, n.RoundTimeout,
-		n.WatchEvents, n.WatchBytes, n.WatchesPerStream, n.MaxConnections, n.StopTimeout,
+		n.WriteDeadline, n.Batches.Queue, n.Batches.BatchCommands, n.Batches.BatchBytes, n.Batches.Linger,
+		n.Rounds.Linger, n.Rounds.Again, n.Rounds.Timeout,
+		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[share.Connections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout, uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
 		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.RoundLinger, s.RoundAgain, s.RoundTimeout,
