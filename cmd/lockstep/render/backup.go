@@ -138,10 +138,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 func BackupLine(file string, bytes int64, h backup.Header, now time.Time) string {
 	line := fmt.Sprintf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
 		file, Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
-	if h.Offline {
-		line += "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data."
-	}
-	return line
+	return line + onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data.")
 }
 
 func members(all []backup.Member) string {

@@ -262,10 +262,8 @@ func (t *teller) advice() []Advice {
 
 // namespace returns the first segment of a path.
 func namespace(path string) string {
-	if i := strings.IndexByte(path[1:], '/'); i >= 0 {
-		return path[:i+1]
-	}
-	return path
+	first, _, _ := strings.Cut(path[1:], "/")
+	return path[:1] + first
 }
 
 // Blocked says in a few words what blocks a request, as the end of a sentence about its lock.
