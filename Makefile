@@ -279,12 +279,13 @@ sim-ci: build guest ## the seeds of the gate: they bring about every fault and r
 
 # Native runs propose, and the guest decides: after these, sim-ci and mutants-ci pass until the guest changes.
 .PHONY: seeds seeds-sim seeds-mutants
-seeds: seeds-sim seeds-mutants ## choose the seeds of the gate anew, and those that catch mutants (a quarter of an hour)
+seeds: seeds-sim seeds-mutants ## choose the seeds of the gate anew, and those that catch mutants (20 minutes)
 seeds-sim: build guest native ## only those of sim-ci
 	@$(SIM) seeds --write $(SIM_ARGS)
 seeds-mutants: build guest native ## only those that catch mutants (RUN=regexp chooses)
 	@$(SIM) mutants --native $(NATIVE) --fresh --best 4 --within 1m --only hunt,oracles --write $(if $(RUN),--run '$(RUN)') || true
-	@$(MAKE) mutants SIM_ARGS='--best 4 --write $(SIM_ARGS)' # with a new build, which knows the proposals
+	@# A new build knows the proposals.
+	@$(MAKE) mutants SIM_ARGS='--best 4 --write $(SIM_ARGS)'
 
 ##@ Specify it
 

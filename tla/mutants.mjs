@@ -33,15 +33,16 @@ for (let i = 2; i < process.argv.length; i += 2) {
   options[name] = process.argv[i + 1];
 }
 
-// The seeds in which the simulator's own oracles find a mutant are tried first.
+// The seeds in which the simulator's own oracles find a mutant are tried first: as short as those need, then whole.
 const known = new Map([...readFileSync(join(here, '../sim/mutants/known.txt'), 'utf8').matchAll(/^([a-z-]+) (\d+)(?: (\S+))?$/gm)]
   .map(([, mutant, seed, time]) => [mutant, { seed: Number(seed), time }]));
 
 // hunt runs one seed after the other with a mutant until the specifications reject a step.
 async function hunt(mutant) {
   const how = mutants[mutant] ?? asMutants;
-  const fresh = seeds(mutant, tries).map((seed) => ({ seed }));
-  const list = [...(how === asMutants && known.has(mutant) ? [known.get(mutant)] : []), ...fresh].slice(0, tries);
+  const first = how === asMutants ? known.get(mutant) : undefined;
+  const whole = [...(first ? [first.seed] : []), ...seeds(mutant, tries)].slice(0, tries).map((seed) => ({ seed }));
+  const list = first?.time ? [first, ...whole] : whole;
   for (const [i, { seed, time }] of list.entries()) {
     const more = [...how, mutant, ...(time ? ['--time', time] : [])];
     const file = await record({ sim: options.sim, out: options.out, seed, more, name: mutant });
