@@ -109,6 +109,29 @@ func ExampleLock_TryAcquire() {
 	// not granted in time: true
 }
 
+// A short hold frees the lock soon if the work hangs. Each step that succeeds extends it.
+func ExampleGrant_Extend() {
+	ctx := context.Background()
+	c := connect()
+	defer c.Close()
+
+	err := c.Do(ctx, "/example/extend", func(ctx context.Context, g *client.Grant) error {
+		for step := range 3 {
+			fmt.Println("step", step)
+			if err := g.Extend(ctx, time.Minute); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, client.WithHold(time.Minute))
+	fmt.Println(err)
+	// Output:
+	// step 0
+	// step 1
+	// step 2
+	// <nil>
+}
+
 // Readers share the lock. A writer waits for all of them.
 func ExampleShared() {
 	ctx := context.Background()

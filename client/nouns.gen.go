@@ -65,6 +65,8 @@ const (
 	EventLeftBehind EventKind = 22
 	// EventTTLChanged: Session, TTL.
 	EventTTLChanged EventKind = 23
+	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
+	EventExtended EventKind = 27
 )
 
 var eventKindNames = []string{
@@ -93,6 +95,7 @@ var eventKindNames = []string{
 	EventRevoking:         "revoking",
 	EventLeftBehind:       "left behind",
 	EventTTLChanged:       "ttl changed",
+	EventExtended:         "extended",
 }
 
 var endReasonNames = []string{

@@ -51,6 +51,7 @@ func everyCommand() []Command {
 		}},
 		&RaiseLevel{Term: 3, Level: LevelShares},
 		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
+		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
 	}
 }
 
@@ -110,6 +111,7 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"1580808080802007ac02c8018080808020810101026f2a012f1001012a0001020304f403020170008080808020017102316600808080808080800201",
 		"160301",
 		"1580808080802007ac02c801808080802081010001012a0000000000f483808010ac02000000",
+		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
 	}
 	for i, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})

@@ -207,7 +207,7 @@ func TestProp_BatchingChangesNothing(t *testing.T) {
 			entry := w.entry(t, 1+pick(t, 8, "commands"))
 			for _, c := range entry.Commands {
 				switch c.(type) {
-				case *Acquire, *Release, *Cancel, *Convert, *SetValue, *SetRules, *Leave, *EndSession, *Revoke, *RevocationSeen, *Shorten:
+				case *Acquire, *Release, *Cancel, *Convert, *Extend, *SetValue, *SetRules, *Leave, *EndSession, *Revoke, *RevocationSeen, *Shorten:
 					if seen := &c.header().SeenThrough; seen.N == 1<<31 {
 						seen.Index = 1 << 60 // positions differ, so acknowledge either everything
 					} else {

@@ -10,8 +10,10 @@ const (
 	// LevelShares is the level from which on principals are charged for all that they use, the service
 	// keeps the ages of owners, and certificates of nodes can be revoked by their names.
 	LevelShares Level = 1
+	// LevelExtend is the level from which on all members know Extend.
+	LevelExtend Level = 2
 	// LastLevel is the highest level that this program knows.
-	LastLevel = LevelShares
+	LastLevel = LevelExtend
 )
 
 // RaiseLevel raises the level, unless it is as high already.

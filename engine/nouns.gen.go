@@ -85,6 +85,9 @@ func (*RaiseLevel) Kind() CommandKind { return KindRaiseLevel }
 
 func (*RaiseLevel) header() *Request { return nil }
 
+// Kind returns KindExtend.
+func (*Extend) Kind() CommandKind { return KindExtend }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader   CommandKind = 1
@@ -108,6 +111,7 @@ const (
 	KindSetRules       CommandKind = 20
 	KindSetACL         CommandKind = 21
 	KindRaiseLevel     CommandKind = 22
+	KindExtend         CommandKind = 23
 )
 
 var commandKindNames = []string{
@@ -132,6 +136,7 @@ var commandKindNames = []string{
 	KindSetRules:       "set rules",
 	KindSetACL:         "set acl",
 	KindRaiseLevel:     "raise level",
+	KindExtend:         "extend",
 }
 
 var newCommand = [...]func() Command{
@@ -156,6 +161,7 @@ var newCommand = [...]func() Command{
 	KindSetRules:       func() Command { return new(SetRules) },
 	KindSetACL:         func() Command { return new(SetACL) },
 	KindRaiseLevel:     func() Command { return new(RaiseLevel) },
+	KindExtend:         func() Command { return new(Extend) },
 }
 
 // body encodes a command without its request header.
@@ -203,6 +209,8 @@ func (x codec) body(v Command) codec {
 		return x.accessList(&v.List).uint(&v.Version).bool(&v.Sure)
 	case *RaiseLevel:
 		return x.uint(&v.Term).uint32((*uint32)(&v.Level))
+	case *Extend:
+		return x.owner(&v.Owner).string(&v.Path).token(&v.Token).duration(&v.Hold)
 	default:
 		bug("%T is not of the closed set", v)
 		return x
@@ -263,6 +271,8 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return e.setRules(s, v)
 	case *SetACL:
 		return e.setACL(s, v)
+	case *Extend:
+		return e.extend(s, v)
 	default:
 		bug("%T is not of the closed set", v)
 		return nil
@@ -400,6 +410,8 @@ const (
 	EventLeftBehind EventKind = 22
 	// EventTTLChanged: Session, TTL.
 	EventTTLChanged EventKind = 23
+	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
+	EventExtended EventKind = 27
 )
 
 var eventKindNames = []string{
@@ -428,6 +440,7 @@ var eventKindNames = []string{
 	EventRevoking:         "revoking",
 	EventLeftBehind:       "left behind",
 	EventTTLChanged:       "ttl changed",
+	EventExtended:         "extended",
 }
 
 const (

@@ -102,6 +102,9 @@ func (w *world) command(t *rapid.T) Command {
 		return w.cycleOne(t)
 	case kind < 27:
 		return w.acquireOne(t)
+	case kind < 29 && len(w.grants()) > 0:
+		g := oneOf(t, w.grants(), "grant")
+		return &Extend{Request: w.goodHeader(g.Session), Owner: g.Owner, Path: g.Path, Token: g.Token, Hold: w.span(t)}
 	case kind < 36:
 		return w.releaseOne(t)
 	case kind < 43:

@@ -33,6 +33,7 @@ var refusals = []struct {
 	{"a second thing while waiting for the first", "acquire b /x; acquire a /x wait=forever; acquire a /y", nil, ReasonAlreadyWaiting},
 	{"to upgrade while another holder waits to do so", "acquire a /x shared; acquire b /x shared; convert b /x token=2 to=exclusive wait=forever; convert a /x token=1 to=exclusive wait=forever", nil, ReasonUpgradeConflict},
 	{"to acquire or convert what is being revoked", "acquire a /x; revoke b /x token=1; acquire a /x", nil, ReasonRevoked},
+	{"to extend the hold of a grant that has ended", "acquire a /x hold=1s; release a /x token=1; extend a /x token=1 hold=1s", nil, ReasonNotHolder},
 	{"to revoke a grant that has ended", "acquire a /x; release a /x token=1; revoke b /x token=1", nil, ReasonNoGrant},
 	{"permits of a lock that is in use with modes", "acquire b /x shared; acquire a /x permits=1/3", nil, ReasonPermits},
 	{"a mode of a counting lock", "acquire b /x permits=1/3; acquire a /x shared", nil, ReasonPermits},

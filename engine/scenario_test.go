@@ -140,6 +140,11 @@ func (s *scenario) command(w words) Command {
 		return &Release{
 			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
 		}
+	case "extend":
+		return &Extend{
+			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
+			Hold: w.duration("hold", 0),
+		}
 	case "convert":
 		c := &Convert{
 			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),

@@ -200,6 +200,9 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"release": func(c *loaded) Command {
 		return &Release{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token}
 	},
+	"extend": func(c *loaded) Command {
+		return &Extend{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token, Hold: MaxHold}
+	},
 	"convert up": func(c *loaded) Command {
 		return &Convert{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token, Mode: Exclusive, Wait: WaitForever}
 	},

@@ -128,6 +128,11 @@ var attacks = map[protoreflect.Name]attack{
 			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), Mode: lockstepv1.Mode_MODE_SHARED,
 		}}}
 	}, forbidden},
+	"extend": {func(a *attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
+			Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken(), HoldNs: int64(time.Hour),
+		}}}
+	}, forbidden},
 	"set_rules": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{Header: a.header(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM}}}
 	}, forbidden},

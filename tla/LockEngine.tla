@@ -12,6 +12,7 @@
 (* conflicts with itself.  A grant has a token and a floor.  Its owner may *)
 (* reenter it, and must then leave it as often.  It may be converted to    *)
 (* another mode, immediately or after a wait at the front of the queue.    *)
+(* Its owner may move the end of its hold time, but only to a later time.  *)
 (* It ends by release, by the end of its session, or by the end of its     *)
 (* hold time, and the last two may leave a lock delay.  Waits, hold times  *)
 (* and lock delays end in log time.  They may end late, because an entry   *)
@@ -27,7 +28,7 @@
 (* grants in other namespaces: GrantElsewhere.                             *)
 (*                                                                         *)
 (* STANDS FOR.  engine: acquire.go, release.go, convert.go, cancel.go,     *)
-(* grant.go, due.go, ending.go, and engine/mode, engine/queue.             *)
+(* extend.go, grant.go, due.go, ending.go, and engine/mode, engine/queue.  *)
 (*                                                                         *)
 (* LockTrace checks recorded runs against these actions.                   *)
 (***************************************************************************)
@@ -269,6 +270,16 @@ Reenter(g) ==
     /\ book' = [book EXCEPT !.grants = (@ \ {g}) \cup {[g EXCEPT !.count = @ + 1]}]
     /\ UNCHANGED << time, session, waiter >>
 
+\* The owner moves the end of a hold time that is not over. Its client still relies on the old end, so the new one must
+\* be later.
+Extend(g, hold) ==
+    /\ Alive(g)
+    /\ g.until # Never /\ ~Passed(g.until)
+    /\ time + hold > g.until \/ Mutant = "extendShortens"
+    /\ book' = Note([book EXCEPT !.grants = (@ \ {g}) \cup {[g EXCEPT !.until = time + hold]}],
+                    IF time + hold < g.until THEN {"ended early"} ELSE {})
+    /\ UNCHANGED << time, session, waiter >>
+
 ----------------------------------------------------------------------------
 (* Conversions. A conversion to a mode without new rights always succeeds. Any other one
    is granted when no other grant, lock delay or waiting conversion blocks it. *)
@@ -430,6 +441,7 @@ Next ==
     \/ \E s \in Sessions, o \in Owners, l \in Locks, m \in Asked, p \in Priorities :
            AcquireRefused(s, o, l, m, p)
     \/ \E g \in book.grants : Reenter(g)
+    \/ \E g \in book.grants : \E hold \in 0 .. MaxTime - time : Extend(g, hold)
     \/ \E g \in book.grants : \E m \in Asked : ConvertGranted(g, m)
     \/ \E g \in book.grants : \E m \in Asked : \E w \in Waits \cup {Forever} : ConvertQueued(g, m, w)
     \/ \E g \in book.grants : \E m \in Asked : ConvertRefused(g, m)

@@ -40,6 +40,8 @@ Match(e) ==
     \/ e.action = "AcquireRefused" /\ AcquireRefused(e.session, e.owner, e.lock, e.mode, 0)
     \/ /\ e.action = "Reenter"
        /\ \E g \in Named(e) : g.mode = e.mode /\ g.count + 1 = e.count /\ Reenter(g)
+    \/ /\ e.action = "Extend"
+       /\ \E g \in Named(e) : g.mode = e.mode /\ time + e.hold = e.until /\ Extend(g, e.hold)
     \/ /\ e.action = "ConvertGranted"
        /\ \E g \in Named(e) : ConvertGranted(g, e.mode)
        /\ Shows(e)

@@ -35,7 +35,7 @@ const place = (position) => Number(`${position}`.split('.')[1]);
 // request identifies a request. Retries have the same name.
 const request = (c) => `${c.session} ${c.sequence}`;
 
-// asked returns the commands of an entry that request a lock or a conversion. answered maps the name
+// asked returns the commands of an entry that request a lock, a conversion or an extension. answered maps the name
 // of the request and the position of the answer to the command. refused lists those that were refused
 // because of other holders or waiters. Waits are found by request, because a new wait may end other
 // waits, or itself, before it is answered.
@@ -43,8 +43,9 @@ function asked(entry) {
   const answered = new Map();
   const refused = [];
   (entry.commands ?? []).forEach((command, i) => {
-    if (command.kind !== 'acquire' && command.kind !== 'convert') return;
     const result = entry.results[i];
+    if (command.kind === 'extend' && !answered.has(`${result.position}`)) answered.set(`${result.position}`, command);
+    if (command.kind !== 'acquire' && command.kind !== 'convert') return;
     answered.set(request(command), command);
     // The answer to a command that changes nothing has the position of the change before it.
     if (command.and && result.kind === 'granted') for (const g of [result.grant, ...result.and]) answered.set(`${g.since}`, command);
@@ -118,6 +119,9 @@ function steps(entry, out) {
       }
       case 'reentered':
         add(c, 'Reenter', { token: Number(c.token), count: c.count });
+        break;
+      case 'extended':
+        add(c, 'Extend', { token: Number(c.token), hold: askedFor(c).hold_ns, until: c.until_ns });
         break;
       case 'left-once':
         add(c, 'LeaveOnce', { token: Number(c.token), count: c.count });

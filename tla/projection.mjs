@@ -37,7 +37,7 @@ export const besideSessions = {
   'session-jeopardy': told, 'session-alive': told, 'session-expired': told,
   'session-gone': 'the session has ended before',
   queued: locks, granted: locks, reentered: locks, 'left-once': locks, 'grant-ended': locks, 'wait-ended': locks,
-  closed: locks, reopened: locks, converted: locks, 'left-behind': locks, 'rules-set': locks,
+  closed: locks, reopened: locks, converted: locks, extended: locks, 'left-behind': locks, 'rules-set': locks,
   revoking: 'Revocation has it',
   'value-set': 'a value goes with a lock', 'value-cleared': 'a value goes with a lock',
   'acl-set': 'the oracle RIGHTS judges who may do what',

@@ -100,6 +100,19 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Mode:         history.Mode(b.Convert.GetMode()),
 			Wait:         time.Duration(b.Convert.GetWaitNs()),
 		}
+	case *lockstepv1.ClientFrame_Extend:
+		return history.Command{
+			Kind:         history.CommandExtend,
+			Session:      b.Extend.GetHeader().GetSession(),
+			Incarnation:  b.Extend.GetHeader().GetIncarnation(),
+			Sequence:     b.Extend.GetHeader().GetSequence(),
+			AckedThrough: b.Extend.GetHeader().GetAcknowledgedThrough(),
+			SeenThrough:  positionOf(b.Extend.GetHeader().GetSeenThrough()),
+			Owner:        b.Extend.GetOwner(),
+			Path:         b.Extend.GetPath(),
+			Token:        b.Extend.GetToken(),
+			Hold:         time.Duration(b.Extend.GetHoldNs()),
+		}
 	case *lockstepv1.ClientFrame_SetRules:
 		return history.Command{
 			Kind:         history.CommandSetRules,

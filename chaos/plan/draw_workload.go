@@ -208,6 +208,8 @@ func (c *burst) holdTimed(r *rand.Rand) Action {
 	a := c.acquire(r)
 	a.Hold = logTime(r, 10*time.Millisecond, 4*time.Second)
 	a.Keep = a.Hold * time.Duration(random.Between(r, 2, 8)) / 4
+	// Halfway is at a quarter of the hold up to its end. Some extensions come too late, and some ask for less than is left.
+	sometimes(r, 2, &a.Extend, a.Hold*time.Duration(random.Between(r, 1, 8))/4)
 	sometimes(r, 3, &a.End, EndAbandon)
 	sometimes(r, 3, &a.Mode, Shared)
 	sometimes(r, 3, &a.Delay, logTime(r, 50*time.Millisecond, 3*time.Second))

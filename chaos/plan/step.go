@@ -63,6 +63,8 @@ type Acquire struct {
 	// Act is the interval of writes to the guarded resource while the grant is held. Each write
 	// first checks that the grant is valid. 0 means one write, at the grant.
 	Act time.Duration
+	// Extend is the time to which the hold is extended halfway through, before anything else; 0 means that it is not.
+	Extend time.Duration
 	// Validate asks the service halfway through whether the grant still exists.
 	Validate bool
 	// Become is the mode to convert the grant to halfway through; NoMode means none. BecomeWait
@@ -231,6 +233,7 @@ func (a *Acquire) fields() []field.Field {
 		field.Count("again", &a.Again, 0, 16, 0),
 		field.Duration("keep", &a.Keep, 0, longest, 0),
 		field.Duration("act", &a.Act, 0, longest, 0),
+		field.Duration("extend", &a.Extend, 0, longest, 0),
 		field.Yes("validate", &a.Validate),
 		field.OneOf("become", &a.Become, becomes, NoMode),
 		bound("become-wait", &a.BecomeWait, 0),

@@ -204,7 +204,7 @@ func (w *worker) hold(ctx context.Context, v lockRequest, h *holding) {
 	held := h.grant.Context()
 	until := w.mono.Now().Add(v.Keep)
 	halfway := w.mono.Now().Add(v.Keep / 2)
-	middle := !v.Validate && v.Become == plan.NoMode && v.Writes == plan.WritesNothing
+	middle := v.Extend == 0 && !v.Validate && v.Become == plan.NoMode && v.Writes == plan.WritesNothing
 	for w.act(ctx, h, true) {
 		left := until.Sub(w.mono.Now())
 		if !middle && (left <= v.Keep/2 || v.Act == 0) {
@@ -237,6 +237,9 @@ func (w *worker) nextAct(v lockRequest, h *holding, left time.Duration) time.Dur
 
 // inTheMiddle runs what the step asks for halfway through the hold.
 func (w *worker) inTheMiddle(ctx context.Context, v lockRequest, h *holding) {
+	if v.Extend > 0 {
+		w.extend(ctx, v, h)
+	}
 	if v.Validate {
 		w.validate(ctx, h)
 	}
@@ -247,6 +250,14 @@ func (w *worker) inTheMiddle(ctx context.Context, v lockRequest, h *holding) {
 		w.convert(ctx, v, h, client.Mode(v.Become))
 		w.act(ctx, h, true)
 	}
+}
+
+// extend extends a hold. The oracles judge its request, its answer, and the validity that follows, whatever the error is.
+func (w *worker) extend(ctx context.Context, v lockRequest, h *holding) {
+	ctx, cancel := w.within(ctx, v.Patience)
+	defer cancel()
+	_ = h.grant.Extend(ctx, v.Extend)
+	w.validities.ask(h)
 }
 
 // convert converts a grant.

@@ -87,19 +87,20 @@ const (
 	CommandRelease        CommandKind = 13
 	CommandCancel         CommandKind = 14
 	CommandConvert        CommandKind = 15
-	CommandSetRules       CommandKind = 16
-	CommandSetValue       CommandKind = 17
-	CommandRevoke         CommandKind = 18
-	CommandRevocationSeen CommandKind = 19
-	CommandShorten        CommandKind = 20
-	CommandSetACL         CommandKind = 21
-	CommandBindSession    CommandKind = 22
-	CommandGetSession     CommandKind = 23
-	CommandValidate       CommandKind = 24
-	CommandListLocks      CommandKind = 25
-	CommandListSessions   CommandKind = 26
-	CommandListWaiters    CommandKind = 27
-	CommandGetStatus      CommandKind = 28
+	CommandExtend         CommandKind = 16
+	CommandSetRules       CommandKind = 17
+	CommandSetValue       CommandKind = 18
+	CommandRevoke         CommandKind = 19
+	CommandRevocationSeen CommandKind = 20
+	CommandShorten        CommandKind = 21
+	CommandSetACL         CommandKind = 22
+	CommandBindSession    CommandKind = 23
+	CommandGetSession     CommandKind = 24
+	CommandValidate       CommandKind = 25
+	CommandListLocks      CommandKind = 26
+	CommandListSessions   CommandKind = 27
+	CommandListWaiters    CommandKind = 28
+	CommandGetStatus      CommandKind = 29
 )
 
 var commandKindNames = names{
@@ -118,6 +119,7 @@ var commandKindNames = names{
 	CommandRelease:        "release",
 	CommandCancel:         "cancel",
 	CommandConvert:        "convert",
+	CommandExtend:         "extend",
 	CommandSetRules:       "set-rules",
 	CommandSetValue:       "set-value",
 	CommandRevoke:         "revoke",
@@ -684,6 +686,7 @@ const (
 	ChangeTTLChanged       ChangeKind = 23
 	ChangeRulesSet         ChangeKind = 25
 	ChangeACLSet           ChangeKind = 26
+	ChangeExtended         ChangeKind = 27
 )
 
 var changeKindNames = names{
@@ -712,6 +715,7 @@ var changeKindNames = names{
 	ChangeTTLChanged:       "ttl-changed",
 	ChangeRulesSet:         "rules-set",
 	ChangeACLSet:           "acl-set",
+	ChangeExtended:         "extended",
 }
 
 // String returns the value's word.

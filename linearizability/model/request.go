@@ -15,6 +15,7 @@ var requests = map[history.CommandKind]struct {
 	history.CommandShorten:        {perform: (*Service).shorten, invalid: invalidTTL},
 	history.CommandAcquire:        {perform: (*Service).acquire, invalid: invalidAcquire, right: history.Acquire},
 	history.CommandConvert:        {perform: (*Service).convert, invalid: invalidConvert, right: history.Acquire},
+	history.CommandExtend:         {perform: (*Service).extend, invalid: invalidExtend, right: history.Acquire},
 	history.CommandRelease:        {perform: (*Service).release, invalid: namesNoGrant},
 	history.CommandCancel:         {perform: (*Service).cancel, invalid: invalidCancel},
 	history.CommandSetValue:       {perform: (*Service).setValue, invalid: invalidValue, right: history.Write},

@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,12 +24,22 @@ type keptGrant struct {
 	letGo      time.Duration
 	// holds records until when clients rely on the hold, by client. A client with two answers
 	// relies on the one that ends first by its own clock, which may be set in between.
-	holds map[string][]validity
+	holds map[string][]keptHold
+	// extended is when a client last learned that its extension has moved the end of the hold. lapsed means that the hold
+	// may have run out before, by that client's clocks.
+	extended time.Duration
+	lapsed   bool
 	// had is when a worker got the grant in this tenancy. releasing holds the workers that have
 	// begun to release it, and yields how long they take to release it after a revocation.
 	had       map[string]time.Duration
 	releasing map[string]bool
 	yields    map[string]time.Duration
+}
+
+// keptHold is what a client relies on because of an answer that names the log time until as the end of a hold.
+type keptHold struct {
+	validity
+	until time.Duration
 }
 
 // origin returns the first token of a grant.
@@ -39,7 +50,7 @@ func (k *keeping) grant(token uint64) *keptGrant {
 	g := k.grants[token]
 	if g == nil {
 		g = &keptGrant{
-			holds: map[string][]validity{}, had: map[string]time.Duration{}, releasing: map[string]bool{}, yields: map[string]time.Duration{},
+			holds: map[string][]keptHold{}, had: map[string]time.Duration{}, releasing: map[string]bool{}, yields: map[string]time.Duration{},
 		}
 		k.grants[token] = g
 	}
@@ -62,8 +73,11 @@ func (k *keeping) answered(l history.Line, e history.Answer) {
 			return
 		}
 		v := validity{seq: q.seq, known: l.At, sent: q.at, length: time.Duration(float64(remaining) * k.share)}
-		holds := k.grant(g.Token).holds
-		holds[e.Client] = append(holds[e.Client], v)
+		kept := k.grant(g.Token)
+		if q.kind == history.CommandExtend {
+			k.extended(kept, e.Client, v, g.Until)
+		}
+		kept.holds[e.Client] = append(kept.holds[e.Client], keptHold{v, g.Until})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
 		k.life(r.Session).least = r.TTL - r.Grace
@@ -78,6 +92,16 @@ func (k *keeping) answered(l history.Line, e history.Answer) {
 			note(g, e.View.Remaining[i])
 		}
 	}
+}
+
+// extended drops the earlier ends of a hold. From the answer v to its extension on, a client must rely on the new end.
+func (k *keeping) extended(g *keptGrant, client string, v validity, until time.Duration) {
+	g.holds[client] = slices.DeleteFunc(g.holds[client], func(old keptHold) bool {
+		if old.until < until {
+			g.extended, g.lapsed = v.known, g.lapsed || k.left(client, old.validity, v.known) <= k.lag
+		}
+		return old.until < until
+	})
 }
 
 // says checks an answer to the question whether a grant is held.
@@ -97,12 +121,12 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 	}
 	v, left := k.surely(e.Client, s.grants, l.At)
 	if g.timed {
-		if len(g.holds[e.Client]) == 0 {
-			return
+		if len(g.holds[e.Client]) == 0 || g.extended != 0 && l.At <= g.extended+k.lag {
+			return // the client may not have processed the answer yet
 		}
 		for _, hold := range g.holds[e.Client] {
-			if rest := k.left(e.Client, hold, l.At); rest < left {
-				v, left = hold, rest
+			if rest := k.left(e.Client, hold.validity, l.At); rest < left {
+				v, left = hold.validity, rest
 			}
 		}
 	}
@@ -124,7 +148,7 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 // That is so if the client released it because of a revocation, or learns late that the grant was
 // invalid for a while.
 func (k *keeping) excused(l history.Line, e history.Valid, s *keptSession, g *keptGrant, worker string) bool {
-	if e.Ended && s.lapsed >= g.had[worker]-k.lag {
+	if e.Ended && (g.lapsed || s.lapsed >= g.had[worker]-k.lag) {
 		return true
 	}
 	if g.revoked == 0 {

@@ -15,7 +15,7 @@ func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
 	leftOut := []engine.EventKind{
 		0, engine.EventLeadershipBegan, engine.EventSessionLeft, engine.EventSessionJeopardy, engine.EventSessionAlive,
 		engine.EventSessionGone, engine.EventQueued, engine.EventReentered, engine.EventLeftOnce, engine.EventWaitEnded,
-		engine.EventClosed, engine.EventReopened, engine.EventTTLChanged,
+		engine.EventClosed, engine.EventReopened, engine.EventTTLChanged, engine.EventExtended,
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)

@@ -29,6 +29,7 @@ func whole() []*lockstepv1.ClientFrame {
 		}}},
 		{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{Header: h, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{Header: h, Owner: 1, Path: "/a", Token: 1, Mode: lockstepv1.Mode_MODE_SHARED}}},
+		{Body: &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{Header: h, Owner: 1, Path: "/a", Token: 1, HoldNs: 1e9}}},
 		{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{Header: h, Path: "/a", Data: []byte("v")}}},
 		{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{Header: h, Path: "/a", Seed: 1}}},
 		{Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: h, Path: "/a", Token: 1, Reason: "r"}}},

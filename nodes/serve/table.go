@@ -25,6 +25,7 @@ var table = map[protoreflect.Name]*row{
 	// Locks.
 	"acquire":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"convert":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
+	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, since: engine.LevelExtend, answer: byEngine},
 	"release":         {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
 	"cancel":          {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
 	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},

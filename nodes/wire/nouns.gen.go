@@ -703,6 +703,20 @@ func fromRevocationSeen(in *lockstepv1.RevocationSeen) (out *engine.RevocationSe
 	return out
 }
 
+// fromExtend translates *lockstepv1.Extend to *engine.Extend.
+func fromExtend(in *lockstepv1.Extend) (out *engine.Extend) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.Extend)
+	out.Request = fromHeader(in.GetHeader())
+	out.Owner = engine.OwnerID(in.GetOwner())
+	out.Path = in.GetPath()
+	out.Token = engine.Token(in.GetToken())
+	out.Hold = time.Duration(in.GetHoldNs())
+	return out
+}
+
 // Command translates a request that the log decides. It returns nil for other requests.
 func Command(f *lockstepv1.ClientFrame) engine.Command {
 	switch body := f.GetBody().(type) {
@@ -734,6 +748,8 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromSetRules(body.SetRules)
 	case *lockstepv1.ClientFrame_SetAcl:
 		return fromSetACL(body.SetAcl)
+	case *lockstepv1.ClientFrame_Extend:
+		return fromExtend(body.Extend)
 	}
 	return nil
 }

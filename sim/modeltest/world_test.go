@@ -193,6 +193,10 @@ func (w *world) request(p *person) engine.Command {
 				r = w.header(q)
 			}
 		}
+		if w.chance(6) {
+			hold := pick(w, 0, time.Millisecond, time.Second, 4*time.Second, 20*time.Second, engine.MaxHold+1)
+			return &engine.Extend{Request: r, Owner: h.owner, Path: h.path, Token: h.token, Hold: hold}
+		}
 		if w.chance(3) {
 			c := &engine.Convert{Request: r, Owner: h.owner, Path: h.path, Token: h.token, Mode: w.mode(), Wait: w.wait()}
 			if w.chance(2) {

@@ -214,7 +214,7 @@ func (x Cancelled_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Cancelled_Outcome.Descriptor instead.
 func (Cancelled_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31, 0}
 }
 
 type HeartbeatResult_State int32
@@ -277,7 +277,7 @@ func (x HeartbeatResult_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HeartbeatResult_State.Descriptor instead.
 func (HeartbeatResult_State) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40, 0}
 }
 
 type WatchEnded_Reason int32
@@ -342,7 +342,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type Left_Kind int32
@@ -397,7 +397,7 @@ func (x Left_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Left_Kind.Descriptor instead.
 func (Left_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72, 0}
 }
 
 type ChangeMember_Change int32
@@ -472,7 +472,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -1065,6 +1065,7 @@ type ClientFrame struct {
 	//	*ClientFrame_ListWaiters
 	//	*ClientFrame_GetStatus
 	//	*ClientFrame_Convert
+	//	*ClientFrame_Extend
 	//	*ClientFrame_SetRules
 	//	*ClientFrame_ListRules
 	//	*ClientFrame_ListDeadlocks
@@ -1259,6 +1260,15 @@ func (x *ClientFrame) GetConvert() *Convert {
 	if x != nil {
 		if x, ok := x.Body.(*ClientFrame_Convert); ok {
 			return x.Convert
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetExtend() *Extend {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_Extend); ok {
+			return x.Extend
 		}
 	}
 	return nil
@@ -1463,6 +1473,10 @@ type ClientFrame_Convert struct {
 	Convert *Convert `protobuf:"bytes,16,opt,name=convert,proto3,oneof"`
 }
 
+type ClientFrame_Extend struct {
+	Extend *Extend `protobuf:"bytes,17,opt,name=extend,proto3,oneof"`
+}
+
 type ClientFrame_SetRules struct {
 	SetRules *SetRules `protobuf:"bytes,50,opt,name=set_rules,json=setRules,proto3,oneof"`
 }
@@ -1552,6 +1566,8 @@ func (*ClientFrame_ListWaiters) isClientFrame_Body() {}
 func (*ClientFrame_GetStatus) isClientFrame_Body() {}
 
 func (*ClientFrame_Convert) isClientFrame_Body() {}
+
+func (*ClientFrame_Extend) isClientFrame_Body() {}
 
 func (*ClientFrame_SetRules) isClientFrame_Body() {}
 
@@ -3266,6 +3282,85 @@ func (x *Convert) GetWaitNs() int64 {
 	return 0
 }
 
+// Extend moves the end of a grant's hold. It never shortens a hold, and gives none to a grant without
+// one. The response is Granted, with what remains of the hold.
+type Extend struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	Owner  uint64                 `protobuf:"varint,2,opt,name=owner,proto3" json:"owner,omitempty"`
+	Path   string                 `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Token  uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// The grant may last for at least this long from now on, in nanoseconds of log time.
+	HoldNs        int64 `protobuf:"varint,5,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Extend) Reset() {
+	*x = Extend{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Extend) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Extend) ProtoMessage() {}
+
+func (x *Extend) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Extend.ProtoReflect.Descriptor instead.
+func (*Extend) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Extend) GetHeader() *RequestHeader {
+	if x != nil {
+		return x.Header
+	}
+	return nil
+}
+
+func (x *Extend) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
+}
+
+func (x *Extend) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Extend) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Extend) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
+}
+
 // SetValue writes the value of a lock. ListLocks reads it.
 type SetValue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3286,7 +3381,7 @@ type SetValue struct {
 
 func (x *SetValue) Reset() {
 	*x = SetValue{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3393,7 @@ func (x *SetValue) String() string {
 func (*SetValue) ProtoMessage() {}
 
 func (x *SetValue) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[23]
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3406,7 @@ func (x *SetValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValue.ProtoReflect.Descriptor instead.
 func (*SetValue) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{23}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SetValue) GetHeader() *RequestHeader {
@@ -3367,7 +3462,7 @@ type ValueSet struct {
 
 func (x *ValueSet) Reset() {
 	*x = ValueSet{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3474,7 @@ func (x *ValueSet) String() string {
 func (*ValueSet) ProtoMessage() {}
 
 func (x *ValueSet) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3487,7 @@ func (x *ValueSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueSet.ProtoReflect.Descriptor instead.
 func (*ValueSet) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ValueSet) GetVersion() uint64 {
@@ -3428,7 +3523,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3535,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3548,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Revoke) GetHeader() *RequestHeader {
@@ -3502,7 +3597,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3514,7 +3609,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3527,7 +3622,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Revoked) GetNumber() uint64 {
@@ -3556,7 +3651,7 @@ type RevocationSeen struct {
 
 func (x *RevocationSeen) Reset() {
 	*x = RevocationSeen{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3663,7 @@ func (x *RevocationSeen) String() string {
 func (*RevocationSeen) ProtoMessage() {}
 
 func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3676,7 @@ func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeen.ProtoReflect.Descriptor instead.
 func (*RevocationSeen) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RevocationSeen) GetHeader() *RequestHeader {
@@ -3612,7 +3707,7 @@ type ShortenTTL struct {
 
 func (x *ShortenTTL) Reset() {
 	*x = ShortenTTL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3624,7 +3719,7 @@ func (x *ShortenTTL) String() string {
 func (*ShortenTTL) ProtoMessage() {}
 
 func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3637,7 +3732,7 @@ func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTL.ProtoReflect.Descriptor instead.
 func (*ShortenTTL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ShortenTTL) GetHeader() *RequestHeader {
@@ -3680,7 +3775,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3692,7 +3787,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3705,7 +3800,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Cancel) GetHeader() *RequestHeader {
@@ -3737,7 +3832,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3844,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3857,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Cancelled) GetOutcome() Cancelled_Outcome {
@@ -3811,7 +3906,7 @@ type GetSession struct {
 
 func (x *GetSession) Reset() {
 	*x = GetSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3918,7 @@ func (x *GetSession) String() string {
 func (*GetSession) ProtoMessage() {}
 
 func (x *GetSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3931,7 @@ func (x *GetSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSession.ProtoReflect.Descriptor instead.
 func (*GetSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GetSession) GetSession() uint64 {
@@ -3862,7 +3957,7 @@ type SessionState struct {
 
 func (x *SessionState) Reset() {
 	*x = SessionState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +3969,7 @@ func (x *SessionState) String() string {
 func (*SessionState) ProtoMessage() {}
 
 func (x *SessionState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +3982,7 @@ func (x *SessionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionState.ProtoReflect.Descriptor instead.
 func (*SessionState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SessionState) GetSession() *SessionInfo {
@@ -3944,7 +4039,7 @@ type HeldGrant struct {
 
 func (x *HeldGrant) Reset() {
 	*x = HeldGrant{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3956,7 +4051,7 @@ func (x *HeldGrant) String() string {
 func (*HeldGrant) ProtoMessage() {}
 
 func (x *HeldGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3969,7 +4064,7 @@ func (x *HeldGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldGrant.ProtoReflect.Descriptor instead.
 func (*HeldGrant) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HeldGrant) GetGrant() *Grant {
@@ -4002,7 +4097,7 @@ type Validate struct {
 
 func (x *Validate) Reset() {
 	*x = Validate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4109,7 @@ func (x *Validate) String() string {
 func (*Validate) ProtoMessage() {}
 
 func (x *Validate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4122,7 @@ func (x *Validate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validate.ProtoReflect.Descriptor instead.
 func (*Validate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Validate) GetSession() uint64 {
@@ -4077,7 +4172,7 @@ type Validated struct {
 
 func (x *Validated) Reset() {
 	*x = Validated{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4184,7 @@ func (x *Validated) String() string {
 func (*Validated) ProtoMessage() {}
 
 func (x *Validated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4197,7 @@ func (x *Validated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validated.ProtoReflect.Descriptor instead.
 func (*Validated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Validated) GetHeld() bool {
@@ -4144,7 +4239,7 @@ type SendHeartbeats struct {
 
 func (x *SendHeartbeats) Reset() {
 	*x = SendHeartbeats{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4251,7 @@ func (x *SendHeartbeats) String() string {
 func (*SendHeartbeats) ProtoMessage() {}
 
 func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4264,7 @@ func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeats.ProtoReflect.Descriptor instead.
 func (*SendHeartbeats) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
@@ -4189,7 +4284,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4296,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4309,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Heartbeat) GetSession() uint64 {
@@ -4241,7 +4336,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4253,7 +4348,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4266,7 +4361,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
@@ -4294,7 +4389,7 @@ type HeartbeatResult struct {
 
 func (x *HeartbeatResult) Reset() {
 	*x = HeartbeatResult{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4401,7 @@ func (x *HeartbeatResult) String() string {
 func (*HeartbeatResult) ProtoMessage() {}
 
 func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4414,7 @@ func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResult.ProtoReflect.Descriptor instead.
 func (*HeartbeatResult) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *HeartbeatResult) GetSession() uint64 {
@@ -4392,7 +4487,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4499,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4512,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchRequest) GetBody() isWatchRequest_Body {
@@ -4479,7 +4574,7 @@ type StartWatch struct {
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4491,7 +4586,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4504,7 +4599,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -4551,7 +4646,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4563,7 +4658,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4576,7 +4671,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -4602,7 +4697,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4709,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4722,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -4721,7 +4816,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4733,7 +4828,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4746,7 +4841,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -4767,7 +4862,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4779,7 +4874,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4792,7 +4887,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -4821,7 +4916,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4833,7 +4928,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4846,7 +4941,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -4883,7 +4978,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +4990,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5003,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -4944,7 +5039,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4956,7 +5051,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4969,7 +5064,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -4995,7 +5090,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5102,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5115,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -5070,7 +5165,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5082,7 +5177,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5095,7 +5190,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -5127,7 +5222,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5139,7 +5234,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5152,7 +5247,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -5195,7 +5290,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5207,7 +5302,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5220,7 +5315,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -5255,7 +5350,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5362,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5280,7 +5375,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -5315,7 +5410,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5327,7 +5422,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5340,7 +5435,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -5378,7 +5473,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5485,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5498,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -5452,7 +5547,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5559,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5477,7 +5572,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -5520,7 +5615,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5532,7 +5627,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5545,7 +5640,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -5616,7 +5711,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5628,7 +5723,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5641,7 +5736,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListRules) GetPath() string {
@@ -5668,7 +5763,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5680,7 +5775,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5693,7 +5788,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -5720,7 +5815,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5732,7 +5827,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5745,7 +5840,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -5765,7 +5860,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5777,7 +5872,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5790,7 +5885,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -5820,7 +5915,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5927,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5940,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Explain) GetPath() string {
@@ -5885,7 +5980,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5897,7 +5992,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5910,7 +6005,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -5962,7 +6057,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5974,7 +6069,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5987,7 +6082,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -6041,7 +6136,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6053,7 +6148,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6066,7 +6161,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -6129,7 +6224,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6141,7 +6236,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6154,7 +6249,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -6186,7 +6281,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6198,7 +6293,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6211,7 +6306,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -6295,7 +6390,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6307,7 +6402,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6320,7 +6415,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -6417,7 +6512,7 @@ type ListLeft struct {
 
 func (x *ListLeft) Reset() {
 	*x = ListLeft{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6429,7 +6524,7 @@ func (x *ListLeft) String() string {
 func (*ListLeft) ProtoMessage() {}
 
 func (x *ListLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6442,7 +6537,7 @@ func (x *ListLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeft.ProtoReflect.Descriptor instead.
 func (*ListLeft) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListLeft) GetPrefix() string {
@@ -6491,7 +6586,7 @@ type LeftList struct {
 
 func (x *LeftList) Reset() {
 	*x = LeftList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6503,7 +6598,7 @@ func (x *LeftList) String() string {
 func (*LeftList) ProtoMessage() {}
 
 func (x *LeftList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6516,7 +6611,7 @@ func (x *LeftList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftList.ProtoReflect.Descriptor instead.
 func (*LeftList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LeftList) GetLeft() []*Left {
@@ -6553,7 +6648,7 @@ type Left struct {
 
 func (x *Left) Reset() {
 	*x = Left{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6565,7 +6660,7 @@ func (x *Left) String() string {
 func (*Left) ProtoMessage() {}
 
 func (x *Left) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6578,7 +6673,7 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Left.ProtoReflect.Descriptor instead.
 func (*Left) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Left) GetPath() string {
@@ -6623,7 +6718,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6635,7 +6730,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6648,7 +6743,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -6694,7 +6789,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6706,7 +6801,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6814,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -6793,7 +6888,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6900,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6913,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -6858,7 +6953,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6870,7 +6965,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6883,7 +6978,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -6923,7 +7018,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6935,7 +7030,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6948,7 +7043,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -6974,7 +7069,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6986,7 +7081,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6999,7 +7094,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -7053,7 +7148,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7065,7 +7160,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7078,7 +7173,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -7108,7 +7203,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +7215,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +7228,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -7204,7 +7299,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7216,7 +7311,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7229,7 +7324,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -7303,7 +7398,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7315,7 +7410,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7328,7 +7423,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -7375,7 +7470,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7387,7 +7482,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7400,7 +7495,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -7442,7 +7537,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7454,7 +7549,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7467,7 +7562,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -7507,7 +7602,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7519,7 +7614,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7532,7 +7627,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -7593,7 +7688,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7605,7 +7700,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7618,7 +7713,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 type Status struct {
@@ -7683,7 +7778,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7695,7 +7790,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7708,7 +7803,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Status) GetNode() string {
@@ -7968,7 +8063,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7980,7 +8075,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7993,7 +8088,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Distance) GetNode() string {
@@ -8029,7 +8124,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8041,7 +8136,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8054,7 +8149,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -8109,7 +8204,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8121,7 +8216,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8134,7 +8229,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Authority) GetId() string {
@@ -8185,7 +8280,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8197,7 +8292,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8210,7 +8305,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -8272,7 +8367,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8284,7 +8379,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8297,7 +8392,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 type BackupFrame struct {
@@ -8314,7 +8409,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8326,7 +8421,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8339,7 +8434,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -8409,7 +8504,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8421,7 +8516,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8434,7 +8529,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -8453,7 +8548,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8465,7 +8560,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8478,7 +8573,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -8497,7 +8592,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8509,7 +8604,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8522,7 +8617,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -8541,7 +8636,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8648,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8661,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -8585,7 +8680,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8597,7 +8692,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8610,7 +8705,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -8629,7 +8724,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8736,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8749,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -8673,7 +8768,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8685,7 +8780,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8698,7 +8793,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -8717,7 +8812,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8729,7 +8824,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8742,7 +8837,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -8761,7 +8856,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8773,7 +8868,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8786,7 +8881,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -8809,7 +8904,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8821,7 +8916,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8834,7 +8929,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -8891,7 +8986,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8903,7 +8998,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8916,7 +9011,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -8960,6 +9055,50 @@ func (*ConvertResponse_Granted) isConvertResponse_Body() {}
 
 func (*ConvertResponse_Queued) isConvertResponse_Body() {}
 
+type ExtendResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Granted       *Granted               `protobuf:"bytes,8,opt,name=granted,proto3" json:"granted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExtendResponse) Reset() {
+	*x = ExtendResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExtendResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExtendResponse) ProtoMessage() {}
+
+func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
+func (*ExtendResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+}
+
+func (x *ExtendResponse) GetGranted() *Granted {
+	if x != nil {
+		return x.Granted
+	}
+	return nil
+}
+
 type ReleaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Released      *Released              `protobuf:"bytes,10,opt,name=released,proto3" json:"released,omitempty"`
@@ -8969,7 +9108,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8981,7 +9120,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8994,7 +9133,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -9013,7 +9152,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9025,7 +9164,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9038,7 +9177,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -9057,7 +9196,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9069,7 +9208,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9082,7 +9221,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -9101,7 +9240,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9113,7 +9252,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9126,7 +9265,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -9145,7 +9284,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9157,7 +9296,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9170,7 +9309,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -9189,7 +9328,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9201,7 +9340,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9214,7 +9353,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -9233,7 +9372,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9245,7 +9384,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9258,7 +9397,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -9277,7 +9416,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9289,7 +9428,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9302,7 +9441,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -9321,7 +9460,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9333,7 +9472,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9346,7 +9485,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -9365,7 +9504,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9377,7 +9516,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9390,7 +9529,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -9409,7 +9548,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9421,7 +9560,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9434,7 +9573,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -9453,7 +9592,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9465,7 +9604,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9478,7 +9617,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -9497,7 +9636,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9509,7 +9648,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9522,7 +9661,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -9541,7 +9680,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9553,7 +9692,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9566,7 +9705,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -9585,7 +9724,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9597,7 +9736,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9610,7 +9749,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -9629,7 +9768,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9641,7 +9780,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9654,7 +9793,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -9673,7 +9812,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9685,7 +9824,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9698,7 +9837,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -9717,7 +9856,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9729,7 +9868,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9742,7 +9881,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -9761,7 +9900,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9773,7 +9912,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9786,7 +9925,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -9806,7 +9945,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9818,7 +9957,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9914,7 +10053,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\x83\x0e\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xb2\x0e\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -9936,7 +10075,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\flist_waiters\x18\x0e \x01(\v2\x18.lockstep.v1.ListWaitersH\x00R\vlistWaiters\x127\n" +
 	"\n" +
 	"get_status\x18\x0f \x01(\v2\x16.lockstep.v1.GetStatusH\x00R\tgetStatus\x120\n" +
-	"\aconvert\x18\x10 \x01(\v2\x14.lockstep.v1.ConvertH\x00R\aconvert\x124\n" +
+	"\aconvert\x18\x10 \x01(\v2\x14.lockstep.v1.ConvertH\x00R\aconvert\x12-\n" +
+	"\x06extend\x18\x11 \x01(\v2\x13.lockstep.v1.ExtendH\x00R\x06extend\x124\n" +
 	"\tset_rules\x182 \x01(\v2\x15.lockstep.v1.SetRulesH\x00R\bsetRules\x127\n" +
 	"\n" +
 	"list_rules\x183 \x01(\v2\x16.lockstep.v1.ListRulesH\x00R\tlistRules\x12C\n" +
@@ -10082,7 +10222,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12%\n" +
 	"\x04mode\x18\x05 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x17\n" +
-	"\await_ns\x18\x06 \x01(\x03R\x06waitNs\"\xd7\x01\n" +
+	"\await_ns\x18\x06 \x01(\x03R\x06waitNs\"\x95\x01\n" +
+	"\x06Extend\x122\n" +
+	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
+	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x17\n" +
+	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xd7\x01\n" +
 	"\bSetValue\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -10540,7 +10686,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0fConvertResponse\x120\n" +
 	"\agranted\x18\b \x01(\v2\x14.lockstep.v1.GrantedH\x00R\agranted\x12-\n" +
 	"\x06queued\x18\t \x01(\v2\x13.lockstep.v1.QueuedH\x00R\x06queuedB\x06\n" +
-	"\x04body\"D\n" +
+	"\x04body\"@\n" +
+	"\x0eExtendResponse\x12.\n" +
+	"\agranted\x18\b \x01(\v2\x14.lockstep.v1.GrantedR\agranted\"D\n" +
 	"\x0fReleaseResponse\x121\n" +
 	"\breleased\x18\n" +
 	" \x01(\v2\x15.lockstep.v1.ReleasedR\breleased\"F\n" +
@@ -10600,10 +10748,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
-	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\xce\b\n" +
+	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\x8a\t\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
-	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12=\n" +
+	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12:\n" +
+	"\x06Extend\x12\x13.lockstep.v1.Extend\x1a\x1b.lockstep.v1.ExtendResponse\x12=\n" +
 	"\aRelease\x12\x14.lockstep.v1.Release\x1a\x1c.lockstep.v1.ReleaseResponse\x12:\n" +
 	"\x06Cancel\x12\x13.lockstep.v1.Cancel\x1a\x1b.lockstep.v1.CancelResponse\x12@\n" +
 	"\bValidate\x12\x15.lockstep.v1.Validate\x1a\x1d.lockstep.v1.ValidateResponse\x12@\n" +
@@ -10638,7 +10787,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 124)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -10670,124 +10819,126 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Release)(nil),                 // 27: lockstep.v1.Release
 	(*Released)(nil),                // 28: lockstep.v1.Released
 	(*Convert)(nil),                 // 29: lockstep.v1.Convert
-	(*SetValue)(nil),                // 30: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 31: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 32: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 33: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 34: lockstep.v1.RevocationSeen
-	(*ShortenTTL)(nil),              // 35: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 36: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 37: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 38: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 39: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 40: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 41: lockstep.v1.Validate
-	(*Validated)(nil),               // 42: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 43: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 44: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 45: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 46: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 47: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),              // 48: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 49: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 50: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),            // 51: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 52: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 53: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 54: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 55: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 56: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 57: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 58: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 59: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 60: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 61: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 62: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 63: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 64: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 65: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 66: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 67: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 68: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 69: lockstep.v1.Explain
-	(*Explanation)(nil),             // 70: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 71: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 72: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 73: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 74: lockstep.v1.ACL
-	(*Usage)(nil),                   // 75: lockstep.v1.Usage
-	(*ListLeft)(nil),                // 76: lockstep.v1.ListLeft
-	(*LeftList)(nil),                // 77: lockstep.v1.LeftList
-	(*Left)(nil),                    // 78: lockstep.v1.Left
-	(*AccessRule)(nil),              // 79: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 80: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 81: lockstep.v1.RevokedCertificate
-	(*SetACL)(nil),                  // 82: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 83: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 84: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 85: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 86: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 87: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 88: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 89: lockstep.v1.History
-	(*HistorySource)(nil),           // 90: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 91: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 92: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 93: lockstep.v1.Status
-	(*Distance)(nil),                // 94: lockstep.v1.Distance
-	(*Certificates)(nil),            // 95: lockstep.v1.Certificates
-	(*Authority)(nil),               // 96: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 97: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 98: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 99: lockstep.v1.BackupFrame
-	(*OpenSessionResponse)(nil),     // 100: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 101: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 102: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 103: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 104: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 105: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 106: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 107: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 108: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 109: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 110: lockstep.v1.ConvertResponse
-	(*ReleaseResponse)(nil),         // 111: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 112: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 113: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 114: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 115: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 116: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 117: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 118: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 119: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 120: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 121: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 122: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 123: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 124: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 125: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 126: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 127: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 128: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 129: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 130: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 131: lockstep.v1.Member
-	(*Problem)(nil),                 // 132: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 133: lockstep.v1.Refusal
-	(*Position)(nil),                // 134: lockstep.v1.Position
-	(Mode)(0),                       // 135: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 136: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 137: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 138: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 139: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 140: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 141: lockstep.v1.Event
-	(*Lock)(nil),                    // 142: lockstep.v1.Lock
-	(Policy)(0),                     // 143: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 144: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 145: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 146: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 147: lockstep.v1.LockDelay
+	(*Extend)(nil),                  // 30: lockstep.v1.Extend
+	(*SetValue)(nil),                // 31: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 32: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 33: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 34: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 35: lockstep.v1.RevocationSeen
+	(*ShortenTTL)(nil),              // 36: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 37: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 38: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 39: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 40: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 41: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 42: lockstep.v1.Validate
+	(*Validated)(nil),               // 43: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),          // 44: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),               // 45: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 46: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 47: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 48: lockstep.v1.WatchRequest
+	(*StartWatch)(nil),              // 49: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 50: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 51: lockstep.v1.WatchFrame
+	(*WatchStarted)(nil),            // 52: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 53: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 54: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 55: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 56: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 57: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 58: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 59: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 60: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 61: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 62: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 63: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 64: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 65: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 66: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 67: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 68: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 69: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 70: lockstep.v1.Explain
+	(*Explanation)(nil),             // 71: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 72: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 73: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 74: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 75: lockstep.v1.ACL
+	(*Usage)(nil),                   // 76: lockstep.v1.Usage
+	(*ListLeft)(nil),                // 77: lockstep.v1.ListLeft
+	(*LeftList)(nil),                // 78: lockstep.v1.LeftList
+	(*Left)(nil),                    // 79: lockstep.v1.Left
+	(*AccessRule)(nil),              // 80: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 81: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 82: lockstep.v1.RevokedCertificate
+	(*SetACL)(nil),                  // 83: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 84: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 85: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 86: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 87: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 88: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 89: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 90: lockstep.v1.History
+	(*HistorySource)(nil),           // 91: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 92: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 93: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 94: lockstep.v1.Status
+	(*Distance)(nil),                // 95: lockstep.v1.Distance
+	(*Certificates)(nil),            // 96: lockstep.v1.Certificates
+	(*Authority)(nil),               // 97: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 98: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 99: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 100: lockstep.v1.BackupFrame
+	(*OpenSessionResponse)(nil),     // 101: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 102: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 103: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 104: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 105: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 106: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 107: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 108: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 109: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 110: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 111: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 112: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 113: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 114: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 115: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 116: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 117: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 118: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 119: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 120: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 121: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 122: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 123: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 124: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 125: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 126: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 127: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 128: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 129: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 130: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 131: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 132: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 133: lockstep.v1.Member
+	(*Problem)(nil),                 // 134: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 135: lockstep.v1.Refusal
+	(*Position)(nil),                // 136: lockstep.v1.Position
+	(Mode)(0),                       // 137: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 138: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 139: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 140: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 141: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 142: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 143: lockstep.v1.Event
+	(*Lock)(nil),                    // 144: lockstep.v1.Lock
+	(Policy)(0),                     // 145: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 146: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 147: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 148: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 149: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -10795,9 +10946,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	131, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	131, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	132, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	133, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	133, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	134, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -10806,271 +10957,276 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
 	24,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
 	27,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	36,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	38,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	41,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	58,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	60,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	62,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	92,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	37,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	39,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	42,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	59,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	61,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	63,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	93,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
-	64,  // 24: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	65,  // 25: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	67,  // 26: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	69,  // 27: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	30,  // 28: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	32,  // 29: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	34,  // 30: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	35,  // 31: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	43,  // 32: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	83,  // 33: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	84,  // 34: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	87,  // 35: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	82,  // 36: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	73,  // 37: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	76,  // 38: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
-	132, // 39: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	133, // 40: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	16,  // 41: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 42: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 43: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 44: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	25,  // 45: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	26,  // 46: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	28,  // 47: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	37,  // 48: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	39,  // 49: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	42,  // 50: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	59,  // 51: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	61,  // 52: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	63,  // 53: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	93,  // 54: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	54,  // 55: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	66,  // 56: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	68,  // 57: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	70,  // 58: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	31,  // 59: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	33,  // 60: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	45,  // 61: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	85,  // 62: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	89,  // 63: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	74,  // 64: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	77,  // 65: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	134, // 66: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	130, // 67: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	134, // 68: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	134, // 69: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	134, // 70: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	14,  // 71: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 72: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	134, // 73: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	14,  // 74: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	135, // 75: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	136, // 76: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	137, // 77: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	137, // 78: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	134, // 79: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	134, // 80: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	14,  // 81: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	134, // 82: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	14,  // 83: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	135, // 84: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	14,  // 85: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	134, // 86: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	14,  // 87: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	134, // 88: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	14,  // 89: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 90: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 91: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 92: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	137, // 93: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	137, // 94: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	134, // 95: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	138, // 96: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	40,  // 97: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	139, // 98: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	140, // 99: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	134, // 100: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	13,  // 101: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	137, // 102: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	137, // 103: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	134, // 104: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	44,  // 105: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	46,  // 106: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 107: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	134, // 108: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	48,  // 109: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	49,  // 110: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	134, // 111: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	51,  // 112: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	59,  // 113: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	52,  // 114: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	53,  // 115: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	134, // 116: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	141, // 117: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	134, // 118: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 119: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	134, // 120: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	141, // 121: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	134, // 122: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	57,  // 123: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	55,  // 124: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	142, // 125: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	56,  // 126: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	55,  // 127: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	138, // 128: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	56,  // 129: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	55,  // 130: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	139, // 131: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	56,  // 132: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	14,  // 133: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	143, // 134: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	144, // 135: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	55,  // 136: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	145, // 137: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	56,  // 138: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	55,  // 139: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	146, // 140: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	56,  // 141: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	55,  // 142: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	142, // 143: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	145, // 144: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	71,  // 145: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	138, // 146: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	56,  // 147: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	139, // 148: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	72,  // 149: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	135, // 150: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	137, // 151: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	147, // 152: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	139, // 153: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	55,  // 154: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	79,  // 155: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	80,  // 156: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	81,  // 157: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	56,  // 158: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	75,  // 159: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	55,  // 160: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	78,  // 161: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	78,  // 162: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	56,  // 163: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 164: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
-	14,  // 165: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	74,  // 166: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	6,   // 167: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	86,  // 168: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	131, // 169: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	88,  // 170: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	88,  // 171: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	91,  // 172: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	90,  // 173: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	88,  // 174: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	88,  // 175: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	131, // 176: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	131, // 177: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	134, // 178: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	97,  // 179: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	95,  // 180: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	94,  // 181: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	96,  // 182: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	132, // 183: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	16,  // 184: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 185: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 186: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 187: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 188: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	45,  // 189: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 190: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	39,  // 191: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	61,  // 192: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 193: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 194: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 195: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 196: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	28,  // 197: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	37,  // 198: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	42,  // 199: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	31,  // 200: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	33,  // 201: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 202: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 203: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	66,  // 204: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	59,  // 205: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	63,  // 206: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	77,  // 207: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	68,  // 208: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	70,  // 209: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	89,  // 210: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	93,  // 211: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	85,  // 212: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	85,  // 213: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	74,  // 214: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 215: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 216: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 217: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 218: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 219: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 220: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	43,  // 221: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	35,  // 222: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	38,  // 223: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	60,  // 224: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	24,  // 225: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 226: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	27,  // 227: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	36,  // 228: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	41,  // 229: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	30,  // 230: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	32,  // 231: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	34,  // 232: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	64,  // 233: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	65,  // 234: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	58,  // 235: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	62,  // 236: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	76,  // 237: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	67,  // 238: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	69,  // 239: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	87,  // 240: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	92,  // 241: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	83,  // 242: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	84,  // 243: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	73,  // 244: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	82,  // 245: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	100, // 246: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	101, // 247: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	102, // 248: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	103, // 249: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	104, // 250: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	105, // 251: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	106, // 252: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	107, // 253: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	108, // 254: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	109, // 255: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	110, // 256: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	111, // 257: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	112, // 258: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	113, // 259: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	114, // 260: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	115, // 261: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	116, // 262: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	117, // 263: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	118, // 264: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	119, // 265: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	120, // 266: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	121, // 267: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	122, // 268: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	123, // 269: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	124, // 270: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	125, // 271: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	126, // 272: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	127, // 273: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	128, // 274: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	129, // 275: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	246, // [246:276] is the sub-list for method output_type
-	216, // [216:246] is the sub-list for method input_type
-	216, // [216:216] is the sub-list for extension type_name
-	216, // [216:216] is the sub-list for extension extendee
-	0,   // [0:216] is the sub-list for field type_name
+	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
+	65,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	66,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	68,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	70,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	31,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	33,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	35,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	36,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	44,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	84,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	85,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	88,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	83,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	74,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	77,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	134, // 40: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	135, // 41: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	16,  // 42: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 43: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 44: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 45: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	25,  // 46: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	26,  // 47: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	28,  // 48: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	38,  // 49: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	40,  // 50: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	43,  // 51: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	60,  // 52: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	62,  // 53: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	64,  // 54: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	94,  // 55: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	55,  // 56: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	67,  // 57: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	69,  // 58: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	71,  // 59: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	32,  // 60: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	34,  // 61: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	46,  // 62: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	86,  // 63: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	90,  // 64: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	75,  // 65: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	78,  // 66: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	136, // 67: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	132, // 68: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	136, // 69: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	136, // 70: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	136, // 71: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	14,  // 72: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 73: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	136, // 74: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	14,  // 75: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	137, // 76: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	138, // 77: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	139, // 78: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	139, // 79: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	136, // 80: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	136, // 81: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	14,  // 82: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	136, // 83: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	14,  // 84: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	137, // 85: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	14,  // 86: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 87: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	136, // 88: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	14,  // 89: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	136, // 90: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	14,  // 91: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 92: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 93: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 94: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	139, // 95: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	139, // 96: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	136, // 97: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	140, // 98: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	41,  // 99: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	141, // 100: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	142, // 101: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	136, // 102: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	13,  // 103: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	139, // 104: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	139, // 105: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	136, // 106: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	45,  // 107: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	47,  // 108: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 109: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	136, // 110: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	49,  // 111: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	50,  // 112: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	136, // 113: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	52,  // 114: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	60,  // 115: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	53,  // 116: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	54,  // 117: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	136, // 118: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	143, // 119: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	136, // 120: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 121: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	136, // 122: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	143, // 123: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	136, // 124: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	58,  // 125: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	56,  // 126: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	144, // 127: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	57,  // 128: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	56,  // 129: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	140, // 130: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	57,  // 131: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	56,  // 132: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	141, // 133: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	57,  // 134: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	14,  // 135: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	145, // 136: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	146, // 137: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	56,  // 138: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	147, // 139: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	57,  // 140: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	56,  // 141: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	148, // 142: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	57,  // 143: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	56,  // 144: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	144, // 145: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	147, // 146: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	72,  // 147: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	140, // 148: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	57,  // 149: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	141, // 150: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	73,  // 151: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	137, // 152: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	139, // 153: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	149, // 154: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	141, // 155: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	56,  // 156: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	80,  // 157: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	81,  // 158: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	82,  // 159: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	57,  // 160: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	76,  // 161: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	56,  // 162: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
+	79,  // 163: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
+	79,  // 164: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
+	57,  // 165: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 166: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
+	14,  // 167: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	75,  // 168: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	6,   // 169: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	87,  // 170: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	133, // 171: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	89,  // 172: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	89,  // 173: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	92,  // 174: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	91,  // 175: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	89,  // 176: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	89,  // 177: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	133, // 178: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	133, // 179: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	136, // 180: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	98,  // 181: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	96,  // 182: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	95,  // 183: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	97,  // 184: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	134, // 185: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	16,  // 186: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 187: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 188: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 189: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 190: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	46,  // 191: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 192: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	40,  // 193: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	62,  // 194: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 195: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 196: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 197: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 198: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 199: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 200: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	38,  // 201: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	43,  // 202: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	32,  // 203: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	34,  // 204: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 205: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 206: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	67,  // 207: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	60,  // 208: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	64,  // 209: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	78,  // 210: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	69,  // 211: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	71,  // 212: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	90,  // 213: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	94,  // 214: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	86,  // 215: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	86,  // 216: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	75,  // 217: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 218: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 219: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 220: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 221: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 222: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 223: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	44,  // 224: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	36,  // 225: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	39,  // 226: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	61,  // 227: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	24,  // 228: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 229: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 230: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 231: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	37,  // 232: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	42,  // 233: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	31,  // 234: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	33,  // 235: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	35,  // 236: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	65,  // 237: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	66,  // 238: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	59,  // 239: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	63,  // 240: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	77,  // 241: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	68,  // 242: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	70,  // 243: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	88,  // 244: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	93,  // 245: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	84,  // 246: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	85,  // 247: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	74,  // 248: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	83,  // 249: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	101, // 250: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	102, // 251: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	103, // 252: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	104, // 253: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	105, // 254: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	106, // 255: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	107, // 256: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	108, // 257: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	109, // 258: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	110, // 259: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	111, // 260: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	112, // 261: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	113, // 262: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	114, // 263: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	115, // 264: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	116, // 265: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	117, // 266: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	118, // 267: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	119, // 268: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	120, // 269: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	121, // 270: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	122, // 271: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	123, // 272: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	124, // 273: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	125, // 274: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	126, // 275: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	127, // 276: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	128, // 277: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	129, // 278: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	130, // 279: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	131, // 280: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	250, // [250:281] is the sub-list for method output_type
+	219, // [219:250] is the sub-list for method input_type
+	219, // [219:219] is the sub-list for extension type_name
+	219, // [219:219] is the sub-list for extension extendee
+	0,   // [0:219] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -11095,6 +11251,7 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ListWaiters)(nil),
 		(*ClientFrame_GetStatus)(nil),
 		(*ClientFrame_Convert)(nil),
+		(*ClientFrame_Extend)(nil),
 		(*ClientFrame_SetRules)(nil),
 		(*ClientFrame_ListRules)(nil),
 		(*ClientFrame_ListDeadlocks)(nil),
@@ -11140,29 +11297,29 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Acl)(nil),
 		(*NodeFrame_LeftList)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[23].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[40].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[24].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[41].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[43].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[44].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
 		(*WatchFrame_Ended)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[48].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[57].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[92].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[49].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[58].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[93].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[102].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[104].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -11172,7 +11329,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   124,
+			NumMessages:   126,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -344,6 +344,8 @@ const (
 	EventKind_EVENT_KIND_LEFT_BEHIND EventKind = 22
 	// Session, TTL.
 	EventKind_EVENT_KIND_TTL_CHANGED EventKind = 23
+	// Path, Session, Owner, Mode, Token, Until (the new end of the hold).
+	EventKind_EVENT_KIND_EXTENDED EventKind = 27
 )
 
 // Enum value maps for EventKind.
@@ -375,6 +377,7 @@ var (
 		21: "EVENT_KIND_REVOKING",
 		22: "EVENT_KIND_LEFT_BEHIND",
 		23: "EVENT_KIND_TTL_CHANGED",
+		27: "EVENT_KIND_EXTENDED",
 	}
 	EventKind_value = map[string]int32{
 		"EVENT_KIND_UNSPECIFIED":        0,
@@ -403,6 +406,7 @@ var (
 		"EVENT_KIND_REVOKING":           21,
 		"EVENT_KIND_LEFT_BEHIND":        22,
 		"EVENT_KIND_TTL_CHANGED":        23,
+		"EVENT_KIND_EXTENDED":           27,
 	}
 )
 
@@ -2783,7 +2787,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x11END_REASON_BROKEN\x10\t\x12\x16\n" +
 	"\x12END_REASON_WOUNDED\x10\n" +
 	"\x12\x18\n" +
-	"\x14END_REASON_FORBIDDEN\x10\f*\xe0\x05\n" +
+	"\x14END_REASON_FORBIDDEN\x10\f*\xf9\x05\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +
@@ -2811,7 +2815,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12EVENT_KIND_ACL_SET\x10\x1a\x12\x17\n" +
 	"\x13EVENT_KIND_REVOKING\x10\x15\x12\x1a\n" +
 	"\x16EVENT_KIND_LEFT_BEHIND\x10\x16\x12\x1a\n" +
-	"\x16EVENT_KIND_TTL_CHANGED\x10\x17*\x81\x01\n" +
+	"\x16EVENT_KIND_TTL_CHANGED\x10\x17\x12\x17\n" +
+	"\x13EVENT_KIND_EXTENDED\x10\x1b*\x81\x01\n" +
 	"\x06Policy\x12\x16\n" +
 	"\x12POLICY_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vPOLICY_FIFO\x10\x01\x12\x13\n" +

@@ -1,0 +1,82 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+)
+
+// extension is one request to move the end of a hold. It goes on when its caller stops waiting, because it can do no harm.
+type extension struct {
+	request
+	held *held
+}
+
+// Extend moves the end of a hold (see WithHold): the service ends the grant after d from now on, 1 ms to 30 days, and the
+// client treats it as valid for slightly less. Extend never shortens a hold. It changes nothing if the grant may last longer
+// already, or has no limit. Token and floor stay as they are, and the grant still ends with its session. The new end
+// applies to all acquisitions of the owner. Extend is safe for concurrent use.
+//
+// HeldUntil and the end of Context move when the answer arrives. Until then the old end counts, so call Extend well before
+// it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the request has
+// reached the service in time, and Context returns a new one.
+//
+// Errors are ErrLost if the hold has ended or the grant was released, ReasonRevoked if the grant is being revoked,
+// ErrNotPermitted without the right to acquire the lock, ErrSessionExpired, ErrUnavailable and ErrInvalid. The last one has
+// ReasonVersion until all nodes run a version with Extend. If ctx or the RequestTimeout ends first, the error is
+// ErrOutcomeUnknown and the request continues in the background. HeldUntil is right in any case.
+func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
+	const op = "extend"
+	s, h := g.session, g.held
+	s.mu.Lock()
+	token, over, why := h.info.Token, g.release != nil || h.lowered != nil, h.lowered
+	s.mu.Unlock()
+	switch {
+	case d <= 0:
+		return &Error{Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold is %v, not positive: release the lock to end it", d)}
+	case over:
+		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
+	case ctx.Err() != nil:
+		return &Error{Op: op, Path: h.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
+	}
+	x := &extension{held: h}
+	x.init(s, op, h.path, x)
+	x.timed = true
+	x.frame.Body = &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{
+		Header: &x.header, Owner: uint64(h.owner), Path: h.path, Token: uint64(token), HoldNs: int64(d),
+	}}
+	return x.do(ctx)
+}
+
+// decidedLocked implements decider.
+func (x *extension) decidedLocked(d decision) {
+	h, granted := x.held, d.answer.GetGranted()
+	switch {
+	case errors.Is(d.err, ReasonNotHeld):
+		h.loseLocked(h.unknown())
+	case d.err != nil:
+	case granted == nil:
+		d.err = unexpected(x.op, x.path, d.answer)
+	case h.lowered != nil:
+		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and the grant has ended since", Cause: h.lowered}
+	case h.capped:
+		d.err = x.applyLocked(time.Duration(granted.GetHoldRemainingNs()))
+	}
+	x.tellLocked(d.err)
+}
+
+// applyLocked relies on what remained of the hold when the log decided the request. That was after its first sending, also
+// if this is the answer to a later one. The validity that the client has had stays safe, too, because holds only grow.
+func (x *extension) applyLocked(remaining time.Duration) error {
+	h, now := x.held, x.session.client.now()
+	h.hold = validity.Later(h.hold, validity.Since(x.first, validity.HoldLength(remaining)), now)
+	x.session.lookLocked(now)
+	if h.hold.Remaining(now) <= 0 {
+		return &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and had ended again when the answer arrived"}
+	}
+	return nil
+}

@@ -1,0 +1,173 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/engine"
+	"lockstep/nodes/nodestest"
+)
+
+// timedHolder is a client with a grant of /a whose hold of 5 s began at most a moment ago.
+type timedHolder struct {
+	*cluster
+	client *client.Client
+	host   string
+	grant  *client.Grant
+}
+
+func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
+	synctest.Test(t, func(t *testing.T) {
+		h := timedHolder{cluster: start(t, nodestest.Config{Latency: time.Millisecond})}
+		h.Leader()
+		<-mono.After(10 * time.Second) // until the level has risen
+		h.client, h.host = h.connect(t)
+		var err error
+		h.grant, err = session(t, h.client, client.WithTTL(10*time.Minute)).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
+		require.NoError(t, err)
+		test(t, h)
+	})
+}
+
+// delay sets the latencies of the holder's requests and of their answers.
+func (h timedHolder) delay(requests, answers time.Duration) {
+	for _, node := range []string{"n1", "n2", "n3"} {
+		h.Net().SetLatency(h.host, node, requests)
+		h.Net().SetLatency(node, h.host, answers)
+	}
+}
+
+func TestExtendMovesTheEndOfAHold(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		var seen client.Event
+		watched := make(chan struct{})
+		go func() {
+			defer close(watched)
+			for e, err := range h.client.Watch(t.Context(), "/a") {
+				seen = e
+				assert.NoError(t, err)
+				return
+			}
+		}()
+		held, before := h.grant.Context(), h.grant.State()
+		<-mono.After(time.Second)
+		h.delay(200*time.Millisecond, 200*time.Millisecond)
+		sent := mono.Now()
+		require.NoError(t, h.grant.Extend(t.Context(), 10*time.Second))
+		before.HeldUntil = sent.Add(9800 * time.Millisecond)
+		assert.Equal(t, before, h.grant.State(), "it counts from the sending, and nothing else changes")
+		<-watched
+		assert.Equal(t, client.EventExtended, seen.Kind)
+		assert.Equal(t, 10*time.Second, seen.Until.Sub(seen.Time))
+
+		<-held.Done()
+		assert.Equal(t, before.HeldUntil, mono.Now())
+		other, _ := h.connect(t)
+		_, err := other.Acquire(t.Context(), "/a")
+		require.NoError(t, err)
+		assert.InDelta(t, 10.2, mono.Since(sent).Seconds(), 0.1)
+	})
+}
+
+func TestExtendNeverShortens(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		until := h.grant.HeldUntil()
+		h.delay(time.Second, time.Millisecond) // counted from the sending, what remains would end earlier
+		require.NoError(t, h.grant.Extend(t.Context(), time.Second))
+		assert.Equal(t, until, h.grant.HeldUntil())
+
+		unlimited, err := h.grant.Session().Lock("/b").Acquire(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, unlimited.Extend(t.Context(), time.Millisecond))
+		<-mono.After(time.Second)
+		require.NoError(t, unlimited.Validate(t.Context()))
+	})
+}
+
+func TestExtensionWhoseAnswerIsLostCountsOnce(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		held, until, sent := h.grant.Context(), h.grant.HeldUntil(), mono.Now()
+		h.delay(time.Millisecond, time.Second)
+		impatient, giveUp := context.WithCancel(t.Context())
+		mono.AfterFunc(500*time.Millisecond, giveUp)
+		require.ErrorIs(t, h.grant.Extend(impatient, 2*time.Minute), client.ErrOutcomeUnknown)
+		assert.Equal(t, until, h.grant.HeldUntil(), "without an answer, the old end counts")
+		h.cutOff(h.host)
+		h.delay(time.Millisecond, time.Millisecond)
+		<-mono.After(40 * time.Second) // the connection breaks
+		require.ErrorContains(t, context.Cause(held), "the hold has ended")
+
+		h.Net().HealAll()
+		<-mono.After(30 * time.Second)
+		assert.Equal(t, sent.Add(2*time.Minute*98/100), h.grant.HeldUntil())
+		require.NoError(t, h.grant.Context().Err())
+		other, _ := h.connect(t)
+		_, err := other.Acquire(t.Context(), "/a")
+		require.NoError(t, err)
+		assert.InDelta(t, 120, mono.Since(sent).Seconds(), 0.1)
+	})
+}
+
+func TestLateExtensionsFail(t *testing.T) {
+	for name, c := range map[string]struct {
+		request, answer, hold time.Duration
+		want                  error
+	}{
+		"the request arrives after the end":    {2 * time.Second, time.Millisecond, time.Minute, client.ReasonNotHeld},
+		"the answer arrives after the new end": {time.Millisecond, 3 * time.Second, 2 * time.Second, client.ErrLost},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTimedHolder(t, func(t *testing.T, h timedHolder) {
+				<-mono.After(4 * time.Second)
+				h.delay(c.request, c.answer)
+				require.ErrorIs(t, h.grant.Extend(t.Context(), c.hold), c.want)
+				assert.False(t, h.grant.Held())
+				h.delay(time.Millisecond, time.Millisecond)
+			})
+		})
+	}
+}
+
+func TestExtendRefuses(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		for _, d := range []time.Duration{-1, 0, time.Microsecond, 721 * time.Hour} {
+			require.ErrorIs(t, h.grant.Extend(t.Context(), d), client.ErrInvalid, d)
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		require.ErrorIs(t, h.grant.Extend(ended, time.Minute), client.ErrUnavailable)
+		require.NoError(t, h.grant.Release(t.Context()))
+		require.ErrorIs(t, h.grant.Extend(t.Context(), time.Minute), client.ReasonNotHeld)
+	})
+}
+
+// A node that finds an unknown command in the log has to stop.
+func TestExtendWaitsForTheLastUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, nodestest.Config{Latency: time.Millisecond})
+		know := func(kind engine.CommandKind) {
+			for _, node := range []string{"n1", "n2", "n3"} {
+				c.Node(node).KnowOnly(kind)
+			}
+		}
+		know(engine.KindExtend - 1)
+		cl, _ := c.connect(t)
+		g, err := cl.Acquire(t.Context(), "/a", client.WithHold(time.Hour))
+		require.NoError(t, err)
+		<-mono.After(time.Minute)
+		require.ErrorIs(t, g.Extend(t.Context(), 2*time.Hour), client.ReasonVersion)
+
+		know(engine.LastKind)
+		require.NoError(t, g.Extend(t.Context(), 2*time.Hour))
+		<-mono.After(time.Minute)
+		c.Crash(c.Followers()[0])
+		<-mono.After(time.Minute)
+		require.NoError(t, g.Extend(t.Context(), 3*time.Hour), "the level remembers what the silent member knows")
+	})
+}

@@ -1,0 +1,58 @@
+package engine
+
+import (
+	"time"
+
+	"lockstep/engine/logtime"
+	"lockstep/engine/rights"
+)
+
+// Extend lets the hold of the grant with Token end after Hold from now on, unless the grant may last longer already. Token
+// may also be one that the grant had before a conversion. The answer is Granted.
+//
+// A hold never becomes shorter. So whatever a client has heard about its end stays safe, in whichever order requests and
+// answers arrive, and a process that was taken over loses nothing.
+//
+//lockstep:command 23
+type Extend struct {
+	Request
+	Owner OwnerID
+	Path  string
+	Token Token
+	Hold  time.Duration
+}
+
+func (c *Extend) lock() (string, rights.Verbs) { return c.Path, rights.Acquire }
+
+func (c *Extend) check() string {
+	return firstOf(
+		c.checkHeader(), checkSome("owner", c.Owner > 0), checkSome("token", c.Token > 0), checkPath(c.Path),
+		checkSpan("hold", c.Hold, MinHold, MaxHold),
+	)
+}
+
+// extend moves the end of a hold. A hold that is over stays over, even if no entry has had the time to end its grant yet.
+func (e *Engine) extend(s *session, c *Extend) Result {
+	l, found := e.findLock(c.Path)
+	if !found {
+		return e.refuse(ReasonNotHolder)
+	}
+	g, found := l.named(s, c.Owner, c.Token)
+	if !found || logtime.Passed(g.until, e.time) {
+		return e.refuse(ReasonNotHolder)
+	}
+	if g.revocation != 0 {
+		return e.refuse(ReasonRevoked)
+	}
+	if until := logtime.Add(e.time, c.Hold); g.until != 0 && until > g.until {
+		l = e.touchLock(l)
+		g = l.holders.change(e.generation, g.token)
+		e.due.Delete(0, dueKey{g.until, g.since})
+		g.until = until
+		e.due.Insert(0, dueKey{g.until, g.since}, dueItem{kind: dueHold, path: l.path, token: g.token})
+		s.grantsChanged = e.emit(Event{
+			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.until,
+		})
+	}
+	return e.present(l, g)
+}
