@@ -132,7 +132,7 @@ func (o *lockOptions) refuseModeWithPermits() {
 const modeWithPermits = "a mode and permits are asked for: a semaphore has no modes, so leave one of them out"
 
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
-// as valid for slightly less. Acquiring again while holding does not extend the limit.
+// as valid for slightly less. Acquiring again while holding does not extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
 	return ofLock("WithHold", func(o *lockOptions) {
 		if o.hold = d; d <= 0 {
