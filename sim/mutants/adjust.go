@@ -73,6 +73,11 @@ func held(p *plan.Plan) {
 	})
 }
 
+// extended extends every hold early, in turn to less and to more than remains of it. Others get the lock at the new end.
+func extended(p *plan.Plan) {
+	acquires(p, func(n int, a *plan.Acquire) { a.Keep, a.Extend = a.Hold, a.Hold*time.Duration(1+n%3)/3 })
+}
+
 // delayed gives every acquire a lock delay.
 func delayed(p *plan.Plan) {
 	acquires(p, func(n int, a *plan.Acquire) { a.Delay = time.Duration(1+n%4) * time.Second })

@@ -60,6 +60,9 @@ var hints = map[string]hint{
 	"audit-hides-gap":                {adjust: directed("installed")},
 	"leader-yields-after-snapshot":   {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: rareSnapshots},
 	"level-raised-early":             {limits: kinds("transfers"), adjust: twoVersions},
+	"extension-from-answer":          {limits: kinds("slow-client", "jitter"), adjust: all(hot, held, extended)},
+	"extension-ignored":              {limits: kinds("jitter"), adjust: all(hot, held, extended)},
+	"extension-shortens":             {limits: kinds("jitter"), adjust: all(hot, held, extended)},
 	"hold-halved":                    {limits: kinds("jitter"), adjust: all(hot, longHolds)},
 	// A single follower of a healthy cluster crashes: the other nodes bring it up to date before
 	// any of them can notice the fault.
