@@ -18,9 +18,9 @@ type delays struct {
 	byToken, byWaiter map[uint64]time.Duration
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
-	// standing holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
-	standing map[deadlineName]time.Duration
-	pending  deadlines
+	// current holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
+	current map[deadlineName]time.Duration
+	pending deadlines
 }
 
 // deadGrant is an ended grant that keeps its lock closed until a log time.
@@ -33,7 +33,7 @@ type deadGrant struct {
 func newDelays(v *Judgement) *delays {
 	return &delays{
 		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{},
-		closed: map[string][]deadGrant{}, standing: map[deadlineName]time.Duration{},
+		closed: map[string][]deadGrant{}, current: map[deadlineName]time.Duration{},
 	}
 }
 
@@ -60,7 +60,7 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 func (d *delays) epoch() {
 	for _, p := range d.pending {
 		if p.what == waits {
-			delete(d.standing, p.deadlineName)
+			delete(d.current, p.deadlineName)
 		}
 	}
 }
@@ -83,31 +83,31 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 	case history.ChangeQueued:
 		d.expect(deadlineName{waits, c.Waiter}, c.Until, l.Seq)
 	case history.ChangeWaitEnded:
-		delete(d.standing, deadlineName{waits, c.Waiter})
+		delete(d.current, deadlineName{waits, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut
 	case history.ChangeGranted:
 		if c.Waiter != 0 {
-			delete(d.standing, deadlineName{waits, c.Waiter})
+			delete(d.current, deadlineName{waits, c.Waiter})
 			d.byToken[c.Token] = d.byWaiter[c.Waiter]
 		}
 		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
 		d.notIntoALockDelay(l, c)
 	case history.ChangeConverted:
 		if c.Waiter != 0 {
-			delete(d.standing, deadlineName{waits, c.Waiter})
+			delete(d.current, deadlineName{waits, c.Waiter})
 		}
 		d.byToken[c.Token] = d.byToken[c.Previous]
-		delete(d.standing, deadlineName{holds, c.Previous})
+		delete(d.current, deadlineName{holds, c.Previous})
 		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
 		d.notIntoALockDelay(l, c)
 	case history.ChangeGrantEnded:
-		delete(d.standing, deadlineName{holds, c.Token})
+		delete(d.current, deadlineName{holds, c.Token})
 		d.ended(l, c)
 		return c.Reason == history.EndHoldEnded
 	case history.ChangeClosed:
 		d.expect(deadlineName{closings, c.Token}, c.Until, l.Seq)
 	case history.ChangeReopened:
-		delete(d.standing, deadlineName{closings, c.Token})
+		delete(d.current, deadlineName{closings, c.Token})
 		return true
 	default:
 		d.expect(deadlineName{holds, c.Token}, c.Until, l.Seq)
@@ -144,7 +144,7 @@ func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
 	if d.limit == 0 {
 		d.limit = int(model.DefaultLimits().DuePerEntry)
 	}
-	for len(d.pending) > 0 && d.standing[d.pending[0].deadlineName] != d.pending[0].at {
+	for len(d.pending) > 0 && d.current[d.pending[0].deadlineName] != d.pending[0].at {
 		heap.Pop(&d.pending)
 	}
 	if len(d.pending) == 0 {
@@ -160,7 +160,7 @@ func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
 
 func (d *delays) expect(name deadlineName, at time.Duration, seq uint64) {
 	if at != 0 {
-		d.standing[name] = at
+		d.current[name] = at
 		heap.Push(&d.pending, pendingDeadline{name, at, seq})
 	}
 }
