@@ -62,7 +62,8 @@ func (p *goPackage) commands() {
 	p.text.line("var commandKindNames = []string{\n%s}\n\nvar newCommand = [...]func() Command{\n%s}\n", &words, &makers)
 	p.closedSwitch("body encodes a command without its request header", "(x codec) body(v Command) codec", &bodies, "x")
 	p.closedSwitch("decide executes a command that has no Request", "(e *Engine) decide(v Command) Result", &own, "nil")
-	p.closedSwitch("perform executes a request that its principal may make", "(e *Engine) perform(s *session, v Command) Result", &requests, "nil")
+	p.closedSwitch("perform executes a request that its principal may make",
+		"(e *Engine) perform(s *session, v Command) Result", &requests, "nil")
 }
 
 // answers writes the kinds and encodings of the results that are kept for retries.

@@ -18,6 +18,11 @@ type copier struct {
 	sources map[string]string
 }
 
+// turns reports whether the function is for two types, or for pointers to them.
+func (c *copier) turns(from, to types.Type) bool {
+	return types.Identical(pointee(c.from), pointee(from)) && types.Identical(pointee(c.to), pointee(to))
+}
+
 var (
 	copyDirective = regexp.MustCompile(`^(\w+)(\(\S+\) \S+)((?: \w+=\S+)*)$`)
 	fieldInCall   = regexp.MustCompile(`^(\w+)\((\w+)\)$`)
@@ -76,7 +81,7 @@ func (p *goPackage) parseCopy(d directive) (*copier, error) {
 func (p *goPackage) copierOf(from, to types.Type) *copier {
 	var found []*copier
 	for _, c := range p.copiers {
-		if _, plain := from.(*types.Basic); !plain && types.Identical(pointee(c.from), pointee(from)) && types.Identical(pointee(c.to), pointee(to)) {
+		if _, plain := from.(*types.Basic); !plain && c.turns(from, to) {
 			found = append(found, c)
 		}
 	}
@@ -187,7 +192,8 @@ func (p *goPackage) assignment(target, value string, from, to types.Type) string
 	fromList, _ := from.(*types.Slice)
 	if toList, _ := to.(*types.Slice); fromList != nil && toList != nil {
 		each := p.assignment(target+"[i]", "list[i]", fromList.Elem(), toList.Elem())
-		return fmt.Sprintf("if list := %s; len(list) > 0 {\n%s = make(%s, len(list))\nfor i := range list {\n%s\n}\n}", value, target, p.spell(to), each)
+		return fmt.Sprintf("if list := %s; len(list) > 0 {\n%s = make(%s, len(list))\nfor i := range list {\n%s\n}\n}",
+			value, target, p.spell(to), each)
 	}
 	// A node must not turn a number that is out of range into a valid one.
 	if to.Underlying().String() == "uint8" && from.Underlying().String() != "uint8" && p.lookup("Small") != nil {
@@ -203,7 +209,8 @@ func (p *goPackage) frames(engine *goPackage) {
 		commands.line("case *lockstepv1.ClientFrame_%[1]s:\nreturn %[2]s(body.%[1]s)", field, p.copierOf(message, command).name)
 	})
 	p.text.line("// Command translates a request that the log decides. It returns nil for other requests.")
-	p.text.line("func Command(f *lockstepv1.ClientFrame) engine.Command {\nswitch body := f.GetBody().(type) {\n%s}\nreturn nil\n}\n", &commands)
+	p.text.line("func Command(f *lockstepv1.ClientFrame) engine.Command {")
+	p.text.line("switch body := f.GetBody().(type) {\n%s}\nreturn nil\n}\n", &commands)
 
 	p.eachBody("NodeFrame", engine, "answer", func(field string, message, result types.Type) {
 		answers.line("case %s:", p.spell(result))
@@ -220,9 +227,7 @@ func (p *goPackage) eachBody(frame string, engine *goPackage, verb string, visit
 		noun := types.NewPointer(engine.lookup(n.name).Type())
 		for _, body := range bodiesOf(frame) {
 			message := types.NewPointer(p.load(api).lookup(string(body.Message().Name())).Type())
-			shared := slices.ContainsFunc(p.copiers, func(c *copier) bool {
-				return types.Identical(c.from, message) && types.Identical(c.to, noun) || types.Identical(c.from, noun) && types.Identical(c.to, message)
-			})
+			shared := slices.ContainsFunc(p.copiers, func(c *copier) bool { return c.turns(message, noun) || c.turns(noun, message) })
 			if shared || typeName(message) == n.name {
 				visit(apiName(body), message, noun)
 			}

@@ -39,8 +39,9 @@ func TestFieldWithTwoTypesIsRefused(t *testing.T) {
 }
 
 func TestMistakesAreRefused(t *testing.T) {
+	dirs := []string{"api/lockstep/v1", "client", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights", "nodes/wire"}
 	for name, c := range map[string]struct{ file, old, new, want string }{
-		"field without a source":    {"client/info.go", "type Member struct {", "type Member struct {\nZone string", "nothing for the field Zone"},
+		"field without a source":    {"client/info.go", "Member struct {", "Member struct {\nZone string", "nothing for the field Zone"},
 		"exception without a field": {"client/convert.go", "Leader=Leading", "Chief=Leading", "has no field Chief"},
 		"malformed copy":            {"client/convert.go", "Leader=Leading", "Leader", "is not name(From) To"},
 		"two copiers":               {"client/convert.go", "func later(", "func other(*lockstepv1.Position) Position\nfunc later(", "name one"},
@@ -50,7 +51,7 @@ func TestMistakesAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := t.TempDir()
-			for _, dir := range []string{"api/lockstep/v1", "client", "engine", "engine/mode", "engine/logtime", "engine/queue", "engine/rights", "nodes/wire"} {
+			for _, dir := range dirs {
 				require.NoError(t, os.MkdirAll(filepath.Join(changed, dir), 0o755))
 				files, err := fs.Glob(os.DirFS(root), dir+"/*.*o") // Go and proto
 				require.NoError(t, err)
