@@ -257,14 +257,16 @@ chaos: build woven ## faults on real processes for TIME (1m): kills, stops, cuts
 chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle must catch it; and without clients
 	@mkdir -p $(BIN)/chaos
 	$(GO_BUILD) -tags probes -overlay $(MUTANTS) -o $(BIN)/chaos/lockstepd ./cmd/lockstepd
-	@status=0; $(SIM) chaos --seed 15 --time $(or $(TIME),30s) --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
+	@status=0; $(SIM) chaos --seed $(firstword $(CHAOS_SEEDS)) --time $(or $(TIME),30s) --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
 	  if [ $$status != 10 ]; then echo "!!! the mutant was not caught"; exit 1; fi; echo 'caught, as it must be'
 	@printf 'plan 2\nseed 7\nset duration=1s\n' > $(BIN)/chaos/empty.plan; status=0; \
 	  $(SIM) chaos --plan $(BIN)/chaos/empty.plan --out $(BIN)/chaos/canary > $(BIN)/chaos/empty.txt || status=$$?; \
 	  if [ $$status != 14 ]; then echo "!!! a run without clients ended with $$status, not as vacuous"; exit 1; fi; echo 'a run without clients is vacuous, as it must be'
 
 # Real processes make something else of a schedule each time, but it is the same schedule.
-CHAOS_SEEDS := 15 27
+# The first seed has a cloned and a wiped disk, and changes of leader with a TTL of 3 s, which the canary needs.
+# The second has a replaced and a rolled-back disk. Choose them anew when seeds draw other faults.
+CHAOS_SEEDS := 1090 776
 .PHONY: chaos-ci
 chaos-ci: chaos-canary ## fixed schedules on real processes, 30 s each, and a mutant that they must catch
 	@for seed in $(CHAOS_SEEDS); do $(SIM) chaos --seed $$seed --time 30s || exit; done
