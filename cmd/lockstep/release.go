@@ -171,7 +171,7 @@ func awaitEnds(ctx context.Context, c *client.Client, path string, released []re
 	for slices.ContainsFunc(released, stands) && sleep(ctx, lookAgain) {
 		lock, _, err := lockAt(ctx, c, path)
 		if ctx.Err() != nil {
-			break
+			return nil //nolint:nilerr // the wait is over, and the caller reports the grants that have not ended
 		}
 		if err != nil {
 			return err

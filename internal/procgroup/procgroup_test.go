@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -54,7 +55,7 @@ func TestStoppedProcessHasNotEnded(t *testing.T) {
 	select {
 	case <-p.Ended():
 		require.Fail(t, "it has ended")
-	case <-time.After(100 * time.Millisecond):
+	case <-clockwork.NewRealClock().After(100 * time.Millisecond):
 	}
 	require.Eventually(t, func() bool { p.Signal(syscall.SIGCONT); return !alive(p.Pid()) }, 10*time.Second, time.Millisecond)
 	<-p.Ended()

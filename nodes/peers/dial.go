@@ -28,11 +28,11 @@ func (l *link) run(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		pause = min(max(2*pause, backoffMin), backoffMax)
+		pause = min(max(2*pause, minBackoff), maxBackoff)
 		l.fail(err, pause)
 		l.wait(ctx, l.m.jitter(pause))
 		if l.hurried() {
-			pause = backoffMin / 2
+			pause = minBackoff / 2
 		}
 		l.fail(nil, 0)
 	}
@@ -130,7 +130,7 @@ func (l *link) fail(err error, pause time.Duration) {
 	defer l.mu.Unlock()
 	// An unreachable node gets one log line, not one per attempt. The identity logs refusals.
 	var refused *RefusedError
-	if err != nil && pause == backoffMin && !errors.As(err, &refused) {
+	if err != nil && pause == minBackoff && !errors.As(err, &refused) {
 		l.m.deps.Logger.Warn("cannot connect to a node, trying on", "peer", l.node, "address", l.address, "error", err)
 	}
 	l.failure = err

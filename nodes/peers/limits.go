@@ -26,9 +26,9 @@ const (
 	helloTimeout = 5 * time.Second
 	// dialTimeout bounds one attempt to connect to a node.
 	dialTimeout = 2 * time.Second
-	// backoffMin and backoffMax bound the pause between attempts. The pause doubles with each
+	// minBackoff and maxBackoff bound the pause between attempts. The pause doubles with each
 	// failure, and jitter shortens it by up to half.
-	backoffMin, backoffMax = 20 * time.Millisecond, time.Second
+	minBackoff, maxBackoff = 20 * time.Millisecond, time.Second
 	// frameTimeout is how long a client may take to send the rest of a large frame.
 	frameTimeout = 30 * time.Second
 	// refusalPause is how long a connection gets no further streams after its client had too many.

@@ -61,6 +61,7 @@ func (l *led) newNamespace(name string) *namespace {
 func (n *namespace) grantEnded(r engine.EndReason) prometheus.Counter {
 	return cached(n.ended, n.grantsEnded, r, label)
 }
+
 func (n *namespace) waitFailed(r engine.EndReason) prometheus.Counter {
 	return cached(n.failed, n.waitsFailed, r, label)
 }
