@@ -175,13 +175,13 @@ func TestReentryBeforeTheHoldIsKnown(t *testing.T) {
 		inTheWay := acquired(t, s.connect(t, "other").session(t).Lock("/a"))
 		session := s.connect(t, "c").session(t)
 		first := inBackground(t.Context(), session.Lock("/a", WithOwner(1), WithHold(time.Minute)))
-		var question *lockstepv1.ClientFrame
+		var validate *lockstepv1.ClientFrame
 		s.with(func() {
 			s.intercept = func(f *lockstepv1.ClientFrame) bool {
 				if f.GetValidate() != nil {
-					question = f
+					validate = f
 				}
-				return question == f
+				return validate == f
 			}
 		})
 		require.NoError(t, inTheWay.Release(t.Context()))
@@ -190,7 +190,7 @@ func TestReentryBeforeTheHoldIsKnown(t *testing.T) {
 		pass(100 * time.Millisecond)
 		var stream *fakeStream
 		s.with(func() { s.intercept, stream = nil, s.sessions[uint64(session.ID())].on })
-		stream.request("n1", question)
+		stream.request("n1", validate)
 		pass(100 * time.Millisecond)
 		require.NoError(t, returned(t, first).err)
 		require.NoError(t, returned(t, second).err)
