@@ -24,6 +24,7 @@ linters:
     - godot
     - govet
     - ineffassign
+    - lll
     - misspell
     - nilerr
     - nolintlint
@@ -50,6 +51,9 @@ linters:
           msg: "write to the writer that is handed in, or log"
     godot:
       scope: declarations
+    lll:
+      line-length: 140
+      tab-width: 1
     nolintlint:
       require-explanation: true
       require-specific: true

@@ -34,20 +34,36 @@ var rules = []rule{
 	{"internal/clientfile", []string{"internal/configfile"}, "it knows the format of one file, and no connection"},
 	{"internal/locate", []string{"internal/configfile", "internal/clientfile"}, "it finds a cluster and does not connect"},
 	{"client/clienttest", []string{"client/...", "nodes/...", "transport/..."}, "it connects clients to real nodes, for tests"},
-	{"client", []string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"}, "a client sees the service through its protocol only"},
+	{
+		"client",
+		[]string{"client/...", "internal/...", "api/...", "transport/...", "internal/probe"},
+		"a client sees the service through its protocol only",
+	},
 	{"linearizability", []string{"linearizability/..."}, "an oracle that shares code with what it checks proves nothing"},
 	{"internal/generate", []string{"api/..."}, "it reads the packages for which it writes as text, so it runs while they do not compile"},
 	{"internal/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 	{"internal/launch", []string{"internal/pki", "internal/configfile", "transport/..."}, "it lays out a cluster, and starts nothing"},
 	{"internal/procgroup", []string{}, "it starts any program"},
-	{"chaos/process", []string{"chaos/...", "client/...", "transport/...", "api/...", "internal/probe", "linearizability/...", "internal/procgroup", "internal/launch"}, "it starts commands and imports none"},
+	{"chaos/process", []string{
+		"chaos/...", "client/...", "transport/...", "api/...", "internal/probe", "linearizability/...", "internal/procgroup", "internal/launch",
+	}, "it starts commands and imports none"},
 	{"chaos/random", []string{}, "a random stream depends on the seed alone"},
 	{"chaos/field", []string{"chaos/random"}, "it prints and parses values of any meaning"},
 	{"chaos/fault", []string{"chaos/field", "chaos/random"}, "faults reach the cluster through an interface, and know no plan"},
 	{"chaos/plan", []string{"chaos/fault", "chaos/field", "chaos/random"}, "a plan only says what happens"},
-	{"chaos/nemesis", []string{"chaos/plan", "chaos/fault", "chaos/random", "linearizability/history"}, "it injects the faults of a plan, whatever the target is"},
-	{"chaos", []string{"chaos/...", "client/...", "internal/...", "transport/...", "api/...", "internal/probe", "linearizability/..."}, "clients and their recorders need no server"},
-	{"sim", []string{"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe"}, "the simulator needs no command"},
+	{
+		"chaos/nemesis",
+		[]string{"chaos/plan", "chaos/fault", "chaos/random", "linearizability/history"},
+		"it injects the faults of a plan, whatever the target is",
+	},
+	{
+		"chaos",
+		[]string{"chaos/...", "client/...", "internal/...", "transport/...", "api/...", "internal/probe", "linearizability/..."},
+		"clients and their recorders need no server",
+	},
+	{"sim", []string{
+		"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe",
+	}, "the simulator needs no command"},
 	{"docs/examples", []string{"client"}, "examples import what users import"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},
@@ -59,24 +75,75 @@ var rules = []rule{
 	{"nodes/group/lease", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
 	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
 	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are handed in"},
-	{"nodes/peers", []string{"nodes/share", "api/...", "transport/...", "internal/probe"}, "connections between nodes know nothing of what they carry"},
-	{"nodes/peerrpc", []string{"nodes/peers", "api/...", "transport/...", "internal/probe"}, "it sends requests over connections between nodes"},
-	{"nodes/group/raftwire", []string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "internal/probe"}, "only raftwire knows hashicorp/raft, and it knows nothing of locks"},
-	{"nodes/disk", []string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "internal/configfile", "internal/probe"}, "stores hold bytes for raftwire"},
-	{"nodes/disk/offline", []string{"nodes/disk", "nodes/group/epoch", "nodes/group/raftwire", "engine/..."}, "it begins epochs in the directories of stopped nodes"},
-	{"nodes/identity", []string{"nodes/group/raftwire", "api/...", "internal/probe"}, "it decides which nodes belong to one cluster, before Raft starts"},
+	{
+		"nodes/peers",
+		[]string{"nodes/share", "api/...", "transport/...", "internal/probe"},
+		"connections between nodes know nothing of what they carry",
+	},
+	{
+		"nodes/peerrpc",
+		[]string{"nodes/peers", "api/...", "transport/...", "internal/probe"},
+		"it sends requests over connections between nodes",
+	},
+	{
+		"nodes/group/raftwire",
+		[]string{"nodes/group/raftwire/...", "nodes/peers", "nodes/tracing", "transport/...", "api/...", "internal/probe"},
+		"only raftwire knows hashicorp/raft, and it knows nothing of locks",
+	},
+	{
+		"nodes/disk",
+		[]string{"nodes/disk/...", "nodes/group/raftwire", "transport/...", "internal/configfile", "internal/probe"},
+		"stores hold bytes for raftwire",
+	},
+	{
+		"nodes/disk/offline",
+		[]string{"nodes/disk", "nodes/group/epoch", "nodes/group/raftwire", "engine/..."},
+		"it begins epochs in the directories of stopped nodes",
+	},
+	{
+		"nodes/identity",
+		[]string{"nodes/group/raftwire", "api/...", "internal/probe"},
+		"it decides which nodes belong to one cluster, before Raft starts",
+	},
 	{"nodes/group/replica", []string{"nodes/group/raftwire", "engine/...", "internal/probe"}, "it applies the log to the engine"},
-	{"nodes/group/epoch", []string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."}, "it writes the first state of an epoch to stores that are handed in"},
+	{
+		"nodes/group/epoch",
+		[]string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."},
+		"it writes the first state of an epoch to stores that are handed in",
+	},
 	{"nodes/backup", []string{"nodes/group/raftwire", "engine/..."}, "a file format knows no servers"},
-	{"nodes/group/propose", []string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "internal/probe"}, "it turns commands into log entries"},
+	{
+		"nodes/group/propose",
+		[]string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "internal/probe"},
+		"it turns commands into log entries",
+	},
 	{"nodes/wire", []string{"engine/...", "api/...", "transport/..."}, "it translates between the protocol and the engine"},
-	{"nodes/group/watch", []string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "internal/probe"}, "watches need applied entries only"},
-	{"nodes/audit", []string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."}, "it says what the audit log records, and touches no file"},
-	{"nodes/group/leadership", []string{"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica", "nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe"}, "it holds everything that ends with a term"},
-	{"nodes/serve", []string{"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica", "nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe"}, "it serves clients and reaches no disk"},
+	{
+		"nodes/group/watch",
+		[]string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "internal/probe"},
+		"watches need applied entries only",
+	},
+	{
+		"nodes/audit",
+		[]string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."},
+		"it says what the audit log records, and touches no file",
+	},
+	{"nodes/group/leadership", []string{
+		"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
+		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
+	}, "it holds everything that ends with a term"},
+	{"nodes/serve", []string{
+		"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum",
+		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
+		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe",
+	}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
 	{"nodes/admin", []string{"nodes/tracing", "api/..."}, "health checks need no lock"},
-	{"nodes", []string{"nodes/...", "engine/...", "api/...", "transport/...", "internal/probe"}, "a server needs no client, and nothing imports a command"},
+	{
+		"nodes",
+		[]string{"nodes/...", "engine/...", "api/...", "transport/...", "internal/probe"},
+		"a server needs no client, and nothing imports a command",
+	},
 }
 
 // forbidden lists single imports that the rules above would allow, or that come from outside.
@@ -98,7 +165,10 @@ var forbidden = []struct{ folder, except, imported, why string }{
 	{"engine", "", "log/slog", "the engine does not log: it returns events"},
 	{"engine", "", "math/rand/v2", "chance reaches the engine only as a generator in its state"},
 	{"engine", "", "hash/maphash", "its seed differs between processes, so replicas would disagree"},
-	{".", "cmd/lockstepd", "github.com/prometheus/client_golang/prometheus", "only lockstepd serves metrics: clients and the simulator need none"},
+	{
+		".", "cmd/lockstepd", "github.com/prometheus/client_golang/prometheus",
+		"only lockstepd serves metrics: clients and the simulator need none",
+	},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
 	{".", "", "math/rand", "use math/rand/v2 with a generator that is handed in"},
 	{".", "", "github.com/golang/protobuf", "use google.golang.org/protobuf"},
@@ -111,7 +181,8 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		folder := path.Dir(file)
 		home := ruleOf(folder)
 		require.NotNil(t, home, "%s: no rule for %q; add one here, and the package to the table in ARCHITECTURE.md", file, folder)
-		require.False(t, home.folder == "nodes" && folder != "nodes", "%s: no rule for %q; say here what this part of a node may import", file, folder)
+		require.False(t, home.folder == "nodes" && folder != "nodes",
+			"%s: no rule for %q; say here what this part of a node may import", file, folder)
 		seen[home.folder]++
 		for _, f := range forbidden {
 			if inside(folder, f.folder) && (f.except == "" || !inside(file, f.except)) && imported == f.imported {
@@ -144,7 +215,8 @@ func forEachImport(t *testing.T, visit func(file, imported string)) {
 			return err
 		}
 		if entry.IsDir() {
-			if name := entry.Name(); name != "." && (strings.HasPrefix(name, ".") || name == "testdata" || name == "tools" || name == "data" || name == "bin") {
+			if name := entry.Name(); name != "." &&
+				(strings.HasPrefix(name, ".") || name == "testdata" || name == "tools" || name == "data" || name == "bin") {
 				return filepath.SkipDir
 			}
 			return nil

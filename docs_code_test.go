@@ -53,7 +53,9 @@ func TestDocumentedCodeCompiles(t *testing.T) {
 func TestWrongDocumentedCodeIsFound(t *testing.T) {
 	named := clientTypes(t)
 	for name, c := range map[string]struct{ text, problem string }{
-		"program":        {"\n```go\npackage main\n\nimport \"lockstep/client\"\n\nfunc main() { client.Close() }\n```\n", "page.md:7: undefined: client.Close"},
+		"program": {
+			"\n```go\npackage main\n\nimport \"lockstep/client\"\n\nfunc main() { client.Close() }\n```\n", "page.md:7: undefined: client.Close",
+		},
 		"piece":          {"text\n```go\ngrant, err := lock.Acquire(ctx, 5)\n```\n", "page.md:3:"},
 		"syntax":         {"```go\nif x { … }\n```\n", "page.md:2:"},
 		"unknown name":   {"Use `client.Inside(client.ModeShared)`.", "page.md:1: undefined: client.Inside"},
@@ -145,7 +147,8 @@ func compiled(t *testing.T, packages []string) importer.Lookup {
 	if len(packages) == 0 {
 		return nil
 	}
-	list, err := exec.CommandContext(t.Context(), "go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, packages...)...).Output()
+	list, err := exec.CommandContext(t.Context(), "go",
+		append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, packages...)...).Output()
 	require.NoError(t, err)
 	files := map[string]string{}
 	for line := range strings.Lines(string(list)) {

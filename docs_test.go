@@ -99,7 +99,8 @@ func forEachPage(t *testing.T, visit func(page, text string)) {
 		if err != nil {
 			return err
 		}
-		if name := entry.Name(); entry.IsDir() && name != "." && (strings.HasPrefix(name, ".") || slices.Contains([]string{"data", "bin", "node_modules"}, name)) {
+		if name := entry.Name(); entry.IsDir() && name != "." &&
+			(strings.HasPrefix(name, ".") || slices.Contains([]string{"data", "bin", "node_modules"}, name)) {
 			return filepath.SkipDir
 		}
 		if entry.IsDir() || !strings.HasSuffix(page, ".md") {

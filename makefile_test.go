@@ -22,7 +22,9 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 	}{
 		"nothing is wrong":                  {[]string{"tidy-check", "MODULES=" + tidy}, ""},
 		"a module is required and not used": {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
-		"the engine's tests are gone":       {[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %"},
+		"the engine's tests are gone": {
+			[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "make", c.args...).CombinedOutput()
@@ -41,7 +43,9 @@ func TestReportsOfTests(t *testing.T) {
 		folder, setting string
 		says            []string
 	}{
-		"a skip without a reason":   {"tiny", "TINY=", []string{"TestNeedsATool: tiny_test.go:11: no such tool", "must explain every skipped test"}},
+		"a skip without a reason": {
+			"tiny", "TINY=", []string{"TestNeedsATool: tiny_test.go:11: no such tool", "must explain every skipped test"},
+		},
 		"a failure and its order":   {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
 		"a panic":                   {"tiny", "TINY=panic", []string{"it was asked to panic"}},
 		"an exit":                   {"tiny", "TINY=exit", []string{"about to exit"}},

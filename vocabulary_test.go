@@ -58,7 +58,8 @@ func TestWordsAreTheFieldsOwn(t *testing.T) {
 	var patterns []*regexp.Regexp
 	var beginnings [][]byte // what a file must contain, in lower case, to be worth a search
 	for _, r := range replaced {
-		patterns = append(patterns, regexp.MustCompile(`(?i:(\b|_)`+r.word+`s?(\b|_))|[a-z]`+strings.ToUpper(r.word[:1])+r.word[1:]+`|\b`+r.word+`s?[A-Z]`))
+		patterns = append(patterns,
+			regexp.MustCompile(`(?i:(\b|_)`+r.word+`s?(\b|_))|[a-z]`+strings.ToUpper(r.word[:1])+r.word[1:]+`|\b`+r.word+`s?[A-Z]`))
 		beginning, _, _ := strings.Cut(r.word, " ")
 		beginnings = append(beginnings, []byte(beginning))
 	}
@@ -68,7 +69,8 @@ func TestWordsAreTheFieldsOwn(t *testing.T) {
 			return err
 		}
 		if entry.IsDir() {
-			if name := entry.Name(); name != "." && strings.HasPrefix(name, ".") || strings.Contains(" node_modules tools data bin fuzz ", " "+name+" ") {
+			if name := entry.Name(); name != "." && strings.HasPrefix(name, ".") ||
+				strings.Contains(" node_modules tools data bin fuzz ", " "+name+" ") {
 				return filepath.SkipDir
 			}
 			return nil

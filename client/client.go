@@ -226,7 +226,10 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	c.mu.Lock()
 	if c.cluster != "" && w.GetCluster() != c.cluster {
 		defer c.mu.Unlock()
-		return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf("node %s belongs to %q, not to %q", w.GetNode(), w.GetCluster(), c.cluster)}
+		return &Error{
+			Err: ErrInvalid, Reason: ReasonWrongCluster,
+			Detail: fmt.Sprintf("node %s belongs to %q, not to %q", w.GetNode(), w.GetCluster(), c.cluster),
+		}
 	}
 	served := served(w)
 	restored := c.epoch != 0 && w.GetEpoch() != c.epoch
@@ -248,7 +251,8 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	if id := w.GetClusterId(); id != "" && c.clusterID != "" && id != c.clusterID {
 		defer c.mu.Unlock()
 		return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf(
-			"node %s belongs to another cluster that is called %q, too: its ID is %s, and this client works with %s", w.GetNode(), c.cluster, id, c.clusterID)}
+			"node %s belongs to another cluster that is called %q, too: its ID is %s, and this client works with %s",
+			w.GetNode(), c.cluster, id, c.clusterID)}
 	}
 	c.epoch, c.serves = w.GetEpoch(), served || c.serves && !restored
 	c.cluster, c.clusterID = w.GetCluster(), cmp.Or(w.GetClusterId(), c.clusterID)

@@ -59,7 +59,9 @@ type channel struct {
 }
 
 // openChannel opens a stream and sends a Hello. The caller must read the Welcome.
-func openChannel(ctx context.Context, carrier transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, queue int) (*channel, error) {
+func openChannel(
+	ctx context.Context, carrier transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, queue int,
+) (*channel, error) {
 	stream, err := carrier.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err
@@ -100,7 +102,10 @@ func (c *channel) welcomed() (*lockstepv1.Welcome, error) {
 		return nil, err
 	}
 	if w.GetVersion() != ProtocolVersion && w.GetProblem() == nil {
-		return nil, &Error{Err: ErrInvalid, Reason: ReasonVersion, Detail: fmt.Sprintf("node %s speaks version %d, this client %d", w.GetNode(), w.GetVersion(), ProtocolVersion)}
+		return nil, &Error{
+			Err: ErrInvalid, Reason: ReasonVersion,
+			Detail: fmt.Sprintf("node %s speaks version %d, this client %d", w.GetNode(), w.GetVersion(), ProtocolVersion),
+		}
 	}
 	return w, nil
 }
@@ -141,7 +146,8 @@ func (l *link) openAs(ctx context.Context, address string, asStranger bool) (*co
 
 // dialError marks refusals that a retry cannot change. Of a name, the network's error also says how it was resolved.
 func dialError(address string, err error) error {
-	if _, is := netip.ParseAddrPort(address); is == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
+	if _, is := netip.ParseAddrPort(address); is == nil &&
+		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
 		return &silentError{address, err}
 	}
 	if errors.Is(err, transport.ErrRefused) {

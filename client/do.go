@@ -116,7 +116,8 @@ func (l *Locker) Lock() {
 
 // retryable reports whether a retry may succeed.
 func retryable(err error) bool {
-	return !errors.Is(err, ErrNotPermitted) && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrLost)) &&
+	return !errors.Is(err, ErrNotPermitted) &&
+		(errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) || errors.Is(err, ErrLost)) &&
 		!errors.Is(err, ErrSessionExpired) && !errors.Is(err, ReasonClosed) && !errors.Is(err, ReasonNotHeld)
 }
 

@@ -94,7 +94,8 @@ func TestErrorsAreOneLineAndNameSilentNodesOnce(t *testing.T) {
 	round := &roundError{errs: []error{silent("10.0.0.1:7411"), errors.New("db2: the name is not resolved yet"), silent("10.0.0.3:7411")}}
 	late := undecided("acquire", "/b", true /* uncertain */, round, context.DeadlineExceeded)
 	assert.Equal(t, "lockstep: acquire /b: the service is not available: the client withdraws the request in the background: "+
-		"it is not known whether the request took effect: db2: the name is not resolved yet; no answer from 10.0.0.1:7411, 10.0.0.3:7411", late.Error())
+		"it is not known whether the request took effect: db2: the name is not resolved yet; no answer from 10.0.0.1:7411, 10.0.0.3:7411",
+		late.Error())
 	for _, is := range []error{ErrUnavailable, ErrOutcomeUnknown, context.DeadlineExceeded} {
 		require.ErrorIs(t, late, is)
 	}

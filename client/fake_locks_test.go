@@ -67,7 +67,9 @@ func (s *service) acquire(x *fakeSession, m *lockstepv1.Acquire) *lockstepv1.Nod
 			s.endWait(w, lockstepv1.EndReason_END_REASON_WAIT_TIMED_OUT)
 		})
 	}
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Queued{Queued: &lockstepv1.Queued{Waiter: w.waiter.GetWaiter(), Position: w.waiter.GetSince()}}}
+	return &lockstepv1.NodeFrame{
+		Body: &lockstepv1.NodeFrame_Queued{Queued: &lockstepv1.Queued{Waiter: w.waiter.GetWaiter(), Position: w.waiter.GetSince()}},
+	}
 }
 
 func granted(g *lockstepv1.Grant, l *fakeLock, at *lockstepv1.Position) *lockstepv1.NodeFrame {
@@ -78,7 +80,9 @@ func granted(g *lockstepv1.Grant, l *fakeLock, at *lockstepv1.Position) *lockste
 	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Granted{Granted: m}}
 }
 
-func (s *service) grant(x *fakeSession, l *fakeLock, path string, owner uint64, mode lockstepv1.Mode, hold time.Duration, waiter uint64) *lockstepv1.Grant {
+func (s *service) grant(
+	x *fakeSession, l *fakeLock, path string, owner uint64, mode lockstepv1.Mode, hold time.Duration, waiter uint64,
+) *lockstepv1.Grant {
 	floor := s.lastToken
 	s.lastToken++
 	x.grantsAt = s.at()
@@ -136,10 +140,12 @@ func (s *service) wake(l *fakeLock) {
 		}
 		x := s.sessions[w.waiter.GetSession()]
 		g := s.grant(x, l, w.waiter.GetPath(), w.waiter.GetOwner(), w.waiter.GetMode(), w.hold, w.waiter.GetWaiter())
-		x.ended = append(x.ended, &lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Token: g.GetToken(), Position: x.grantsAt})
+		x.ended = append(x.ended,
+			&lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Token: g.GetToken(), Position: x.grantsAt})
 		s.push(x, &lockstepv1.Event{
 			Kind: lockstepv1.EventKind_EVENT_KIND_GRANTED, Position: x.grantsAt, Path: g.GetPath(), Session: g.GetSession(), Owner: g.GetOwner(),
-			Mode: g.GetMode(), Token: g.GetToken(), Floor: g.GetFloor(), Count: 1, Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), UntilNs: g.GetUntilNs(),
+			Mode: g.GetMode(), Token: g.GetToken(), Floor: g.GetFloor(), Count: 1,
+			Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), UntilNs: g.GetUntilNs(),
 		})
 	}
 }
@@ -153,8 +159,11 @@ func (s *service) endWait(w *fakeWaiter, reason lockstepv1.EndReason) bool {
 	l.queue = slices.Delete(l.queue, i, i+1)
 	at := s.at()
 	if x := s.sessions[w.waiter.GetSession()]; x != nil && reason != lockstepv1.EndReason_END_REASON_CANCELLED {
-		x.ended = append(x.ended, &lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Reason: reason, Position: at})
-		s.push(x, &lockstepv1.Event{Kind: lockstepv1.EventKind_EVENT_KIND_WAIT_ENDED, Position: at, Sequence: w.waiter.GetSequence(), Reason: reason})
+		x.ended = append(x.ended,
+			&lockstepv1.WaitOutcome{Waiter: w.waiter.GetWaiter(), Sequence: w.waiter.GetSequence(), Reason: reason, Position: at})
+		s.push(x, &lockstepv1.Event{
+			Kind: lockstepv1.EventKind_EVENT_KIND_WAIT_ENDED, Position: at, Sequence: w.waiter.GetSequence(), Reason: reason,
+		})
 	}
 	s.wake(l)
 	return true
@@ -175,7 +184,9 @@ func (s *service) release(x *fakeSession, m *lockstepv1.Release) *lockstepv1.Nod
 	} else {
 		x.grantsAt = s.at()
 	}
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{Remaining: g.GetCount(), Position: x.grantsAt}}}
+	return &lockstepv1.NodeFrame{
+		Body: &lockstepv1.NodeFrame_Released{Released: &lockstepv1.Released{Remaining: g.GetCount(), Position: x.grantsAt}},
+	}
 }
 
 func (s *service) cancel(x *fakeSession, target uint64) *lockstepv1.NodeFrame {

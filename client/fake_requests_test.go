@@ -118,7 +118,9 @@ func (o *fakeStream) decide(f *lockstepv1.ClientFrame) *lockstepv1.NodeFrame {
 			return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Done{Done: &lockstepv1.Done{Position: s.at()}}}
 		})
 	}
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_INVALID, Detail: "not served here"}}}
+	return &lockstepv1.NodeFrame{
+		Body: &lockstepv1.NodeFrame_Problem{Problem: &lockstepv1.Problem{Code: lockstepv1.Code_CODE_INVALID, Detail: "not served here"}},
+	}
 }
 
 // bind moves the events of a session to this stream.
@@ -242,7 +244,9 @@ func (s *service) listLocks(m *lockstepv1.ListLocks) *lockstepv1.NodeFrame {
 		}
 	}
 	slices.Sort(paths)
-	list := &lockstepv1.LockList{Info: &lockstepv1.ReadInfo{Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.index, N: 9}}}
+	list := &lockstepv1.LockList{
+		Info: &lockstepv1.ReadInfo{Node: s.leader, Linearizable: m.GetConsistency() == nil, Position: &lockstepv1.Position{Index: s.index, N: 9}},
+	}
 	for i, p := range paths {
 		if uint32(i) == m.GetLimit() {
 			list.More = true

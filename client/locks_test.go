@@ -66,7 +66,8 @@ func TestSeveralLocksAreHadAtOnceOrNotAtAll(t *testing.T) {
 		for w, err := range others.ListWaiters(t.Context(), "/").All() {
 			require.NoError(t, err)
 			assert.Equal(t, "/a", w.Path)
-			assert.Equal(t, []client.LockRequest{{Path: "/b", Mode: client.ModeShared}, {Path: "/c", Mode: client.ModePermit, Permits: 2, Of: 5}}, w.And)
+			assert.Equal(t,
+				[]client.LockRequest{{Path: "/b", Mode: client.ModeShared}, {Path: "/c", Mode: client.ModePermit, Permits: 2, Of: 5}}, w.And)
 		}
 
 		require.NoError(t, inTheWay.Release(t.Context()))

@@ -40,12 +40,14 @@ func (a *Admin) ListMembers(ctx context.Context) ([]MemberInfo, error) {
 // AddMember adds a node to the cluster. address is where the other nodes reach it. Start the new node
 // without a list of members; it gets a vote as soon as it has caught up.
 func (a *Admin) AddMember(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return a.changeMember(ctx, "add member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD, Node: node, Address: address})
+	return a.changeMember(ctx, "add member "+node,
+		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD, Node: node, Address: address})
 }
 
 // AddReplica adds a node that gets no vote. It has all data, and serves watches and stale reads.
 func (a *Admin) AddReplica(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return a.changeMember(ctx, "add replica "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, Node: node, Address: address})
+	return a.changeMember(ctx, "add replica "+node,
+		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, Node: node, Address: address})
 }
 
 // PromoteMember gives a replica a vote as soon as it has caught up.
@@ -75,13 +77,15 @@ func (a *Admin) ReplaceMemberBy(ctx context.Context, old, node, address string) 
 
 // SetMemberAddress moves a member to another address. It keeps its disk and its vote.
 func (a *Admin) SetMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return a.changeMember(ctx, "move member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address})
+	return a.changeMember(ctx, "move member "+node,
+		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address})
 }
 
 // ForceMemberAddress is like SetMemberAddress, but the cluster does not refuse it if too few other voters answer at their
 // addresses.
 func (a *Admin) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
-	return a.changeMember(ctx, "move member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address, Force: true})
+	return a.changeMember(ctx, "move member "+node,
+		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address, Force: true})
 }
 
 // RemoveMember removes a node from the cluster, unless the cluster needs its vote.

@@ -129,7 +129,8 @@ func TestObserverIsToldOfEachSendingAndItsAnswer(t *testing.T) {
 			break
 		}
 		all := strings.Join(n.taken(), "; ")
-		assert.Regexp(t, `(\d+)\.1 from n1: \*lockstepv1.NodeFrame_Problem to \*lockstepv1.ClientFrame_ListLocks; .*\d+\.2 to n1: \*lockstepv1.ClientFrame_ListLocks`, all)
+		assert.Regexp(t, `(\d+)\.1 from n1: \*lockstepv1.NodeFrame_Problem to \*lockstepv1.ClientFrame_ListLocks; `+
+			`.*\d+\.2 to n1: \*lockstepv1.ClientFrame_ListLocks`, all)
 	})
 }
 

@@ -52,7 +52,9 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 	secret := make([]byte, secretBytes)
 	c.rng.fill(secret)
 	o := c.newOpening("open session", secret)
-	opens := &lockstepv1.OpenSession{Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent)}
+	opens := &lockstepv1.OpenSession{
+		Secret: secret, TtlNs: int64(options.ttl), GraceNs: int64(options.grace), Label: cmp.Or(options.label, c.cfg.Agent),
+	}
 	for _, outer := range options.outers {
 		opens.Outers = append(opens.Outers, &lockstepv1.OpenSession_Outer{Session: uint64(outer.Session), Owner: uint64(outer.Owner)})
 	}

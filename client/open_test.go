@@ -188,7 +188,8 @@ func TestOpenSaysWhatIsMissing(t *testing.T) {
 			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLSFiles("no-ca", "no-cert", "no-key")}, says: "no-ca",
 		},
 		"no certificates at all": {
-			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLS([]byte("x"), []byte("y"), []byte("z"))}, says: "certificates from the given bytes",
+			endpoints: []string{"localhost:1"}, opts: []client.Option{client.WithTLS([]byte("x"), []byte("y"), []byte("z"))},
+			says: "certificates from the given bytes",
 		},
 		"certificates twice": {
 			endpoints: []string{"localhost:1"}, says: "WithTLS or WithTLSFiles",
@@ -304,7 +305,8 @@ func TestRenewedCertificates(t *testing.T) {
 		pair, err := authority.IssueClient("operator", validity)
 		require.NoError(t, err)
 		for _, name := range files {
-			require.NoError(t, os.WriteFile(filepath.Join(dir, "client", name), map[string][]byte{"client.pem": pair.Cert, "client-key.pem": pair.Key}[name], 0o600))
+			require.NoError(t,
+				os.WriteFile(filepath.Join(dir, "client", name), map[string][]byte{"client.pem": pair.Cert, "client-key.pem": pair.Key}[name], 0o600))
 		}
 	}
 	connect := func() error {
@@ -320,7 +322,9 @@ func TestRenewedCertificates(t *testing.T) {
 	replace(expired, "client.pem", "client-key.pem")
 	err = connect()
 	require.ErrorIs(t, err, certs.ErrExpired)
-	for _, said := range []string{filepath.Join(dir, "client", "client.pem"), `"operator"`, `"test authority"`, now.Add(-time.Hour).UTC().Format(time.RFC3339)} {
+	for _, said := range []string{
+		filepath.Join(dir, "client", "client.pem"), `"operator"`, `"test authority"`, now.Add(-time.Hour).UTC().Format(time.RFC3339),
+	} {
 		require.ErrorContains(t, err, said)
 	}
 	replace(certs.Validity{Now: now, For: time.Hour}, "client.pem", "client-key.pem")

@@ -24,7 +24,8 @@ type loan struct {
 
 func (s *Session) newLoan(o *lockOptions) *loan {
 	if last := s.client.lastOwner.Load(); uint64(o.owner) > last {
-		o.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned", o.owner, FirstAutomaticOwner-1)
+		o.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned",
+			o.owner, FirstAutomaticOwner-1)
 	}
 	if o.owner != 0 {
 		return &loan{owner: o.owner, shared: true}

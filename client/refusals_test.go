@@ -16,12 +16,16 @@ import (
 // Every refusal is a typed error, which the documentation of refusals names.
 func TestEveryRefusalIsATypedError(t *testing.T) {
 	names := map[error]string{
-		ErrSessionExpired: "ErrSessionExpired", Reason(""): "", ReasonTakenOver: "ReasonTakenOver", ErrNotPermitted: "ErrNotPermitted", ErrHeld: "ErrHeld",
-		ReasonNotHeld: "ReasonNotHeld", ReasonRevoked: "ReasonRevoked", ReasonConversion: "ReasonConversion", ReasonUpgradeConflict: "ReasonUpgradeConflict",
-		ReasonValueChanged: "ReasonValueChanged", ReasonNotExclusive: "ReasonNotExclusive", ReasonAlreadyWaiting: "ReasonAlreadyWaiting", ReasonDeadlock: "ReasonDeadlock",
+		ErrSessionExpired: "ErrSessionExpired", Reason(""): "",
+		ReasonTakenOver: "ReasonTakenOver", ErrNotPermitted: "ErrNotPermitted", ErrHeld: "ErrHeld",
+		ReasonNotHeld: "ReasonNotHeld", ReasonRevoked: "ReasonRevoked",
+		ReasonConversion: "ReasonConversion", ReasonUpgradeConflict: "ReasonUpgradeConflict",
+		ReasonValueChanged: "ReasonValueChanged", ReasonNotExclusive: "ReasonNotExclusive",
+		ReasonAlreadyWaiting: "ReasonAlreadyWaiting", ReasonDeadlock: "ReasonDeadlock",
 		ReasonOrder: "ReasonOrder", ReasonPermits: "ReasonPermits", ReasonNamespaceInUse: "ReasonNamespaceInUse", ErrInvalid: "ErrInvalid",
 		ReasonForbidden: "ReasonForbidden", ReasonLockout: "ReasonLockout",
-		ReasonLimit: "ReasonLimit", ErrTimeout: "ErrTimeout", ErrLost: "ErrLost", ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
+		ReasonLimit: "ReasonLimit", ErrTimeout: "ErrTimeout", ErrLost: "ErrLost",
+		ErrUnavailable: "ErrUnavailable", ErrOutcomeUnknown: "ErrOutcomeUnknown",
 	}
 	page, err := os.ReadFile("../docs/refusals.md")
 	require.NoError(t, err)

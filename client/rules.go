@@ -27,7 +27,9 @@ const (
 	PolicyRandom Policy = 5
 )
 
-var policyNames = []string{PolicyFIFO: "fifo", PolicyPriority: "priority", PolicyHybrid: "hybrid", PolicyDeadline: "deadline", PolicyRandom: "random"}
+var policyNames = []string{
+	PolicyFIFO: "fifo", PolicyPriority: "priority", PolicyHybrid: "hybrid", PolicyDeadline: "deadline", PolicyRandom: "random",
+}
 
 // String returns the policy's name.
 func (p Policy) String() string { return nameOf(policyNames, "unknown", uint8(p)) }

@@ -39,7 +39,8 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
 		a, b := session(t, one), session(t, two)
-		require.NoError(t, a.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(client.DeadlocksDetect), client.RulePolicy(client.PolicyPriority)))
+		require.NoError(t,
+			a.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(client.DeadlocksDetect), client.RulePolicy(client.PolicyPriority)))
 		elder, younger := client.WithOwner(7), client.WithOwner(8)
 		_, err := a.Lock("/x", elder).Acquire(t.Context())
 		require.NoError(t, err)
@@ -69,7 +70,8 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		rules, err := two.ListRules(t.Context(), "/anything/below").Collect()
 		require.NoError(t, err)
 		require.Len(t, rules, 1)
-		assert.Equal(t, client.Rules{Path: "/", Hierarchy: true, Policy: client.PolicyPriority, Deadlocks: client.DeadlocksDetect, Step: time.Second}, rules[0])
+		assert.Equal(t,
+			client.Rules{Path: "/", Hierarchy: true, Policy: client.PolicyPriority, Deadlocks: client.DeadlocksDetect, Step: time.Second}, rules[0])
 		require.ErrorIs(t, a.Admin().SetRules(t.Context(), "/", client.RuleHierarchy(false)), client.ReasonNamespaceInUse)
 		require.ErrorIs(t, a.Admin().SetRules(t.Context(), "/x/y", client.RuleDeadlocks(client.DeadlocksTimeout)), client.ErrInvalid)
 	})

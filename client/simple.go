@@ -70,7 +70,9 @@ func (o *ownSession) get(ctx context.Context, c *Client) (*Session, error) {
 	case <-c.ctx.Done():
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	case <-ctx.Done():
-		return nil, &Error{Op: "open session", Err: ErrTimeout, Detail: "the context ended while another call opened the session", Cause: cause(ctx)}
+		return nil, &Error{
+			Op: "open session", Err: ErrTimeout, Detail: "the context ended while another call opened the session", Cause: cause(ctx),
+		}
 	}
 	if o.session != nil && o.session.accepts() {
 		return o.session, nil

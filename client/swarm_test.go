@@ -85,7 +85,8 @@ func (w *swarm) run(t *testing.T) {
 	for session := range w.sessions {
 		session.mu.Lock()
 		if session.cause == nil {
-			assert.EqualValues(t, session.window.last-uint64(len(session.window.spare)), session.window.acked+uint64(answeredAbove(session.window)), "session %d", session.id)
+			assert.EqualValues(t, session.window.last-uint64(len(session.window.spare)),
+				session.window.acked+uint64(answeredAbove(session.window)), "session %d", session.id)
 			assert.Empty(t, session.window.open)
 			assert.Empty(t, session.window.backlog)
 			assert.Empty(t, session.grants.byLock, "session %d", session.id)

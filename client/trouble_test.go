@@ -272,7 +272,9 @@ func TestAnswersToNobodyAreIgnored(t *testing.T) {
 			for _, x := range s.sessions {
 				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1 << 40, Body: &lockstepv1.NodeFrame_Released{}})
 				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Id: 1, Body: &lockstepv1.NodeFrame_Released{}})
-				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{Session: 999}}})
+				_ = x.on.out.TryEnqueueMessage(&lockstepv1.NodeFrame{
+					Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: &lockstepv1.SessionEvents{Session: 999}},
+				})
 			}
 		})
 		synctest.Wait()

@@ -38,10 +38,12 @@ func watches(s *service) *watched {
 		switch {
 		case start.GetWithListing():
 			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
-				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 1}}}}, More: true, Info: &lockstepv1.ReadInfo{Position: at(w.last)},
+				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 1}}}},
+				More:  true, Info: &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
 			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
-				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}}, Info: &lockstepv1.ReadInfo{Position: at(w.last)},
+				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}},
+				Info:  &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
 		case after < w.oldest:
 			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
@@ -263,9 +265,10 @@ func TestInvalidWatchEnds(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
 		s.onWatch = func(o *fakeStream, start *lockstepv1.StartWatch) {
-			_ = o.out.TryEnqueueMessage(&lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
-				Reason: lockstepv1.WatchEnded_REASON_INVALID, Detail: "no such prefix",
-			}}})
+			_ = o.out.TryEnqueueMessage(
+				&lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
+					Reason: lockstepv1.WatchEnded_REASON_INVALID, Detail: "no such prefix",
+				}}})
 		}
 		c := s.connect(t, "c")
 		n := 0

@@ -167,7 +167,9 @@ func afterwards(b *testing.B, c *harness.Cluster, others *client.Client) {
 	require.NoError(b, err)
 	require.NoError(b, grant.Release(b.Context()))
 	require.NoError(b, session.End(b.Context()))
-	for _, command := range [][]string{{"policy", "/other", "--queue", "fifo"}, {"acl", "quota", "hostile", "--locks", "1000000"}, {"status"}} {
+	for _, command := range [][]string{
+		{"policy", "/other", "--queue", "fifo"}, {"acl", "quota", "hostile", "--locks", "1000000"}, {"status"},
+	} {
 		code, out := c.Run(b, command...)
 		require.Zero(b, code, "%v: %s", command, out)
 	}

@@ -136,7 +136,9 @@ func (r *raid) acquire(wait time.Duration, paths ...string) error {
 
 func (r *raid) cancel() error {
 	target := r.sequence
-	return r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: r.header(), Target: target}}})
+	return r.send(&lockstepv1.ClientFrame{
+		Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: r.header(), Target: target}},
+	})
 }
 
 // ever is the wait of a request that never gives up.
@@ -206,7 +208,9 @@ func (h *hostile) listings() error {
 		r.await()
 		h.begin()
 		for {
-			if err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Limit: 10_000}}}); err != nil {
+			if err := r.send(&lockstepv1.ClientFrame{
+				Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Limit: 10_000}},
+			}); err != nil {
 				return err
 			}
 		}
@@ -327,7 +331,9 @@ func (h *hostile) leftBehind() error {
 func (h *hostile) heartbeats() error {
 	return h.raids(4, func(r *raid) error {
 		if r.session%2 == 0 {
-			if err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: r.header()}}}); err != nil {
+			if err := r.send(&lockstepv1.ClientFrame{
+				Body: &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: r.header()}},
+			}); err != nil {
 				return err
 			}
 		}
@@ -355,9 +361,10 @@ func (h *hostile) searches() error {
 			if err != nil {
 				return err
 			}
-			frame, _ := transport.AppendMessage(nil, &lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{
-				Prefix: "/hostile", Principal: "nobody", WaitNs: 1,
-			}}}) // it is valid
+			frame, _ := transport.AppendMessage(nil,
+				&lockstepv1.ClientFrame{Id: id, Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{
+					Prefix: "/hostile", Principal: "nobody", WaitNs: 1,
+				}}}) // it is valid
 			if _, err := stream.Write(frame); err != nil {
 				return err
 			}

@@ -163,7 +163,8 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 func (h *hostile) client(ctx context.Context) (*client.Client, error) {
 	dir := os.Getenv("LOCKSTEP_DATA")
 	file := func(name string) string { return filepath.Join(dir, name) }
-	return client.Open(ctx, client.WithEndpoints(h.nodes...), client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
+	return client.Open(ctx, client.WithEndpoints(h.nodes...),
+		client.WithTLSFiles(file(pki.CAFile), file(pki.ClientFile), file(pki.ClientKeyFile)))
 }
 
 // floods opens sessions and lists locks as fast as the nodes take the requests, reads half of the answers, and sends

@@ -276,7 +276,8 @@ func anyRuns(t *testing.T, pids string) bool {
 
 func holdEnds(t *testing.T, c *harness.Cluster) {
 	pace, began := harness.StartPace(t), time.Now()
-	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c", "trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
+	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c",
+		"trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
 	assert.Equal(t, 76, code, out)
 	assert.Contains(t, out, "told to stop")
 	assert.Contains(t, out, "because its --hold ends")
@@ -360,7 +361,8 @@ func configured(t *testing.T, c *harness.Cluster) {
 	write := func(cluster string) {
 		// The machine may have a file for all users, with another default.
 		require.NoError(t, os.WriteFile(file, fmt.Appendf(nil,
-			"default: %[1]s\nclusters:\n  %[1]s:\n    endpoints: [%[2]s]\n    ca: %[3]s/ca.pem\n    cert: %[3]s/client.pem\n    key: %[3]s/client-key.pem\n",
+			"default: %[1]s\nclusters:\n  %[1]s:\n    endpoints: [%[2]s]\n"+
+				"    ca: %[3]s/ca.pem\n    cert: %[3]s/client.pem\n    key: %[3]s/client-key.pem\n",
 			cluster, c.Nodes[0].Address, filepath.Join(c.Data, "client")), 0o600))
 	}
 	write("dev")

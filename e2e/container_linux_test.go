@@ -101,7 +101,8 @@ func TestNodesThatMove(t *testing.T) {
 		}
 		return run("lockstepd", "serve", "--node", name, "--data", filepath.Join(own, "data"), "--members", strings.Join(list, ","),
 			"--listen", at[name]+":"+port[name], "--advertise", name+".locks:"+port[name], "--admin-listen", "",
-			"--tls-ca", filepath.Join(own, "ca.pem"), "--tls-certificate", filepath.Join(own, "node.pem"), "--tls-key", filepath.Join(own, "node-key.pem"))
+			"--tls-ca", filepath.Join(own, "ca.pem"), "--tls-certificate", filepath.Join(own, "node.pem"),
+			"--tls-key", filepath.Join(own, "node-key.pem"))
 	}
 	lock := func() {
 		t.Helper()

@@ -35,7 +35,8 @@ until [ -e during ]; do sleep 0.05; done
 touch done
 `), 0o600))
 	deploys := c.CLI(t, "lock", "/cli/daemon", "--", "sh", "-c",
-		`cd "$1"; (setsid sh -c ". ./daemon" "$2" >said 2>&1 &) ; until [ -e started ]; do sleep 0.05; done; echo running; until [ -e over ]; do sleep 0.05; done`, "sh", dir, lockstep)
+		`cd "$1"; (setsid sh -c ". ./daemon" "$2" >said 2>&1 &) ; until [ -e started ]; `+
+			`do sleep 0.05; done; echo running; until [ -e over ]; do sleep 0.05; done`, "sh", dir, lockstep)
 	deploys.Line(t, "running")
 	require.NoError(t, os.WriteFile(file("during"), nil, 0o600))
 	harness.Eventually(t, "a refusal", func() bool { return contains(read("said"), "during") })

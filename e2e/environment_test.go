@@ -33,7 +33,10 @@ func nestedEnvironment(t *testing.T, c *harness.Cluster) {
 		{"lock in elect", "elect outer --", "lock /cli/inner"},
 		{"the same lock", "lock /cli/same --mode IS --", "lock /cli/same --mode IX"},
 		{"counting locks", "lock /cli/outer --permits 1/2 --", "lock /cli/inner --permits 1/3"},
-		{"exported by the caller", "lock /cli/outer -- env LOCKSTEP_TOKEN=1 LOCKSTEP_PATH_2= LOCKSTEP_FLOOR_99=1 LOCKSTEP_MODE=shared", "lock /cli/inner"},
+		{
+			"exported by the caller",
+			"lock /cli/outer -- env LOCKSTEP_TOKEN=1 LOCKSTEP_PATH_2= LOCKSTEP_FLOOR_99=1 LOCKSTEP_MODE=shared", "lock /cli/inner",
+		},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			assert.Equal(t, sees(t, x.inner), sees(t, x.outer+" lockstep "+x.inner))

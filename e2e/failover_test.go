@@ -37,7 +37,9 @@ func TestLeaderKilledFiveTimesWhile50ClientsShare10Locks(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range clients {
 		wg.Go(func() {
-			w := worker{name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks), validities: &validities, lost: &lost}
+			w := worker{
+				name: fmt.Sprintf("c%d", i), client: shared[i%connections], path: fmt.Sprintf("/e2e/%d", i%locks), validities: &validities, lost: &lost,
+			}
 			for round := 0; round < least || !over.Load(); round++ {
 				if !assert.NoError(t, w.round(ctx), w.name) {
 					return

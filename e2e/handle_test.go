@@ -67,7 +67,13 @@ func handles(t *testing.T, c *harness.Cluster) {
 	code, out = c.Run(t, "release", "/cli/left", "--force", "--now")
 	assert.Equal(t, 0, code, out)
 
-	for _, wrong := range [][]string{{"renew", "lockstep1.abc"}, {"release", "@/does/not/exist"}, {"renew"}, {"acquire"}, {"acquire", "/cli/left", "--file", "/does/not/exist"}} {
+	for _, wrong := range [][]string{
+		{"renew", "lockstep1.abc"},
+		{"release", "@/does/not/exist"},
+		{"renew"},
+		{"acquire"},
+		{"acquire", "/cli/left", "--file", "/does/not/exist"},
+	} {
 		code, out = c.Run(t, wrong...)
 		assert.Equal(t, 64, code, "%v: %s", wrong, out)
 	}

@@ -35,7 +35,8 @@ mkdir dev/shm dev/pts run/lock root/lab
 mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
 ln -s pts/ptmx dev/ptmx
 mount --bind "$2" root/lab
-rm -rf usr/sbin/policy-rc.d etc/apt/apt.conf.d/*packagekit* etc/systemd/system/* etc/fstab etc/lockstep var/lib/lockstep etc/dpkg/dpkg.cfg.d/*
+rm -rf usr/sbin/policy-rc.d etc/apt/apt.conf.d/*packagekit* etc/systemd/system/* ` +
+	`etc/fstab etc/lockstep var/lib/lockstep etc/dpkg/dpkg.cfg.d/*
 ln -s /dev/null etc/systemd/system/systemd-journald-audit.socket
 ip link set lo up
 for i in 1 2 3; do ip address add 10.0.0.$i/32 dev lo; done
@@ -56,7 +57,8 @@ func startMachine(t *testing.T, folder string) machine {
 	unshare, err := exec.LookPath("unshare")
 	require.NoError(t, err)
 	init := harness.Start(t, harness.Command{Path: unshare, Args: []string{
-		"--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork", "--kill-child", "bash", "-c", bootSystemd, "boot", t.TempDir(), folder,
+		"--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork",
+		"--kill-child", "bash", "-c", bootSystemd, "boot", t.TempDir(), folder,
 	}})
 	if !init.Says(t, "booting") {
 		t.Skip("this system does not permit a systemd in a namespace: " + init.Output())
@@ -139,8 +141,10 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 	assert.Contains(t, installed, "The configuration is valid for the user lockstep.")
 	assert.Contains(t, installed, "Running, but cannot serve clients: ")
 	for _, other := range []string{"2", "3"} {
-		m.run(t, `sed "s/^node: n1/node: n`+other+`/; s/^listen: .*/listen: 10.0.0.`+other+`:7411/; s/^advertise: .*/advertise: 10.0.0.`+other+`:7411/; s/^data: .*/data: data/" `+
-			`/etc/lockstep/node.yaml > n`+other+`/node.yaml; systemd-run --quiet lockstepd serve --config $PWD/n`+other+`/node.yaml --admin-listen ''`)
+		m.run(t, `sed "s/^node: n1/node: n`+other+`/; s/^listen: .*/listen: 10.0.0.`+other+`:7411/; `+
+			`s/^advertise: .*/advertise: 10.0.0.`+other+`:7411/; s/^data: .*/data: data/" `+
+			`/etc/lockstep/node.yaml > n`+other+`/node.yaml; `+
+			`systemd-run --quiet lockstepd serve --config $PWD/n`+other+`/node.yaml --admin-listen ''`)
 	}
 	m.run(t, "cp /etc/lockstep/node.yaml plain.yaml")
 	client := "export LOCKSTEP_CONFIG=$PWD/client/client.yaml; "
@@ -150,7 +154,8 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		m.run(t, block(t, page, "## Backups", "sh"))
 		m.run(t, block(t, page, "### Access to the metrics", "sh"))
 		m.run(t, "install -d -o lockstep -m 700 /srv/audit")
-		options := block(t, page, "## Backups", "yaml") + "\n" + block(t, page, "### Access to the metrics", "yaml") + "\naudit: {directory: /srv/audit}\n"
+		options := block(t, page, "## Backups", "yaml") +
+			"\n" + block(t, page, "### Access to the metrics", "yaml") + "\naudit: {directory: /srv/audit}\n"
 		options = strings.Replace(options, "every: 6h", "every: 1s", 1)
 		require.NoError(t, os.WriteFile(filepath.Join(lab, "options"), []byte(options), 0o600))
 		m.run(t, "cat options >> /etc/lockstep/node.yaml; lockstepd serve --config /etc/lockstep/node.yaml --check; systemctl restart lockstepd")
@@ -181,24 +186,38 @@ func TestPackageRunsAsDocumented(t *testing.T) {
 		m.run(t, "groupadd --force jobs; useradd --groups jobs nightly\n"+block(t, page, "### Jobs of other users", "sh"))
 		m.run(t, "systemctl restart lockstepd; lockstep status --wait 1m")
 		m.run(t, "cd /; HOME=/nonexistent setpriv --reuid nightly --regid nightly --init-groups lockstep lock /nightly -- true")
-		m.run(t, "for key in node-key.pem admin-token; do setpriv --reuid nightly --regid nightly --init-groups test ! -r /etc/lockstep/$key; done")
+		m.run(t, "for key in node-key.pem admin-token; "+
+			"do setpriv --reuid nightly --regid nightly --init-groups test ! -r /etc/lockstep/$key; done")
 	})
 
 	// Root could use all of this. The service cannot, and the check says so.
 	for name, c := range map[string]struct{ prepare, option, says string }{
-		"folder of root":         {"install -d -m 700 /srv/mine", "audit: {directory: /srv/mine}", "audit.directory: the user lockstep cannot write to /srv/mine"},
-		"backups of root":        {"install -d -m 700 /srv/roots", "backup: {directory: /srv/roots}", "chown -R lockstep /srv/roots"},
-		"folder in a closed one": {"install -d -m 700 /srv/closed; install -d -o lockstep /srv/closed/a", "data: /srv/closed/a", "chmod o+x /srv/closed)"},
-		"folder in a home":       {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "sees nothing of /home"},
-		"folder below /etc":      {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "cannot write to /etc and /usr"},
-		"temporary audit log":    {"true", "audit: {directory: /var/tmp/audit}", "audit.directory: /var/tmp/audit is in a folder for temporary files"},
+		"folder of root": {
+			"install -d -m 700 /srv/mine", "audit: {directory: /srv/mine}", "audit.directory: the user lockstep cannot write to /srv/mine",
+		},
+		"backups of root": {"install -d -m 700 /srv/roots", "backup: {directory: /srv/roots}", "chown -R lockstep /srv/roots"},
+		"folder in a closed one": {
+			"install -d -m 700 /srv/closed; install -d -o lockstep /srv/closed/a", "data: /srv/closed/a", "chmod o+x /srv/closed)",
+		},
+		"folder in a home":  {"install -d -o lockstep /home/backups", "backup: {directory: /home/backups}", "sees nothing of /home"},
+		"folder below /etc": {"install -d -o lockstep /etc/backups", "backup: {directory: /etc/backups}", "cannot write to /etc and /usr"},
+		"temporary audit log": {
+			"true", "audit: {directory: /var/tmp/audit}", "audit.directory: /var/tmp/audit is in a folder for temporary files",
+		},
 		"temporary data":         {"true", "data: /tmp/data", "data: /tmp/data is in a folder for temporary files"},
 		"temporary backups":      {"install -d -o lockstep /run/backups", "backup: {directory: /run/backups}", "temporary files"},
 		"link to temporary ones": {"ln -s /var/tmp /srv/link", "audit: {directory: /srv/link/audit}", "temporary files"},
-		"token of root":          {"openssl rand -hex 32 > token; install -m 600 token /etc/lockstep/roots", "admin: {token: roots}", "chgrp lockstep /etc/lockstep/roots"},
-		"key of root":            {"install -m 640 n1/node-key.pem /etc/lockstep/k", "tls: {ca: ca.pem, certificate: node.pem, key: k}", "chgrp lockstep /etc/lockstep/k"},
-		"port of the system":     {"true", `admin: {listen: "127.0.0.1:80"}`, "admin.listen: cannot listen on 127.0.0.1:80"},
-		"data that root created": {"install -d -o lockstep /srv/data; install -d -m 700 /srv/data/log", "data: /srv/data", "data: the user lockstep cannot write to /srv/data"},
+		"token of root": {
+			"openssl rand -hex 32 > token; install -m 600 token /etc/lockstep/roots", "admin: {token: roots}", "chgrp lockstep /etc/lockstep/roots",
+		},
+		"key of root": {
+			"install -m 640 n1/node-key.pem /etc/lockstep/k", "tls: {ca: ca.pem, certificate: node.pem, key: k}", "chgrp lockstep /etc/lockstep/k",
+		},
+		"port of the system": {"true", `admin: {listen: "127.0.0.1:80"}`, "admin.listen: cannot listen on 127.0.0.1:80"},
+		"data that root created": {
+			"install -d -o lockstep /srv/data; install -d -m 700 /srv/data/log",
+			"data: /srv/data", "data: the user lockstep cannot write to /srv/data",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			key, _, _ := strings.Cut(c.option, ":")

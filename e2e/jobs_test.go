@@ -46,7 +46,9 @@ func TestJobs(t *testing.T) {
 func job(t *testing.T, c *harness.Cluster, script string) *harness.Process {
 	t.Helper()
 	path := filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")
-	return harness.Start(t, harness.Command{Path: "/bin/sh", Args: []string{"-c", script}, Dir: t.TempDir(), Env: []string{"LOCKSTEP_DATA=" + c.Data, "PATH=" + path}})
+	return harness.Start(t, harness.Command{
+		Path: "/bin/sh", Args: []string{"-c", script}, Dir: t.TempDir(), Env: []string{"LOCKSTEP_DATA=" + c.Data, "PATH=" + path},
+	})
 }
 
 // jobEnds runs a script, and checks its exit code and a part of its output.
@@ -100,11 +102,14 @@ func onlyAFailedCommandLeavesALock(t *testing.T, c *harness.Cluster) {
 
 func reentrantVariables(t *testing.T, c *harness.Cluster) {
 	holds(t, c, "1of3:/named/phones")
-	jobEnds(t, c, `lockstep lock 1of2:/named/licences 1of3:/named/phones -- lockstep lock /named/b -- lockstep lock 1of3:/named/phones --reentrant -- sh -c 'echo "$LOCKSTEP_PATH $LOCKSTEP_PERMIT <$LOCKSTEP_PATH_2>"'`,
+	jobEnds(t, c, `lockstep lock 1of2:/named/licences 1of3:/named/phones -- lockstep lock /named/b -- lockstep `+
+		`lock 1of3:/named/phones --reentrant -- sh -c 'echo "$LOCKSTEP_PATH $LOCKSTEP_PERMIT <$LOCKSTEP_PATH_2>"'`,
 		0, "/named/phones 2 <>")
-	jobEnds(t, c, `lockstep lock /named/a -- sh -c 'outer=$LOCKSTEP_TOKEN lockstep lock /named/a /named/b --reentrant -- sh -c "$0"' 'eval "$(lockstep validate)" && [ $outer = $LOCKSTEP_TOKEN ] && echo $LOCKSTEP_PATH $LOCKSTEP_PATH_2'`,
+	jobEnds(t, c, `lockstep lock /named/a -- sh -c 'outer=$LOCKSTEP_TOKEN lockstep lock /named/a /named/b --reentrant `+
+		`-- sh -c "$0"' 'eval "$(lockstep validate)" && [ $outer = $LOCKSTEP_TOKEN ] && echo $LOCKSTEP_PATH $LOCKSTEP_PATH_2'`,
 		0, "/named/a /named/b")
-	jobEnds(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64, "/named/a is not one of the locks")
+	jobEnds(t, c, `lockstep lock /named/a -- lockstep lock /named/b -- lockstep lock /named/a --reentrant -- lockstep convert S`, 64,
+		"/named/a is not one of the locks")
 	for _, flags := range []string{"--hold 1m", "--persistent", "--permits 1/3"} {
 		jobEnds(t, c, "lockstep lock /named/a -- lockstep lock /named/a --reentrant "+flags+" -- true", 64, "an outer command holds /named/a")
 	}
@@ -138,7 +143,8 @@ func permitGetsItsNumber(t *testing.T, c *harness.Cluster) {
 	held.Send("")
 	assert.Zero(t, next.Wait(t), next.Output())
 	assert.Zero(t, above.Wait(t), above.Output())
-	jobEnds(t, c, "lockstep policy /sorted --deadlocks ordered && lockstep lock 1of2:/sorted/a /sorted/z -- printenv LOCKSTEP_PERMIT", 0, "\n1")
+	jobEnds(t, c,
+		"lockstep policy /sorted --deadlocks ordered && lockstep lock 1of2:/sorted/a /sorted/z -- printenv LOCKSTEP_PERMIT", 0, "\n1")
 }
 
 func numberOutlastsItsPermit(t *testing.T, c *harness.Cluster) {
@@ -190,7 +196,8 @@ func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux has a guard")
 	}
-	jobEnds(t, c, `lockstep lock /bare -- env -i "$(command -v lockstep)" --data "$LOCKSTEP_DATA" lock /bare --reentrant --skip -- echo ran`, 0, "ran")
+	jobEnds(t, c,
+		`lockstep lock /bare -- env -i "$(command -v lockstep)" --data "$LOCKSTEP_DATA" lock /bare --reentrant --skip -- echo ran`, 0, "ran")
 	// Like another user, a process without capabilities cannot enter a folder that has no permissions.
 	stranger := ""
 	if os.Geteuid() == 0 {
@@ -199,7 +206,8 @@ func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 			t.Skip("root cannot give up its capabilities")
 		}
 	}
-	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; %slockstep lock %s --reentrant --skip -- echo ran; code=$?; chmod 700 ${LOCKSTEP_CONTROL%%/*}; exit $code'`
+	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; ` +
+		`%slockstep lock %s --reentrant --skip -- echo ran; code=$?; chmod 700 ${LOCKSTEP_CONTROL%%/*}; exit $code'`
 	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare"), 77, "--reentrant cannot tell")
 	jobEnds(t, c, fmt.Sprintf(script, stranger, "/bare-free"), 0, "ran")
 }

@@ -18,7 +18,8 @@ func TestMain(m *testing.M) {
 	if role := os.Getenv(envRole); role != "" {
 		os.Exit(runHelper(role))
 	}
-	for _, name := range []string{"CI", "CI_JOB_URL", "GITHUB_RUN_ID", "BUILD_URL"} { // or lockstep would say more, such as the address of this job
+	// With these, lockstep would say more, such as the address of this job.
+	for _, name := range []string{"CI", "CI_JOB_URL", "GITHUB_RUN_ID", "BUILD_URL"} {
 		_ = os.Unsetenv(name)
 	}
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {

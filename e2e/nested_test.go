@@ -26,7 +26,8 @@ func waitsForNoLockOfItsOwn(t *testing.T, c *harness.Cluster) {
 
 	t.Run("behind a request that waits for its own lock", func(t *testing.T) {
 		for _, inner := range []string{"/cli/reads", "/cli/reads/below"} {
-			outer := c.CLI(t, "lock", inner, "--shared", "--", "sh", "-c", `echo holding; until "$0" waiters /cli/reads | grep -q true; do :; done; "$0" lock "$1" --shared -- true`, lockstep, inner)
+			outer := c.CLI(t, "lock", inner, "--shared", "--", "sh", "-c",
+				`echo holding; until "$0" waiters /cli/reads | grep -q true; do :; done; "$0" lock "$1" --shared -- true`, lockstep, inner)
 			outer.Line(t, "holding")
 			writer := c.CLI(t, "lock", "/cli/reads", "--", "true")
 			assert.Equal(t, 75, outer.Wait(t), outer.Output()) // without the writer, it would have been granted
@@ -52,7 +53,8 @@ func waitsForNoLockOfItsOwn(t *testing.T, c *harness.Cluster) {
 		other.Signal(t, syscall.SIGTERM)
 		other.Wait(t)
 		assert.Zero(t, outer.Wait(t), outer.Output())
-		code, out := c.Run(t, "lock", "/cli/permits", "--permits", "1/2", "--", lockstep, "lock", "/cli/permits", "--permits", "2/2", "--", "true")
+		code, out := c.Run(t, "lock", "/cli/permits", "--permits", "1/2", "--",
+			lockstep, "lock", "/cli/permits", "--permits", "2/2", "--", "true")
 		assert.Equal(t, 64, code, out)
 	})
 	t.Run("a handle", func(t *testing.T) {

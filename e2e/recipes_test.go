@@ -129,7 +129,8 @@ func (p *place) client(t *testing.T) []string {
 	}
 	return []string{
 		"LOCKSTEP_ENDPOINTS=" + strings.Join(endpoints, ","),
-		"LOCKSTEP_CA=" + filepath.Join(dir, "ca.pem"), "LOCKSTEP_CERT=" + filepath.Join(dir, "client.pem"), "LOCKSTEP_KEY=" + filepath.Join(dir, "client-key.pem"),
+		"LOCKSTEP_CA=" + filepath.Join(dir, "ca.pem"), "LOCKSTEP_CERT=" + filepath.Join(dir, "client.pem"),
+		"LOCKSTEP_KEY=" + filepath.Join(dir, "client-key.pem"),
 	}
 }
 
@@ -209,7 +210,8 @@ func useClientFile(t *testing.T, p *place, code string) {
 	require.NoError(t, os.WriteFile(file, []byte(code), 0o600))
 	env, err := exec.LookPath("env")
 	require.NoError(t, err)
-	s := harness.Start(t, harness.Command{Path: env, Args: []string{"-i", "LOCKSTEP_CONFIG=" + file, filepath.Join(p.dir, "lockstep"), "status"}})
+	s := harness.Start(t,
+		harness.Command{Path: env, Args: []string{"-i", "LOCKSTEP_CONFIG=" + file, filepath.Join(p.dir, "lockstep"), "status"}})
 	assert.Zero(t, s.Wait(t), s.Output())
 }
 

@@ -27,7 +27,8 @@ func TestOldRulesDoNotReadmitAStolenKey(t *testing.T) {
 		return out
 	}
 	file := filepath.Join(t.TempDir(), "rights.yaml")
-	require.NoError(t, os.WriteFile(file, []byte("rules:\n- {principal: operator, path: /, rights: admin}\n- {principal: ann, path: /ann, rights: admin}\n"), 0o600))
+	require.NoError(t, os.WriteFile(file,
+		[]byte("rules:\n- {principal: operator, path: /, rights: admin}\n- {principal: ann, path: /ann, rights: admin}\n"), 0o600))
 	run(0, "load", file)
 	assert.Contains(t, run(0, "revoke", "ann"), "+ certificates of ann issued before ")
 

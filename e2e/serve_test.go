@@ -123,7 +123,8 @@ func TestNodeRefusesToStart(t *testing.T) {
 	})
 	t.Run("check names all problems", func(t *testing.T) {
 		none := filepath.Join(t.TempDir(), "none")
-		code, out := serve(t, "--config", config, "--tls-ca", none, "--admin-token", none, "--backup-directory", none, "--disk-min-free", "1048576GiB", "--check")
+		code, out := serve(t, "--config", config, "--tls-ca", none, "--admin-token", none,
+			"--backup-directory", none, "--disk-min-free", "1048576GiB", "--check")
 		assert.Equal(t, 78, code, out)
 		assert.Regexp(t, "tls.ca: .*\nadmin.token: .*\nbackup.directory: .*\ndata: .*make room", out)
 	})

@@ -121,7 +121,8 @@ func settled(text string) string {
 }
 
 func TestSettledKeepsEverythingElse(t *testing.T) {
-	assert.Equal(t, settled("n1 leads, epoch 1797909518, 3.6s, lockstepd/v1.2.3."), settled("n2 leads, epoch 1797909519, 74ms, lockstepd/fc703db."))
+	assert.Equal(t, settled("n1 leads, epoch 1797909518, 3.6s, lockstepd/v1.2.3."),
+		settled("n2 leads, epoch 1797909519, 74ms, lockstepd/fc703db."))
 	for _, pair := range [][2]string{
 		{"token 3", "token 4"},
 		{"n1 has a vote", "n2 has a vote"},

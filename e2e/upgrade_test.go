@@ -254,7 +254,10 @@ func (u *upgrade) load(t *testing.T) (stop func()) {
 		loops = append(loops, harness.Start(t, harness.Command{
 			Path: "/bin/sh",
 			Args: []string{"-c", `until [ -e "$ROOM/over" ]; do "$PROGRAM" lock /upgrade/room --ttl "$TTL" -- sh -c "$CRITICAL" || exit 1; done`},
-			Env:  []string{"LOCKSTEP_DATA=" + u.Data, "ROOM=" + room, "CRITICAL=" + critical, "PROGRAM=" + program, "VERSION=" + versionOf(u, program), "TTL=" + ttl.String()},
+			Env: []string{
+				"LOCKSTEP_DATA=" + u.Data, "ROOM=" + room, "CRITICAL=" + critical,
+				"PROGRAM=" + program, "VERSION=" + versionOf(u, program), "TTL=" + ttl.String(),
+			},
 		}))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
@@ -266,7 +269,9 @@ func (u *upgrade) load(t *testing.T) (stop func()) {
 		cl := u.Client(t, client.WithRequestTimeout(0))
 		session, err := cl.NewSession(ctx, client.WithTTL(ttl))
 		require.NoError(t, err)
-		w := worker{name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), validities: &validities, lost: &lost, session: session}
+		w := worker{
+			name: fmt.Sprint(i), client: cl, path: fmt.Sprint("/upgrade/workers/", i%2), validities: &validities, lost: &lost, session: session,
+		}
 		workers.Go(func() {
 			for !over.Load() && ctx.Err() == nil {
 				if err := w.round(ctx); err != nil && ctx.Err() == nil {

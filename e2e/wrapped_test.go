@@ -63,7 +63,8 @@ func shells() (found []string) {
 func ctrlCEndsLoop(t *testing.T, c *harness.Cluster) {
 	for _, shell := range shells() {
 		t.Run(shell, func(t *testing.T) {
-			term := c.Terminal(t, shell, "-c", fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on $h; exec sleep 600\"; done; true", shell))
+			term := c.Terminal(t, shell, "-c",
+				fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on $h; exec sleep 600\"; done; true", shell))
 			term.Shows(t, "on a")
 			term.Type(t, "\x03")
 			term.Ends(t)
@@ -98,7 +99,8 @@ func ctrlCEndsWaitingLoop(t *testing.T, c *harness.Cluster) {
 
 // asksOnTheTerminal reads /dev/tty while standard input is a pipe, as ssh, sudo, git and gpg do.
 func asksOnTheTerminal(t *testing.T, c *harness.Cluster) {
-	term := c.Terminal(t, "sh", "-c", `echo data | lockstep lock /wrapped/ask -- sh -c 'echo password:; read p </dev/tty; echo "got $p and $(cat)"'`)
+	term := c.Terminal(t, "sh", "-c",
+		`echo data | lockstep lock /wrapped/ask -- sh -c 'echo password:; read p </dev/tty; echo "got $p and $(cat)"'`)
 	term.Shows(t, "password:")
 	term.Type(t, "secret\n")
 	term.Shows(t, "got secret and data")
@@ -189,7 +191,9 @@ func ignoredSignals(t *testing.T, c *harness.Cluster) {
 		return
 	}
 	for _, ignored := range []string{"HUP INT", "TERM", "QUIT PIPE", "USR1 USR2 ALRM"} {
-		cmd := exec.Command(sh, "-c", "trap '' "+ignored+`; grep SigIgn /proc/self/status; exec "$0" lock /wrapped/ignored -- grep SigIgn /proc/self/status`, harness.Binary(t, "lockstep"))
+		cmd := exec.Command(sh, "-c",
+			"trap '' "+ignored+`; grep SigIgn /proc/self/status; exec "$0" lock /wrapped/ignored -- grep SigIgn /proc/self/status`,
+			harness.Binary(t, "lockstep"))
 		cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data)
 		out, err := cmd.Output()
 		require.NoError(t, err)
@@ -228,7 +232,8 @@ func jobServer(t *testing.T, c *harness.Cluster) {
 	}
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(
-		"all: a b\na b:\n\t@+"+harness.Binary(t, "lockstep")+" lock /wrapped/make/$@ -- $(MAKE) --no-print-directory sub\nsub: 1 2\n1 2:\n\t@echo part\n"), 0o600))
+		"all: a b\na b:\n\t@+"+harness.Binary(t, "lockstep")+
+			" lock /wrapped/make/$@ -- $(MAKE) --no-print-directory sub\nsub: 1 2\n1 2:\n\t@echo part\n"), 0o600))
 	cmd := exec.Command("make", "-j3")
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LOCKSTEP_DATA="+c.Data, "MAKEFLAGS=")
 	out, err := cmd.CombinedOutput()

@@ -81,9 +81,11 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	case !c.Sure && slices.ContainsFunc(c.List.Revoked, func(r rights.Revoked) bool {
 		return r.Principal == s.principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
 	}):
-		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: get a new one first, or confirm that you want this", s.principal))
+		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
+			"get a new one first, or confirm that you want this", s.principal))
 	case !c.Sure && !of.Operator():
-		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the right admin at /: keep it, or confirm that you want this", s.principal))
+		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the right admin at /: keep it, or confirm that you want this",
+			s.principal))
 	}
 	next := &acl{List: c.List, version: version + 1}
 	if len(c.List.Rules) > 0 {

@@ -20,7 +20,9 @@ func everyCommand() []Command {
 		&BecomeLeader{Node: "n1", Term: 3},
 		&Tick{Term: 3},
 		&OpenSession{SecretHash: [32]byte{1, 2, 31: 9}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "p", Label: "ü"},
-		&OpenSession{SecretHash: [32]byte{3}, TTL: MaxTTL, Grace: time.Hour, Principal: "p", Outers: []Outer{{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9}}},
+		&OpenSession{SecretHash: [32]byte{3}, TTL: MaxTTL, Grace: time.Hour, Principal: "p", Outers: []Outer{
+			{Session: 7, Owner: 1}, {Session: 1 << 40, Owner: 9},
+		}},
 		&TakeOver{Session: 5, SecretHash: [32]byte{3}, Principal: "p", Nonce: 1 << 63},
 		&Leave{r},
 		&EndSession{r},
@@ -77,7 +79,9 @@ func TestBatchesComeBack(t *testing.T) {
 func TestBatchFormatIsPinned(t *testing.T) {
 	data := AppendBatch(nil, Batch{Time: 1000, Commands: []Command{
 		&Tick{Term: 2},
-		&Acquire{Request: Request{Session: 1, Incarnation: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever},
+		&Acquire{
+			Request: Request{Session: 1, Incarnation: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
+		},
 	}})
 	assert.Equal(t, "\x02\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }

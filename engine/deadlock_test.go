@@ -32,7 +32,9 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 	if rng.IntN(2) == 0 {
 		c.apply(&RaiseLevel{Term: 1, Level: LevelShares})
 		out := c.apply(&SetACL{Request: c.request(1), List: rights.List{Rules: []rights.Rule{
-			{Principal: "*", Path: "/", Verbs: rights.Acquire}, {Principal: "0", Path: "/", Verbs: rights.Admin}, {Principal: "1", Path: "/a", Verbs: rights.Force},
+			{Principal: "*", Path: "/", Verbs: rights.Acquire},
+			{Principal: "0", Path: "/", Verbs: rights.Admin},
+			{Principal: "1", Path: "/a", Verbs: rights.Force},
 		}}})
 		require.IsType(t, &Done{}, out.Results[0])
 	}
@@ -82,7 +84,8 @@ func (c *randomOwners) draw(rng *rand.Rand) Command {
 		case path == "/pool":
 			requested = append(requested, LockRequest{Path: path, Mode: mode.Permit, Permits: 1 + rng.Uint32N(2), Of: 3})
 		default:
-			requested = append(requested, LockRequest{Path: path, Mode: []Mode{Shared, Exclusive, Exclusive, IntentShared, IntentExclusive}[rng.IntN(5)]})
+			requested = append(requested,
+				LockRequest{Path: path, Mode: []Mode{Shared, Exclusive, Exclusive, IntentShared, IntentExclusive}[rng.IntN(5)]})
 		}
 	}
 	if len(requested) == 0 {
@@ -386,7 +389,8 @@ func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
 				entry.Commands = append(entry.Commands, c.draw(rng))
 			}
 			if seed%2 == 0 && rng.IntN(9) == 0 {
-				entry.Commands = append(entry.Commands, &SetRules{Request: c.request(1), Path: everything, Policy: Policy(1 + rng.IntN(5)), Seed: 1 + rng.Uint64()})
+				entry.Commands = append(entry.Commands,
+					&SetRules{Request: c.request(1), Path: everything, Policy: Policy(1 + rng.IntN(5)), Seed: 1 + rng.Uint64()})
 			}
 			twin := c.twin(c.e.View())
 			twin.e.portions = small

@@ -23,7 +23,9 @@ func newTeams(t *testing.T) teams {
 func (d teams) open(principal string, n int, outers ...Outer) (first int) {
 	first = len(d.sequence)
 	for i := range n {
-		d.do(&OpenSession{SecretHash: [32]byte{31: byte(first + i)}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: principal, Outers: outers})
+		d.do(&OpenSession{
+			SecretHash: [32]byte{31: byte(first + i)}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: principal, Outers: outers,
+		})
 		d.sequence = append(d.sequence, 0)
 	}
 	return first
@@ -108,7 +110,8 @@ func TestNobodySpendsTheLooksOfOthers(t *testing.T) {
 	closes := d.circle("other", 2)
 	var commands []Command
 	for i := range 2 * glances {
-		commands = append(commands, &Acquire{Request: d.header(inner), Owner: OwnerID(1000 + i), Path: "/eve/00000", Mode: Exclusive, Wait: WaitForever})
+		commands = append(commands,
+			&Acquire{Request: d.header(inner), Owner: OwnerID(1000 + i), Path: "/eve/00000", Mode: Exclusive, Wait: WaitForever})
 	}
 	commands = append(commands, &Acquire{Request: d.header(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
 	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchStep, Commands: commands}}).Results

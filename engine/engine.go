@@ -171,7 +171,9 @@ func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
 func (e *Engine) execute(c Command) Result {
 	refusal := Check(c, e.limits)
 	if list, is := c.(*SetACL); is && refusal == nil && e.level < LevelShares && list.List.RevokesNodes() {
-		refusal = &Refused{Reason: ReasonInvalid, Detail: "certificates of nodes can be revoked when all members run this version: upgrade them first"}
+		refusal = &Refused{
+			Reason: ReasonInvalid, Detail: "certificates of nodes can be revoked when all members run this version: upgrade them first",
+		}
 	}
 	if refusal != nil {
 		refusal.Position = e.position()

@@ -74,7 +74,8 @@ func (e *Engine) explain(queued *waiter, ahead int) Explained {
 	}
 	s, _ := e.sessions.Get(queued.session)
 	w := &waiter{ // without the fields that the engine changes concurrently
-		key: queued.key, session: queued.session, owner: queued.owner, convert: queued.convert, requested: queued.requested, places: queued.places,
+		key: queued.key, session: queued.session, owner: queued.owner,
+		convert: queued.convert, requested: queued.requested, places: queued.places,
 	}
 	w.inside = e.insideOf(s, w)
 	for _, p := range w.places {

@@ -12,7 +12,8 @@ func revocationsNameGrants(e *Engine, l *lock) error {
 		}
 		s, found := e.sessions.Get(g.session)
 		if !found || g.revocation > e.lastRevocation || g.revocationReason == 0 {
-			return violated("token %d of session %d: revocation %d of %d for reason %d", g.token, g.session, g.revocation, e.lastRevocation, g.revocationReason)
+			return violated("token %d of session %d: revocation %d of %d for reason %d",
+				g.token, g.session, g.revocation, e.lastRevocation, g.revocationReason)
 		}
 		if token, known := s.own.revocations.Get(g.revocation); !known || token != g.token {
 			return violated("session %d knows revocation %d of token %d as that of token %d", s.id, g.revocation, g.token, token)

@@ -36,7 +36,8 @@ func sessionsOwnWhatTheyHold(e *Engine, s *session) error {
 		}
 		wanted += len(w.requested)
 	}
-	if s.own.asking.Len() != int(s.waiters) || s.own.asked.Len() != int(s.waiters) || s.own.owned.Len() != int(s.grants) || int(s.wanted) != wanted {
+	if s.own.asking.Len() != int(s.waiters) || s.own.asked.Len() != int(s.waiters) ||
+		s.own.owned.Len() != int(s.grants) || int(s.wanted) != wanted {
 		return violated("%d owners wait with %d waiters for %d of %d locks, and hold %d of %d grants",
 			s.own.asking.Len(), s.waiters, wanted, s.wanted, s.own.owned.Len(), s.grants)
 	}

@@ -50,7 +50,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 	}
 	addConversion := func(e *Engine, g *grant, to Mode) *waiter {
 		return queueUp(e, waiter{
-			session: g.session, owner: g.owner, sequence: 60 + uint64(e.lastWaiter), convert: g.token, from: g.mode, inside: 1, requested: []LockRequest{{Path: "/b", Mode: to}},
+			session: g.session, owner: g.owner, sequence: 60 + uint64(e.lastWaiter), convert: g.token,
+			from: g.mode, inside: 1, requested: []LockRequest{{Path: "/b", Mode: to}},
 			key: queue.Conversion(queue.Arrival{Index: e.index, Waiter: uint64(e.lastWaiter) + 1}),
 		})
 	}
@@ -84,7 +85,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			l.base, l.last = e.lastToken+1, [mode.Last]Token{}
 		}},
 		{"FloorsCoverTheIncompatible", "a floor at the token", func(e *Engine) { g := held(e, "/b"); g.floor = g.token }},
-		{"FloorsCoverTheIncompatible", "a grant that the record has not seen", func(e *Engine) { get(e, "/b").last[Shared-1] = get(e, "/b").base + 1; held(e, "/b").token++ }},
+		{"FloorsCoverTheIncompatible", "a grant that the record has not seen", func(e *Engine) {
+			get(e, "/b").last[Shared-1] = get(e, "/b").base + 1
+			held(e, "/b").token++
+		}},
 		{"FloorsCoverTheIncompatible", "a floor too low", func(e *Engine) {
 			l := get(e, "/b")
 			held(e, "/b").floor = 0
@@ -102,7 +106,8 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			reopenAll(e, "/c")
 			e.lastWaiter++
 			requested := []LockRequest{{Path: "/c", Mode: Shared}}
-			e.give(of(e, 3), &waiter{id: e.lastWaiter, session: 3, owner: 5, incarnation: 1, age: 1, requested: requested, places: e.places(nil, requested)})
+			e.give(of(e, 3),
+				&waiter{id: e.lastWaiter, session: 3, owner: 5, incarnation: 1, age: 1, requested: requested, places: e.places(nil, requested)})
 			of(e, 3).endedWaits = nil
 		}},
 		{"NoWaiterForgotten", "nobody woke the waiter", func(e *Engine) {
@@ -114,7 +119,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"WaitersInTheirQueues", "at another place", func(e *Engine) { firstWaiter(get(e, "/c")).places[0].mode = IntentShared }},
 		{"WaitersInTheirQueues", "in front without a conversion", func(e *Engine) { firstWaiter(get(e, "/c")).key.Front = true }},
-		{"WaitersInTheirQueues", "not in the queue", func(e *Engine) { l := get(e, "/c"); l.line.waiters.Leave(e.generation, firstWaiter(l).key) }},
+		{"WaitersInTheirQueues", "not in the queue", func(e *Engine) {
+			l := get(e, "/c")
+			l.line.waiters.Leave(e.generation, firstWaiter(l).key)
+		}},
 		{"WaitersInTheirQueues", "where nobody waits", func(e *Engine) { get(e, "/c").line = nil }},
 		{"WaitersInTheirQueues", "stuck nowhere", func(e *Engine) { firstWaiter(get(e, "/c")).stuck = place{} }},
 		{"WaitersInTheirQueues", "not found where it is stuck", func(e *Engine) { firstWaiter(get(e, "/c")).class.mode = 0 }},
@@ -131,14 +139,19 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			g := held(e, "/b")
 			g.revocation, g.revocationReason, e.lastRevocation = 1, EndRevoked, 1
 		}},
-		{"RevocationsNameGrants", "a revocation to come", func(e *Engine) { e.revocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil); e.lastRevocation = 0 }},
+		{"RevocationsNameGrants", "a revocation to come", func(e *Engine) {
+			e.revocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
+			e.lastRevocation = 0
+		}},
 		{"RevocationsNameGrants", "a reason without a revocation", func(e *Engine) { held(e, "/b").revocationReason = EndRevoked }},
 		{"RevocationsNameGrants", "a conversion of what is being revoked", func(e *Engine) {
 			e.revocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
 			addConversion(e, held(e, "/b"), Exclusive)
 		}},
 		{"RevocationsAreAnswerable", "a revocation on nothing", func(e *Engine) { of(e, 3).own.revocations.Insert(e.generation, 1, 99) }},
-		{"RevocationsAreAnswerable", "a revocation that the grant has not", func(e *Engine) { of(e, 3).own.revocations.Insert(e.generation, 1, held(e, "/b").token) }},
+		{"RevocationsAreAnswerable", "a revocation that the grant has not", func(e *Engine) {
+			of(e, 3).own.revocations.Insert(e.generation, 1, held(e, "/b").token)
+		}},
 		{"NobodysArePersistent", "a grant that nobody was to keep", func(e *Engine) {
 			l, g := get(e, "/b"), held(e, "/b")
 			of(e, g.session).own.remove(e.generation, l, g)
@@ -148,7 +161,9 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"SessionsWellFormed", "a TTL that never changed and is another", func(e *Engine) { of(e, 3).ttl++ }},
 		{"NoIdleRecords", "a record of nothing", func(e *Engine) { e.makeLock("/idle") }},
 		{"ValuesWellFormed", "an empty value", func(e *Engine) { get(e, "/v").value = &Value{Version: 1} }},
-		{"ValuesWellFormed", "a version to come", func(e *Engine) { get(e, "/v").value = &Value{Data: "kept", Version: Version(e.lastToken) + 1} }},
+		{"ValuesWellFormed", "a version to come", func(e *Engine) {
+			get(e, "/v").value = &Value{Data: "kept", Version: Version(e.lastToken) + 1}
+		}},
 		{"ValuesWellFormed", "one that went with its grant", func(e *Engine) { get(e, "/v").value = &Value{Data: "kept", Version: 1, Grant: 1} }},
 		{"ValuesCounted", "a total", func(e *Engine) { e.valueBytes++ }},
 		{"ValuesCounted", "more than is allowed", func(e *Engine) { e.limits.ValueBytes = 3 }},
@@ -157,8 +172,14 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"LocksOfTheLiving", "a waiter of a later incarnation", func(e *Engine) { firstWaiter(get(e, "/c")).incarnation = 9 }},
 		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
 		{"SessionsOwnWhatTheyHold", "a grant that the session does not know", func(e *Engine) { of(e, 3).grants++ }},
-		{"SessionsOwnWhatTheyHold", "a grant on a free lock", func(e *Engine) { of(e, 3).own.grants.Insert(e.generation, 99, "/nowhere"); of(e, 3).grants++ }},
-		{"SessionsOwnWhatTheyHold", "a grant that the lock does not know", func(e *Engine) { of(e, 3).own.grants.Insert(e.generation, 99, "/b"); of(e, 3).grants++ }},
+		{"SessionsOwnWhatTheyHold", "a grant on a free lock", func(e *Engine) {
+			of(e, 3).own.grants.Insert(e.generation, 99, "/nowhere")
+			of(e, 3).grants++
+		}},
+		{"SessionsOwnWhatTheyHold", "a grant that the lock does not know", func(e *Engine) {
+			of(e, 3).own.grants.Insert(e.generation, 99, "/b")
+			of(e, 3).grants++
+		}},
 		{"SessionsOwnWhatTheyHold", "a grant that its owner does not know", func(e *Engine) {
 			of(e, 3).own.owned.Delete(e.generation, ownKey{1, mode.Intent(held(e, "/b").mode), "/b"})
 		}},

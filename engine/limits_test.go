@@ -277,7 +277,10 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"longest names", open(func(c *OpenSession) {
 			c.Principal, c.Label = strings.Repeat("p", MaxPrincipalBytes), strings.Repeat("l", MaxLabelBytes)
 		}), ""},
-		{"too long a principal", open(func(c *OpenSession) { c.Principal = strings.Repeat("p", MaxPrincipalBytes+1) }), "the principal has 257 bytes"},
+		{
+			"too long a principal", open(func(c *OpenSession) { c.Principal = strings.Repeat("p", MaxPrincipalBytes+1) }),
+			"the principal has 257 bytes",
+		},
 		{"too long a label", open(func(c *OpenSession) { c.Label = strings.Repeat("l", MaxLabelBytes+1) }), "the label has 257 bytes"},
 		{"label of no text", open(func(c *OpenSession) { c.Label = "\xff" }), "not valid UTF-8"},
 		{"longest node name", &BecomeLeader{Node: strings.Repeat("n", MaxNodeBytes), Term: 1}, ""},
@@ -287,7 +290,10 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"tick without term", &Tick{}, "no term"},
 		{"take-over of nothing", &TakeOver{Nonce: 1}, "no session"},
 		{"take-over without nonce", &TakeOver{Session: 1}, "no nonce"},
-		{"take-over by too long a principal", &TakeOver{Session: 1, Nonce: 1, Principal: strings.Repeat("p", MaxPrincipalBytes+1)}, "the principal"},
+		{
+			"take-over by too long a principal",
+			&TakeOver{Session: 1, Nonce: 1, Principal: strings.Repeat("p", MaxPrincipalBytes+1)}, "the principal",
+		},
 		{"silence of nobody", &Silent{Term: 1, Observed: 1}, "no session"},
 		{"silence in no term", &Silent{Session: 1, Observed: 1}, "no term"},
 		{"negative silence", &Silent{Term: 1, Session: 1, Observed: -1}, "the observed silence"},
@@ -326,7 +332,10 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"conversion of no token", &Convert{Request: r, Owner: 1, Path: "/a", Mode: Shared}, "no token"},
 		{"conversion to no mode", &Convert{Request: r, Owner: 1, Path: "/a", Token: 1}, "there is no mode 0"},
 		{"conversion of no path", &Convert{Request: r, Owner: 1, Token: 1, Mode: Shared}, "it is empty"},
-		{"conversion that waits too long", &Convert{Request: r, Owner: 1, Path: "/a", Token: 1, Mode: Shared, Wait: Waiting(MaxWait) + 1}, "the wait is"},
+		{
+			"conversion that waits too long",
+			&Convert{Request: r, Owner: 1, Path: "/a", Token: 1, Mode: Shared, Wait: Waiting(MaxWait) + 1}, "the wait is",
+		},
 		{"conversion without session", &Convert{Owner: 1, Path: "/a", Token: 1, Mode: Shared}, "no session"},
 		{"longest value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes) }), ""},
 		{"too long a value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes+1) }), "the value has 4097 bytes"},
@@ -361,7 +370,8 @@ func TestConfigRefusesWhatNoEngineCanKeep(t *testing.T) {
 	require.ErrorIs(t, DefaultConfig(0).Validate(), ErrConfig)
 	require.Panics(t, func() { New(Config{}) })
 	for i, name := range []string{
-		"sessions", "locks", "requests per lock", "holdings per session", "waits per session", "due per entry", "freed per entry", "bytes of values",
+		"sessions", "locks", "requests per lock", "holdings per session",
+		"waits per session", "due per entry", "freed per entry", "bytes of values",
 	} {
 		for _, bad := range []uint32{0, 1<<31 + 1} {
 			cfg := DefaultConfig(1)
@@ -375,7 +385,8 @@ func TestConfigRefusesWhatNoEngineCanKeep(t *testing.T) {
 
 func TestDeadlinesBeyondTheEndOfTimeAreCut(t *testing.T) {
 	tr := newTrial(t, nil)
-	tr.fine(tr.at(time.Duration(MaxLogTime), &Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, Delay: MaxDelay}))
+	tr.fine(tr.at(time.Duration(MaxLogTime),
+		&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive, Hold: MaxHold, Delay: MaxDelay}))
 	g, held := tr.FindGrant("/a", 1, 1)
 	require.True(t, held)
 	assert.Equal(t, MaxLogTime, g.Until)
@@ -409,7 +420,9 @@ func TestRequeueingIsPaced(t *testing.T) {
 	tr.fine(tr.do(&RaiseLevel{Term: 1, Level: LastLevel}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	for i := range n {
-		tr.fine(tr.do(&Acquire{Request: tr.request(2), Owner: OwnerID(i + 1), Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: uint32(i % 10)}))
+		tr.fine(tr.do(&Acquire{
+			Request: tr.request(2), Owner: OwnerID(i + 1), Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: uint32(i % 10),
+		}))
 	}
 	left := func() WaiterID { return tr.requeued.next }
 	tr.fine(tr.do(&SetRules{Request: tr.request(1), Path: "/a", Policy: Priority}))

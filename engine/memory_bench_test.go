@@ -21,7 +21,10 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 			return &Acquire{Request: d.header(0), Owner: 1, Path: fmt.Sprintf("/l/%d%s", i, strings.Repeat("/aaaaaaaaaaaaaa", 30)), Mode: Exclusive}
 		},
 		"locks with one waiter": func(d *desk, i int) Command {
-			return &Acquire{Request: d.header(0), Owner: OwnerID(i + 2), Path: fmt.Sprintf("/closed/%d%s", i, strings.Repeat("/aaaaaaaaaaaaaa", 30)), Mode: Exclusive, Wait: WaitForever}
+			return &Acquire{
+				Request: d.header(0), Owner: OwnerID(i + 2),
+				Path: fmt.Sprintf("/closed/%d%s", i, strings.Repeat("/aaaaaaaaaaaaaa", 30)), Mode: Exclusive, Wait: WaitForever,
+			}
 		},
 		"waiting requests": func(d *desk, i int) Command {
 			return &Acquire{Request: d.header(i % 200), Owner: OwnerID(i + 2), Path: "/l", Mode: Exclusive, Wait: WaitForever}
@@ -65,7 +68,9 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 				d.do(&BecomeLeader{Node: "n", Term: 1})
 				d.do(&RaiseLevel{Term: 1, Level: LastLevel})
 				for i := range limits.Sessions {
-					d.do(&OpenSession{SecretHash: [32]byte{byte(i), byte(i >> 8), 1}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p", Label: long[:MaxLabelBytes]})
+					d.do(&OpenSession{
+						SecretHash: [32]byte{byte(i), byte(i >> 8), 1}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p", Label: long[:MaxLabelBytes],
+					})
 				}
 				sessions := liveHeap() - before
 				d.do(&Acquire{Request: d.header(0), Owner: 1, Path: "/l", Mode: IntentExclusive})
@@ -73,7 +78,9 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 				n, last := 0, Result(nil)
 				for ; n < int(limits.Sessions)*64; n++ {
 					d.now++
-					last = d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now * 1000_000_0, Commands: []Command{fill(d, n)}}}).Results[0]
+					last = d.e.Apply(Entry{
+						Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now * 1000_000_0, Commands: []Command{fill(d, n)}},
+					}).Results[0]
 					d.seen = Position{}
 					if r, refused := last.(*Refused); refused && r.Reason == ReasonResourceExhausted {
 						break

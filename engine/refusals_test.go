@@ -27,13 +27,23 @@ var refusals = []struct {
 }{
 	{"a lock that somebody holds, without waiting", "acquire b /x; acquire a /x", nil, ReasonHeld},
 	{"to release what one does not hold", "acquire b /x; release a /x token=1", nil, ReasonNotHolder},
-	{"to upgrade the grant of another owner of the same session", "acquire a /x shared; convert a /x owner=2 token=1 to=exclusive", nil, ReasonNotHolder},
+	{
+		"to upgrade the grant of another owner of the same session",
+		"acquire a /x shared; convert a /x owner=2 token=1 to=exclusive", nil, ReasonNotHolder,
+	},
 	{"a lock again, in another mode", "acquire a /x shared; acquire a /x", nil, ReasonConversion},
 	{"a lock that one holds, together with others", "acquire a /x; acquire a /x /y:exclusive", nil, ReasonConversion},
 	{"a second thing while waiting for the first", "acquire b /x; acquire a /x wait=forever; acquire a /y", nil, ReasonAlreadyWaiting},
-	{"to upgrade while another holder waits to do so", "acquire a /x shared; acquire b /x shared; convert b /x token=2 to=exclusive wait=forever; convert a /x token=1 to=exclusive wait=forever", nil, ReasonUpgradeConflict},
+	{
+		"to upgrade while another holder waits to do so",
+		"acquire a /x shared; acquire b /x shared; convert b /x token=2 to=exclusive wait=forever; " +
+			"convert a /x token=1 to=exclusive wait=forever", nil, ReasonUpgradeConflict,
+	},
 	{"to acquire or convert what is being revoked", "acquire a /x; revoke b /x token=1; acquire a /x", nil, ReasonRevoked},
-	{"to extend the hold of a grant that has ended", "acquire a /x hold=1s; release a /x token=1; extend a /x token=1 hold=1s", nil, ReasonNotHolder},
+	{
+		"to extend the hold of a grant that has ended",
+		"acquire a /x hold=1s; release a /x token=1; extend a /x token=1 hold=1s", nil, ReasonNotHolder,
+	},
 	{"to revoke a grant that has ended", "acquire a /x; release a /x token=1; revoke b /x token=1", nil, ReasonNoGrant},
 	{"permits of a lock that is in use with modes", "acquire b /x shared; acquire a /x permits=1/3", nil, ReasonPermits},
 	{"a mode of a counting lock", "acquire b /x permits=1/3; acquire a /x shared", nil, ReasonPermits},
@@ -59,19 +69,43 @@ var refusals = []struct {
 	{"a path that ends with a slash", "acquire a /x/", nil, ReasonInvalid},
 	{"a priority beyond the highest", "acquire a /x priority=1001", nil, ReasonInvalid},
 	{"a wait, a hold or a lock-delay out of bounds", "acquire a /x hold=1ns", nil, ReasonInvalid},
-	{"to wait where that would be for ever", "rules a / deadlocks=detect; acquire b /y; acquire a /x; acquire b /x wait=forever; acquire a /y wait=forever", nil, ReasonDeadlock},
+	{
+		"to wait where that would be for ever",
+		"rules a / deadlocks=detect; acquire b /y; acquire a /x; acquire b /x wait=forever; acquire a /y wait=forever", nil, ReasonDeadlock,
+	},
 	{"to wait for an older owner, under wait-die", "rules a / deadlocks=wait-die; acquire b /x; acquire a /x wait=forever", nil, ReasonDied},
-	{"a lock that comes before one that is held, under ordered", "rules a / deadlocks=ordered; acquire a /t/2; acquire a /t/1", nil, ReasonOrder},
-	{"to turn hierarchy on or off in a namespace in which something is locked", "acquire b /t/1; rules a /t hierarchy=off", nil, ReasonNamespaceInUse},
+	{
+		"a lock that comes before one that is held, under ordered",
+		"rules a / deadlocks=ordered; acquire a /t/2; acquire a /t/1", nil, ReasonOrder,
+	},
+	{
+		"to turn hierarchy on or off in a namespace in which something is locked",
+		"acquire b /t/1; rules a /t hierarchy=off", nil, ReasonNamespaceInUse,
+	},
 	{"hierarchy, or a deadlock scheme, for part of a namespace", "rules a /t/1 hierarchy=off", nil, ReasonNamespaceRules},
-	{"a queue policy for part of a namespace with hierarchy", "rules a /t hierarchy=on; rules a /t/1 policy=priority", nil, ReasonNamespaceRules},
-	{"a queue policy that does not exist", "", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: queue.Random + 1} }, ReasonInvalid},
-	{"a deadlock scheme that does not exist", "", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Scheme: Ordered + 1} }, ReasonInvalid},
-	{"priority that ages backwards", "", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: Hybrid, Step: -time.Second} }, ReasonInvalid},
+	{
+		"a queue policy for part of a namespace with hierarchy",
+		"rules a /t hierarchy=on; rules a /t/1 policy=priority", nil, ReasonNamespaceRules,
+	},
+	{
+		"a queue policy that does not exist",
+		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: queue.Random + 1} }, ReasonInvalid,
+	},
+	{
+		"a deadlock scheme that does not exist",
+		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Scheme: Ordered + 1} }, ReasonInvalid,
+	},
+	{
+		"priority that ages backwards",
+		"", func(r Request) Command { return &SetRules{Request: r, Path: "/t", Policy: Hybrid, Step: -time.Second} }, ReasonInvalid,
+	},
 	{"to change no rule", "rules a /t", nil, ReasonInvalid},
 	{"to write a value that has another version by now", "set a /x to=one; set a /x to=two version=0", nil, ReasonVersion},
 	{"to write a value with a grant that is not exclusive", "acquire a /x shared; set a /x to=one token=1", nil, ReasonNotExclusive},
-	{"to write a value with a token whose grant has ended", "acquire a /x; release a /x token=1; set a /x to=one token=1", nil, ReasonNotHolder},
+	{
+		"to write a value with a token whose grant has ended",
+		"acquire a /x; release a /x token=1; set a /x to=one token=1", nil, ReasonNotHolder,
+	},
 	{"to write a value without a token while somebody holds the lock", "acquire b /x; set a /x to=one", nil, ReasonHeld},
 	{"a value that is too large", "", func(r Request) Command {
 		return &SetValue{Request: r, Path: "/x", Data: strings.Repeat("x", MaxValueBytes+1)}
@@ -81,7 +115,10 @@ var refusals = []struct {
 		requested := deepest(9)
 		return &Acquire{Request: r, Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]}
 	}, ReasonResourceExhausted},
-	{"more than its principal may have of a limit", "limit locks=1; raise; acl a a:/:admin b:/b:acquire; acquire b /b", nil, ReasonResourceExhausted},
+	{
+		"more than its principal may have of a limit",
+		"limit locks=1; raise; acl a a:/:admin b:/b:acquire; acquire b /b", nil, ReasonResourceExhausted,
+	},
 	{"what its principal has no right to", "acl a a:/:admin b:/b:acquire; acquire b /x", nil, ReasonForbidden},
 	{"a session, without any right", "acl a a:/:admin; open c", nil, ReasonForbidden},
 	{"rights that leave nobody to change them", "acl a a:/x:admin sure", nil, ReasonLockout},
@@ -99,10 +136,16 @@ var refusals = []struct {
 	{"a grace too short for clocks that differ in rate", "open d ttl=10s grace=1ms", nil, ReasonInvalid},
 	{"to shorten a TTL that has changed meanwhile", "shorten a ttl=5s version=7", nil, ReasonTTLChanged},
 	{"anything, in a session that does not exist", "acquire nobody /x", nil, ReasonSessionUnknown},
-	{"anything, in a session that is over and still holds something", "limit freed=1; acquire a /x; acquire a /y; expire a; acquire a /z", nil, ReasonSessionExpired},
+	{
+		"anything, in a session that is over and still holds something",
+		"limit freed=1; acquire a /x; acquire a /y; expire a; acquire a /z", nil, ReasonSessionExpired,
+	},
 	{"anything, after another process has taken the session over", "take-over a; acquire a /x incarnation=1", nil, ReasonSessionSuperseded},
 	{"to take a session over with the wrong secret", "take-over a secret=wrong", nil, ReasonNotYours},
-	{"to release what an earlier process of the session acquired, soon after taking it over", "acquire a /x; take-over a; release a /x token=1", nil, ReasonTakeoverWait},
+	{
+		"to release what an earlier process of the session acquired, soon after taking it over",
+		"acquire a /x; take-over a; release a /x token=1", nil, ReasonTakeoverWait,
+	},
 	{"a request again whose answer was acknowledged", "acquire a /x seq=5 acked=4; acquire a /x seq=3", nil, ReasonSequenceAcknowledged},
 	{"too many requests that are not acknowledged", "acquire a /x seq=100", nil, ReasonSequenceWindow},
 	{"two things under one sequence", "acquire a /x seq=1; acquire a /y seq=1", nil, ReasonSequenceReused},

@@ -95,7 +95,8 @@ func detail(reason Reason, limit string) string {
 	case ReasonDeadlock:
 		return "of the requests that would wait for each other, this one is the youngest: release your locks, then try again"
 	case ReasonDied:
-		return "an older owner blocks this request, and the namespace's deadlock scheme does not let a younger owner wait: release your locks, then try again"
+		return "an older owner blocks this request, and the namespace's deadlock scheme does not let a younger owner wait: " +
+			"release your locks, then try again"
 	case ReasonOrder:
 		return "the namespace requires owners to acquire locks in the order of their paths, and this owner holds a later one: release it first"
 	case ReasonPermits:
@@ -103,7 +104,8 @@ func detail(reason Reason, limit string) string {
 	case ReasonNamespaceInUse:
 		return "the hierarchy setting can only change while no lock of the namespace is held or waited for"
 	case ReasonNamespaceRules:
-		return "a single lock can only have its own queue policy, and only in a namespace without hierarchy: set the other rules for the namespace, the first segment of the path"
+		return "a single lock can only have its own queue policy, and only in a namespace without hierarchy: " +
+			"set the other rules for the namespace, the first segment of the path"
 	case ReasonRevoked:
 		return "the grant is being revoked: release it, then acquire the lock again"
 	case ReasonNoGrant:

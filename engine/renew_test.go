@@ -83,7 +83,9 @@ func TestClientsOfTheOldEpochCannotContinueTheirSessions(t *testing.T) {
 	require.True(t, found)
 	assert.Zero(t, s.Silence, "the client may have sent heartbeats since")
 	assert.Equal(t, SessionAlive, s.State)
-	result := next.Apply(Entry{Index: 2, Term: 1, Batch: Batch{Commands: []Command{&TakeOver{Session: 1, SecretHash: secret, Principal: "p", Nonce: 1}}}}).Results[0]
+	result := next.Apply(Entry{
+		Index: 2, Term: 1, Batch: Batch{Commands: []Command{&TakeOver{Session: 1, SecretHash: secret, Principal: "p", Nonce: 1}}},
+	}).Results[0]
 	assert.Equal(t, ReasonNotYours, result.(*Refused).Reason)
 }
 

@@ -459,7 +459,8 @@ func (s *scenario) printSession(b *strings.Builder, id SessionID) {
 	fmt.Fprintf(b, "%v incarnation=%d silence=%v grants=%d waiters=%d changed=%v last sequence=%d\n",
 		info.State, info.Incarnation, info.Silence, info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence)
 	if info.TTLVersion > 0 {
-		fmt.Fprintf(b, "  ttl=%v grace=%v version=%d, opened with ttl=%v grace=%v\n", info.TTL, info.Grace, info.TTLVersion, info.OpenTTL, info.OpenGrace)
+		fmt.Fprintf(b, "  ttl=%v grace=%v version=%d, opened with ttl=%v grace=%v\n",
+			info.TTL, info.Grace, info.TTLVersion, info.OpenTTL, info.OpenGrace)
 	}
 	for _, m := range e.SessionRevocations(id, 100) {
 		fmt.Fprintf(b, "  is to let go: revocation=%d token=%d\n", m.Number, m.Token)

@@ -80,10 +80,12 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 		for _, want := range w.And {
 			require.True(t, may(want.Path))
 		}
-		require.Equal(t, all[i+1:], slices.AppendSeq([]Waiter{}, sight.Waiters("/", w.Path, w.ID)), "the page after waiter %d of %s", w.ID, w.Path)
+		require.Equal(t, all[i+1:], slices.AppendSeq([]Waiter{}, sight.Waiters("/", w.Path, w.ID)),
+			"the page after waiter %d of %s", w.ID, w.Path)
 	}
 	require.ElementsMatch(t, waiters, seen)
-	require.True(t, slices.IsSortedFunc(all, func(a, b Waiter) int { return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Ahead, b.Ahead)) }))
+	require.True(t,
+		slices.IsSortedFunc(all, func(a, b Waiter) int { return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Ahead, b.Ahead)) }))
 
 	var sessions, shown []SessionID
 	for s := range view.Sessions(0) {

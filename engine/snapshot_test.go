@@ -59,7 +59,10 @@ func lived(t require.TestingT) *Engine {
 	apply(2*time.Second, &Tick{Term: 1})
 	apply(2*time.Second, &Leave{h(3)}, &TakeOver{Session: 1, SecretHash: [32]byte{1}, Principal: "p", Nonce: 5})
 	for i := range 4 {
-		apply(3*time.Second, &Acquire{Request: Request{Session: 1, Incarnation: 2, Sequence: uint64(10 + i), AckedThrough: 4}, Owner: 9, Path: fmt.Sprintf("/d/%d", i), Mode: Exclusive})
+		apply(3*time.Second, &Acquire{
+			Request: Request{Session: 1, Incarnation: 2, Sequence: uint64(10 + i), AckedThrough: 4},
+			Owner:   9, Path: fmt.Sprintf("/d/%d", i), Mode: Exclusive,
+		})
 	}
 	apply(4*time.Second, &ExpireSession{Term: 1, Session: 1})
 	require.NoError(t, e.CheckInvariants())

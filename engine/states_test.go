@@ -105,13 +105,14 @@ func TestEverySessionStateAndCommand(t *testing.T) {
 	service := map[string]string{"silent": "done", "alive": "done", "expire": "done", "takeover": "taken over", "lengthen": "done"}
 	superseded := with(with(all("session superseded"), service), map[string]string{"future": "invalid"})
 	want := map[string]map[string]string{
-		"ALIVE":            with(all(""), living),
-		"JEOPARDY":         with(all(""), living),
-		"EXPIRED":          all("session expired"),
-		"EXPIRED by end":   all("session expired"),
-		"gone":             with(all("session unknown"), map[string]string{"open": "opened"}),
-		"left":             maps.Clone(superseded),
-		"taken over":       with(with(all(""), living), map[string]string{"open": "session superseded", "end": "take-over wait", "release": "take-over wait", "shorten": "take-over wait"}),
+		"ALIVE":          with(all(""), living),
+		"JEOPARDY":       with(all(""), living),
+		"EXPIRED":        all("session expired"),
+		"EXPIRED by end": all("session expired"),
+		"gone":           with(all("session unknown"), map[string]string{"open": "opened"}),
+		"left":           maps.Clone(superseded),
+		"taken over": with(with(all(""), living),
+			map[string]string{"open": "session superseded", "end": "take-over wait", "release": "take-over wait", "shorten": "take-over wait"}),
 		"superseded":       with(maps.Clone(superseded), map[string]string{"future": "take-over wait"}), // this is the process that took over
 		"taken over, left": with(with(all(""), living), map[string]string{"open": "session superseded"}),
 	}
@@ -184,22 +185,56 @@ func TestEveryLockStateAndCommand(t *testing.T) {
 		"try shared", "try exclusive", "wait shared", "wait exclusive", "release", "cancel", "set", "set fenced", "revoke", "break", "convert",
 	}
 	want := map[string][]string{
-		"HELD by it, revoking":      {"revoked", "revoked", "revoked", "revoked", "released", "was granted", "held", "not exclusive", "revoking", "ended", "revoked"},
-		"HELD by another, revoking": {"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder"},
-		"HELD by nobody, shared":    {"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "ended", "ended", "not holder"},
-		"FREE":                      {"granted", "granted", "granted", "granted", "not holder", "never executed", "value set", "not holder", "no grant", "no grant", "not holder"},
-		"HELD by it, shared":        {"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted"},
-		"HELD by it":                {"conversion", "granted", "conversion", "granted", "released", "was granted", "held", "value set", "revoking", "ended", "granted"},
-		"HELD by another, shared":   {"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder"},
-		"HELD by another":           {"held", "held", "queued", "queued", "not holder", "never executed", "held", "value set", "revoking", "ended", "not holder"},
-		"QUEUED, it waits":          {"already waiting", "already waiting", "already waiting", "already waiting", "not holder", "withdrawn", "held", "value set", "revoking", "ended", "not holder"},
-		"QUEUED behind a reader":    {"held", "held", "queued", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder"},
-		"HELD by it, others wait":   {"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted"},
-		"CLOSED":                    {"held", "held", "queued", "queued", "not holder", "never executed", "held", "not holder", "no grant", "no grant", "not holder"},
-		"CLOSED, shared":            {"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "no grant", "no grant", "not holder"},
-		"its grant EXPIRED, shared": {"held", "held", "queued", "queued", "released", "was granted", "held", "not holder", "revoking", "ended", "not holder"},
-		"another's EXPIRED, shared": {"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "revoking", "ended", "not holder"},
-		"another's EXPIRED":         {"held", "held", "queued", "queued", "not holder", "never executed", "held", "not holder", "revoking", "ended", "not holder"},
+		"HELD by it, revoking": {
+			"revoked", "revoked", "revoked", "revoked", "released", "was granted", "held", "not exclusive", "revoking", "ended", "revoked",
+		},
+		"HELD by another, revoking": {
+			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder",
+		},
+		"HELD by nobody, shared": {
+			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "ended", "ended", "not holder",
+		},
+		"FREE": {
+			"granted", "granted", "granted", "granted", "not holder", "never executed",
+			"value set", "not holder", "no grant", "no grant", "not holder",
+		},
+		"HELD by it, shared": {
+			"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted",
+		},
+		"HELD by it": {
+			"conversion", "granted", "conversion", "granted", "released", "was granted", "held", "value set", "revoking", "ended", "granted",
+		},
+		"HELD by another, shared": {
+			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder",
+		},
+		"HELD by another": {
+			"held", "held", "queued", "queued", "not holder", "never executed", "held", "value set", "revoking", "ended", "not holder",
+		},
+		"QUEUED, it waits": {
+			"already waiting", "already waiting", "already waiting", "already waiting",
+			"not holder", "withdrawn", "held", "value set", "revoking", "ended", "not holder",
+		},
+		"QUEUED behind a reader": {
+			"held", "held", "queued", "queued", "not holder", "never executed", "held", "not exclusive", "revoking", "ended", "not holder",
+		},
+		"HELD by it, others wait": {
+			"granted", "conversion", "granted", "conversion", "released", "was granted", "held", "not exclusive", "revoking", "ended", "granted",
+		},
+		"CLOSED": {
+			"held", "held", "queued", "queued", "not holder", "never executed", "held", "not holder", "no grant", "no grant", "not holder",
+		},
+		"CLOSED, shared": {
+			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "no grant", "no grant", "not holder",
+		},
+		"its grant EXPIRED, shared": {
+			"held", "held", "queued", "queued", "released", "was granted", "held", "not holder", "revoking", "ended", "not holder",
+		},
+		"another's EXPIRED, shared": {
+			"granted", "held", "granted", "queued", "not holder", "never executed", "held", "not holder", "revoking", "ended", "not holder",
+		},
+		"another's EXPIRED": {
+			"held", "held", "queued", "queued", "not holder", "never executed", "held", "not holder", "revoking", "ended", "not holder",
+		},
 	}
 	require.Equal(t, len(states), len(want))
 	for state, reach := range states {

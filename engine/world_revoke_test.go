@@ -17,7 +17,9 @@ func (w *world) aclOne(t *rapid.T) Command {
 	c := &SetACL{Request: w.header(t), Version: version, Sure: pick(t, 4, "sure") > 0}
 	c.List.Rules = lists[pick(t, len(lists), "list")]
 	if pick(t, 3, "quota") == 0 {
-		c.List.Quotas = []rights.Quota{{Principal: "p", Sessions: uint32(pick(t, 4, "sessions")), Locks: 1 + uint32(pick(t, 4, "locks")), Waiters: uint32(pick(t, 3, "waiters"))}}
+		c.List.Quotas = []rights.Quota{{
+			Principal: "p", Sessions: uint32(pick(t, 4, "sessions")), Locks: 1 + uint32(pick(t, 4, "locks")), Waiters: uint32(pick(t, 3, "waiters")),
+		}}
 		if pick(t, 2, "namespace") == 0 {
 			c.List.Quotas = []rights.Quota{{Namespace: oneOf(t, []string{"/", "/a"}, "of"), Locks: 1 + uint32(pick(t, 4, "in use"))}}
 		}
@@ -65,7 +67,10 @@ func (w *world) held() (all []Grant) {
 }
 
 func (w *world) revokeOne(t *rapid.T) Command {
-	c := &Revoke{Request: w.header(t), Path: oneOf(t, propPaths, "path"), Token: w.known.lastToken + 1, Now: pick(t, 4, "now") == 0, Reason: oneOf(t, []string{"", "it is stuck"}, "reason")}
+	c := &Revoke{
+		Request: w.header(t), Path: oneOf(t, propPaths, "path"), Token: w.known.lastToken + 1,
+		Now: pick(t, 4, "now") == 0, Reason: oneOf(t, []string{"", "it is stuck"}, "reason"),
+	}
 	if held := w.held(); len(held) > 0 && pick(t, 10, "wrong") > 0 {
 		g := oneOf(t, held, "grant")
 		if converting := w.converting(); len(converting) > 0 && pick(t, 2, "converting") == 0 {

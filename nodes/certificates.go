@@ -45,7 +45,8 @@ func (n *Node) CutsOff(ctx context.Context, list *rights.List) string {
 			continue
 		}
 		if _, revoked := list.Revokes(used.Principal, used.Serial, used.Issued.Unix()); revoked {
-			return fmt.Sprintf("%s uses a certificate that this revokes, and would be cut off: first give it a new one, with `lockstepd certs renew`, or confirm that you want this", m.Node)
+			return fmt.Sprintf("%s uses a certificate that this revokes, and would be cut off: "+
+				"first give it a new one, with `lockstepd certs renew`, or confirm that you want this", m.Node)
 		}
 	}
 	return ""

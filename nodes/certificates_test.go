@@ -48,7 +48,8 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 		assert.NoError(t, c.Node(node).Ready(), "it uses its new certificate")
 		for _, name := range c.Names() {
 			if name != node {
-				answer := thief.says(thief.dial(name), name, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: thief.claim(name)})
+				answer := thief.says(thief.dial(name), name, transport.PurposeHeartbeat,
+					&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER, Introduction: thief.claim(name)})
 				assert.Contains(t, answer.GetProblem().GetDetail(), "are revoked", name)
 			}
 		}

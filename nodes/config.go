@@ -95,7 +95,8 @@ func (c Config) Validate() error {
 	refuse(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
 	refuse(c.Rounds.Again <= 0, "Rounds.Again %v is not positive", c.Rounds.Again)
 	refuse(c.Rounds.Timeout < c.Rounds.Again, "Rounds.Timeout %v is below Rounds.Again %v", c.Rounds.Timeout, c.Rounds.Again)
-	refuse(c.Lengthening < 1 || c.Lengthening > lease.MaxLengthening, "Lengthening %d is not within 1 to %d", c.Lengthening, lease.MaxLengthening)
+	refuse(c.Lengthening < 1 || c.Lengthening > lease.MaxLengthening,
+		"Lengthening %d is not within 1 to %d", c.Lengthening, lease.MaxLengthening)
 	return errors.Join(append(problems,
 		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)
 }

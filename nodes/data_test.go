@@ -90,7 +90,9 @@ func isThere(t *testing.T, c *nodestest.Cluster) {
 	t.Helper()
 	network, _ := c.Client("operator")
 	caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
-	listed := caller.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/"}}}).GetLockList()
+	listed := caller.Must(&lockstepv1.ClientFrame{
+		Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/"}},
+	}).GetLockList()
 	tokens := make(map[string]uint64)
 	value := ""
 	for _, l := range listed.GetLocks() {

@@ -119,7 +119,9 @@ func (g *guest) release(grant *lockstepv1.Grant) {
 // state reads everything that the session holds.
 func (g *guest) state() *lockstepv1.NodeFrame {
 	g.t.Helper()
-	return g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: g.session}}})
+	return g.ops.Must(&lockstepv1.ClientFrame{
+		Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: g.session}},
+	})
 }
 
 // beat sends one heartbeat and returns its state.

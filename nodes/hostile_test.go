@@ -121,7 +121,8 @@ var greeds = map[string]greed{
 	"searches of the audit logs": {
 		func(cfg *nodes.Config) { cfg.Shares[share.Searches] = 2 }, 1, "as many searches of the audit log in progress as you may",
 		func(g *guest, _ int) *lockstepv1.Problem {
-			return together(g, 3, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
+			return together(g, 3,
+				&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
 		},
 	},
 	"sessions": {
@@ -218,7 +219,9 @@ func TestSearchesOfClientsThatDoNotWaitAreBounded(t *testing.T) {
 		}
 		assert.LessOrEqual(t, log.count(0), len(c.Names())*int(share.DefaultLimits()[share.Searches]))
 		sleep(c, 5*time.Second)
-		assert.Nil(t, g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}}).GetProblem())
+		assert.Nil(t, g.ops.Must(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
+		}).GetProblem())
 	})
 }
 

@@ -29,7 +29,8 @@ func TestLevelRisesWhenAllMembersKnowIt(t *testing.T) {
 				Header: g.header(), Version: 1, Acl: &lockstepv1.ACL{Quotas: []*lockstepv1.Quota{{Principal: "*", PriorityBelow: 5}}},
 			}}})
 		}
-		require.Contains(t, bound("early").GetProblem().GetDetail(), "runs an earlier version; upgrade it first", "such a version misreads the list")
+		require.Contains(t, bound("early").GetProblem().GetDetail(),
+			"runs an earlier version; upgrade it first", "such a version misreads the list")
 		c.Node("n2").KnowOnly(engine.LastKind)
 		c.Node("n3").KnowOnly(engine.LastKind)
 		c.Await("the level is raised", func() bool { return c.Node("n2").Level() == engine.LastLevel })

@@ -44,7 +44,8 @@ func (n *Node) AddReplica(ctx context.Context, node, address string) error {
 		case found && m.Address != address:
 			return elsewhere(m)
 		case m.Voter || m.Joining:
-			return fmt.Errorf("%w: %s is no replica, but has a vote or is to get one; to make it a replica, run `lockstep members demote %s`", ErrMember, node, node)
+			return fmt.Errorf("%w: %s is no replica, but has a vote or is to get one; to make it a replica, run `lockstep members demote %s`",
+				ErrMember, node, node)
 		case found:
 			return nil
 		}
@@ -104,7 +105,8 @@ func (n *Node) Replace(ctx context.Context, node string) error {
 		case !m.Voter && (m.Disk == "" || m.Joining && runs):
 			return nil // the new disk has not been seen yet, or is catching up
 		case runs:
-			return fmt.Errorf("%w: %s needs no replacement; if another machine asks for one, it has the configuration of %s: give it its own", ErrInPlace, node, node)
+			return fmt.Errorf("%w: %s needs no replacement; if another machine asks for one, it has the configuration of %s: give it its own",
+				ErrInPlace, node, node)
 		}
 		return r.Put(ctx, raftwire.Server{Node: node, Address: m.Address, Joining: m.Voter || m.Joining, Replaces: m.Replaces})
 	})
@@ -130,7 +132,8 @@ func (n *Node) ReplaceBy(ctx context.Context, old, node, address string) error {
 		case m.Replaces == old, m.Voter && !stays:
 			return nil // it is under way, or done
 		case node == old:
-			return fmt.Errorf("%w: %s cannot take its own place; if it returns with a new disk, run `lockstep members replace %s`", ErrMember, node, node)
+			return fmt.Errorf("%w: %s cannot take its own place; if it returns with a new disk, run `lockstep members replace %s`",
+				ErrMember, node, node)
 		case found && m.Address != address:
 			return elsewhere(m)
 		case m.Voter:
@@ -159,7 +162,8 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 			return err
 		}
 		if n.answers(node) && n.peers.RunsAt(ctx, node, address) {
-			return fmt.Errorf("%w: at %s and at %s; stop the process whose data directory is the copy, and delete that directory", ErrTwice, m.Address, address)
+			return fmt.Errorf("%w: at %s and at %s; stop the process whose data directory is the copy, and delete that directory",
+				ErrTwice, m.Address, address)
 		}
 		if !force {
 			if err := n.found(ctx, r, m, address); err != nil {

@@ -81,7 +81,9 @@ func TestMembersThatCannotBeAdded(t *testing.T) {
 		network, _ := c.Client("operator")
 		caller := nodestest.NewCaller(t, c.Connect(network, c.Leader()))
 		for name, refused := range map[string]struct{ node, address, why string }{
-			"another address":      {"n1", "elsewhere:1", "this is a member already: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`"},
+			"another address": {
+				"n1", "elsewhere:1", "this is a member already: n1 is at n1:1; to move it, run `lockstep members set-address n1 ADDRESS`",
+			},
 			"address of another":   {"n4", "n1:1", "give each node an address of its own"},
 			"mark in the address":  {"n4", "n4:1#", "write host:port, without # and +"},
 			"mark in the address ": {"n4", "n+4:1", "write host:port, without # and +"},

@@ -145,7 +145,8 @@ func (n *Node) build() error {
 	n.server = serve.New(serve.Deps{
 		Identity: serve.Identity{Node: cfg.Node, Cluster: cfg.Cluster, Version: cfg.Version},
 		Limits:   cfg.Limits, Replica: n.replica, Tracker: n.tracker, Peers: n.peers, Members: n, Operators: n,
-		Clocks: deps.Clocks, Logger: deps.Logger, Counted: deps.Observer != nil, RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
+		Clocks: deps.Clocks, Logger: deps.Logger, Counted: deps.Observer != nil,
+		RelayBase: deps.Rand.Uint64() >> 1, Certificates: deps.Certificates, Audit: deps.Audit, Bug: deps.Bug,
 		DiskFree: deps.DiskFree, HeartbeatTimeout: cfg.HeartbeatTimeout,
 	})
 	if deps.Audit != nil {

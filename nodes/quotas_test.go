@@ -254,7 +254,8 @@ func TestWatchesOfAPrincipalAreBounded(t *testing.T) {
 		third := newWatcher(t, conn, start)
 		assert.Equal(t, lockstepv1.WatchEnded_REASON_QUOTA, third.next().GetEnded().GetReason())
 
-		stop, err := transport.AppendMessage(nil, &lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 1}}})
+		stop, err := transport.AppendMessage(nil,
+			&lockstepv1.WatchRequest{Body: &lockstepv1.WatchRequest_Stop{Stop: &lockstepv1.StopWatch{Watch: 1}}})
 		require.NoError(t, err)
 		_, err = first.stream.Write(stop)
 		require.NoError(t, err)

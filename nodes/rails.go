@@ -63,7 +63,8 @@ func idle(r *raftwire.Raft, node string) error {
 func replaced(r *raftwire.Raft, node string) error {
 	for _, m := range r.Members() {
 		if m.Replaces == node {
-			return fmt.Errorf("%w: %s is taking the place of %s; wait until it has, or run `lockstep members remove %s`", ErrChanging, m.Node, node, m.Node)
+			return fmt.Errorf("%w: %s is taking the place of %s; wait until it has, or run `lockstep members remove %s`",
+				ErrChanging, m.Node, node, m.Node)
 		}
 	}
 	return nil
@@ -116,7 +117,8 @@ func (n *Node) found(ctx context.Context, r *raftwire.Raft, m raftwire.Server, a
 	if answers[m.Node] != nil || len(lost) == 0 || len(voters)-1-len(lost) > len(voters)/2 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s does not answer at %s yet, and neither does %s; correct the addresses, or start the nodes there; if they are down on purpose, add --force",
+	return fmt.Errorf("%w: %s does not answer at %s yet, and neither does %s; "+
+		"correct the addresses, or start the nodes there; if they are down on purpose, add --force",
 		ErrNoQuorum, m.Node, address, strings.Join(lost, " or "))
 }
 
@@ -151,7 +153,8 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 		return fmt.Errorf("%w: no other voter; start one, or add a node", ErrSilent)
 	}
 	err := r.Transfer(ctx, to)
-	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) && !errors.Is(err, raftwire.ErrUnknownOutcome) && !errors.Is(err, raftwire.ErrStopped) {
+	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) &&
+		!errors.Is(err, raftwire.ErrUnknownOutcome) && !errors.Is(err, raftwire.ErrStopped) {
 		return fmt.Errorf("%w: %s did not take it over in time; try again, or choose another node", ErrStillLeads, to)
 	}
 	if err != nil {

@@ -50,7 +50,9 @@ func FuzzRequestsOnStreams(f *testing.F) {
 			require.NotNil(t, held)
 			var storms []*storm
 			for i, name := range []string{"nobody", "reader", "user", "team", "ops"} {
-				s := &storm{t: t, c: c, name: name, operator: !governed || name == "ops", Random: nodestest.Random{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}}
+				s := &storm{
+					t: t, c: c, name: name, operator: !governed || name == "ops", Random: nodestest.Random{Rand: rand.New(rand.NewPCG(seed, uint64(i)))},
+				}
 				s.network, _ = c.Client(name)
 				storms = append(storms, s)
 			}

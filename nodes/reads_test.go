@@ -110,7 +110,9 @@ func TestLinearizableListingsContinueWhereTheyEnded(t *testing.T) {
 			}
 			assert.Equal(t, []string{"/t/0", "/t/1", "/t/2", "/t/3", "/t/4", "/t/5", "/t/6"}, paths, "at %s", node)
 		}
-		sessions := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{}}}).GetSessionList()
+		sessions := g.ops.Must(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: &lockstepv1.ListSessions{}},
+		}).GetSessionList()
 		require.Len(t, sessions.GetSessions(), 1)
 		assert.EqualValues(t, 8, sessions.GetSessions()[0].GetGrants())
 	})
@@ -159,7 +161,9 @@ func (w *watcher) next() *lockstepv1.WatchFrame {
 }
 
 func TestWatchGoesOnWhereItWasOverARestartOfItsNode(t *testing.T) {
-	inCluster(t, nodestest.Config{Tune: func(cfg *nodes.Config) { cfg.CommitTimeout = 5 * time.Millisecond }}, func(t *testing.T, c *nodestest.Cluster) {
+	inCluster(t, nodestest.Config{Tune: func(cfg *nodes.Config) {
+		cfg.CommitTimeout = 5 * time.Millisecond
+	}}, func(t *testing.T, c *nodestest.Cluster) {
 		g := newGuest(t, c, "g", c.Leader())
 		follower := c.Followers()[0]
 		network, _ := c.Client("watcher")

@@ -43,11 +43,14 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 			{change: lockstepv1.ChangeMember_CHANGE_REMOVE, node: "n4", record: "remove n4"},
 			{change: lockstepv1.ChangeMember_CHANGE_DEMOTE, node: follower, record: "demote " + follower},
 			{change: lockstepv1.ChangeMember_CHANGE_PROMOTE, node: follower, record: "promote " + follower},
-			{change: lockstepv1.ChangeMember_CHANGE_REPLACE, node: follower, record: "replace " + follower, before: func() { c.Crash(follower) }, behind: func() {
-				c.Exchange(follower, nil)
-				c.Restart(follower)
-				awaitVote(c, follower)
-			}},
+			{
+				change: lockstepv1.ChangeMember_CHANGE_REPLACE, node: follower,
+				record: "replace " + follower, before: func() { c.Crash(follower) }, behind: func() {
+					c.Exchange(follower, nil)
+					c.Restart(follower)
+					awaitVote(c, follower)
+				},
+			},
 			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, old: leader, node: follower, record: "transfer " + leader + " -> " + follower},
 			{change: lockstepv1.ChangeMember_CHANGE_TRANSFER, old: follower, record: "transfer " + follower + " -> "},
 		} {
@@ -88,7 +91,9 @@ func TestEachChangeOfTheMembersIsRecordedOnce(t *testing.T) {
 
 func TestRefusalsNameTheHostOfTheClient(t *testing.T) {
 	log := new(nodestest.Notes)
-	inCluster(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) { cfg.Operators = []string{"ops"} }}, func(t *testing.T, c *nodestest.Cluster) {
+	inCluster(t, nodestest.Config{Audit: log, Tune: func(cfg *nodes.Config) {
+		cfg.Operators = []string{"ops"}
+	}}, func(t *testing.T, c *nodestest.Cluster) {
 		leader, follower := c.Leader(), c.Followers()[0]
 		network, host := c.Client("guest")
 		remove := changeMember(lockstepv1.ChangeMember_CHANGE_REMOVE, follower, "")
@@ -155,7 +160,9 @@ func TestHistoryHidesWhoseRecordsAreMissing(t *testing.T) {
 		done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow("reader", "/mine", rights.Read)))
 		require.NotNil(t, done.GetDone(), "%v", done)
 		ask := func(g *guest) *lockstepv1.HistoryGap {
-			answer := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}}})
+			answer := g.ops.Must(&lockstepv1.ClientFrame{
+				Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/mine"}},
+			})
 			require.Len(t, answer.GetHistory().GetMissing(), 1, answer)
 			return answer.GetHistory().GetMissing()[0]
 		}

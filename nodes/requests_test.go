@@ -116,7 +116,9 @@ func TestSeveralLocksAreOneRequest(t *testing.T) {
 			{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}, {Path: "/c", Mode: lockstepv1.Mode_MODE_PERMIT, Permits: 2, Of: 5},
 		}
 		require.NotNil(t, g.ops.Must(several).GetQueued())
-		waiters := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{}}}).GetWaiterList().GetWaiters()
+		waiters := g.ops.Must(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{}},
+		}).GetWaiterList().GetWaiters()
 		require.Len(t, waiters, 1, "listed once")
 		assert.Equal(t, "/a", waiters[0].GetPath())
 		require.Len(t, waiters[0].GetAnd(), 2)
@@ -359,7 +361,9 @@ func TestOverloadIsRefusedAndPasses(t *testing.T) {
 }
 
 func TestSessionsExpireUnderAFloodOfRequests(t *testing.T) {
-	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: func(cfg *nodes.Config) { cfg.Batches.Queue = 1 }}, func(t *testing.T, c *nodestest.Cluster) {
+	inCluster(t, nodestest.Config{Latency: time.Millisecond, Tune: func(cfg *nodes.Config) {
+		cfg.Batches.Queue = 1
+	}}, func(t *testing.T, c *nodestest.Cluster) {
 		dying := newGuest(t, c, "dying", c.Leader())
 		dying.acquire("/d")
 		since := c.Clocks().Mono.Now()

@@ -37,7 +37,8 @@ func allow(principal, path string, verbs rights.Verbs) *lockstepv1.AccessRule {
 func governed(t *testing.T, c *nodestest.Cluster) (ops, victim *guest) {
 	t.Helper()
 	ops = newGuest(t, c, "ops", c.Leader())
-	done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin), allow(hush, "/victim", rights.Acquire|rights.Value), allow("stranger", "/mine", rights.Acquire)))
+	done := ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin),
+		allow(hush, "/victim", rights.Acquire|rights.Value), allow("stranger", "/mine", rights.Acquire)))
 	require.NotNil(t, done.GetDone(), "%v", done)
 	index := c.Node(c.Leader()).Stats().Index
 	for _, name := range c.Names() {
@@ -83,10 +84,14 @@ var attacks = map[protoreflect.Name]attack{
 		return openSession([]byte("another secret, long enough"))
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetSessionOpened() != nil }},
 	"bind_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Incarnation: 1, Secret: a.secret}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: a.victim, Incarnation: 1, Secret: a.secret}},
+		}
 	}, refusedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
 	"take_over_session": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{Session: a.victim, Secret: a.secret, Nonce: 1}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakeOverSession{
+			TakeOverSession: &lockstepv1.TakeOverSession{Session: a.victim, Secret: a.secret, Nonce: 1},
+		}}
 	}, refusedWith(lockstepv1.Reason_REASON_SESSION_UNKNOWN)},
 	"leave_session": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_LeaveSession{LeaveSession: &lockstepv1.LeaveSession{Header: a.theirs()}}}
@@ -96,7 +101,9 @@ var attacks = map[protoreflect.Name]attack{
 	}, notBound},
 	"acquire": {func(a *attacker) *lockstepv1.ClientFrame { return a.acquireFrame("/victim/1", 0, 0) }, forbidden},
 	"release": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Release{
+			Release: &lockstepv1.Release{Header: a.header(), Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+		}}
 	}, refusedWith(lockstepv1.Reason_REASON_NOT_HOLDER)},
 	"cancel": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Cancel{Cancel: &lockstepv1.Cancel{Header: a.theirs(), Target: 1}}}
@@ -105,7 +112,9 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: a.victim}}}
 	}, notBound},
 	"validate": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: a.victim, Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Validate{
+			Validate: &lockstepv1.Validate{Session: a.victim, Owner: 1, Path: "/victim/1", Token: a.grant.GetToken()},
+		}}
 	}, notBound},
 	"list_locks": {func(a *attacker) *lockstepv1.ClientFrame { return listLocks(nil, "/", "", 0) }, func(f *lockstepv1.NodeFrame) bool {
 		return len(f.GetLockList().GetLocks()) == 1
@@ -120,7 +129,8 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
 		s := f.GetStatus()
-		return s.GetCountsHidden() && s.GetSessions()+s.GetLocks()+s.GetWaiters()+s.GetValues()+s.GetLastToken()+s.GetRequests()+s.GetClients()+s.GetDigestIndex() == 0 &&
+		return s.GetCountsHidden() &&
+			s.GetSessions()+s.GetLocks()+s.GetWaiters()+s.GetValues()+s.GetLastToken()+s.GetRequests()+s.GetClients()+s.GetDigestIndex() == 0 &&
 			s.GetDigest() == "" && s.GetBackups() == nil
 	}},
 	"convert": {func(a *attacker) *lockstepv1.ClientFrame {
@@ -134,7 +144,9 @@ var attacks = map[protoreflect.Name]attack{
 		}}}
 	}, forbidden},
 	"set_rules": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{Header: a.header(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{
+			SetRules: &lockstepv1.SetRules{Header: a.header(), Path: "/victim", Policy: lockstepv1.Policy_POLICY_RANDOM},
+		}}
 	}, forbidden},
 	"list_rules": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/victim"}}}
@@ -148,16 +160,24 @@ var attacks = map[protoreflect.Name]attack{
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/victim/1"}}}
 	}, forbidden},
 	"set_value": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Data: []byte("mine")}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetValue{
+			SetValue: &lockstepv1.SetValue{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Data: []byte("mine")},
+		}}
 	}, forbidden},
 	"revoke": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Now: true}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{
+			Revoke: &lockstepv1.Revoke{Header: a.header(), Path: "/victim/1", Token: a.grant.GetToken(), Now: true},
+		}}
 	}, forbidden},
 	"revocation_seen": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_RevocationSeen{RevocationSeen: &lockstepv1.RevocationSeen{Header: a.theirs(), Number: 1}}}
+		return &lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_RevocationSeen{RevocationSeen: &lockstepv1.RevocationSeen{Header: a.theirs(), Number: 1}},
+		}
 	}, notBound},
 	"shorten_ttl": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShortenTtl{ShortenTtl: &lockstepv1.ShortenTTL{Header: a.theirs(), TtlNs: int64(ttl), GraceNs: int64(grace)}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShortenTtl{
+			ShortenTtl: &lockstepv1.ShortenTTL{Header: a.theirs(), TtlNs: int64(ttl), GraceNs: int64(grace)},
+		}}
 	}, notBound},
 	"send_heartbeats": {func(a *attacker) *lockstepv1.ClientFrame {
 		return nodestest.Heartbeats(0, a.victim)
@@ -168,10 +188,13 @@ var attacks = map[protoreflect.Name]attack{
 	"list_members": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
 	}, func(f *lockstepv1.NodeFrame) bool {
-		return len(f.GetMemberList().GetMembers()) == 3 && !slices.ContainsFunc(f.GetMemberList().GetMembers(), func(m *lockstepv1.MemberInfo) bool { return m.GetDisk() != "hidden" })
+		return len(f.GetMemberList().GetMembers()) == 3 &&
+			!slices.ContainsFunc(f.GetMemberList().GetMembers(), func(m *lockstepv1.MemberInfo) bool { return m.GetDisk() != "hidden" })
 	}},
 	"change_member": {func(a *attacker) *lockstepv1.ClientFrame {
-		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: "n1"}}}
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{
+			ChangeMember: &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: "n1"},
+		}}
 	}, forbidden},
 	"list_history": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: &lockstepv1.ListHistory{Prefix: "/victim"}}}
@@ -377,7 +400,9 @@ func TestOperatorsOfTheConfiguration(t *testing.T) {
 		ann, bob := newGuest(t, c, "ops-ann", c.Leader()), newGuest(t, c, "bob", c.Leader())
 		grant := ann.acquire("/x")
 		revoke := func(g *guest) *lockstepv1.NodeFrame {
-			return g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: g.header(), Path: "/x", Token: grant.GetToken(), Now: true}}})
+			return g.ops.Must(&lockstepv1.ClientFrame{
+				Body: &lockstepv1.ClientFrame_Revoke{Revoke: &lockstepv1.Revoke{Header: g.header(), Path: "/x", Token: grant.GetToken(), Now: true}},
+			})
 		}
 		assert.True(t, forbidden(revoke(bob)))
 		assert.True(t, forbidden(bob.ops.Must(aclFrame(bob, 0, allow("bob", "/", rights.Admin)))))

@@ -91,7 +91,8 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 	keeper, err := identity.Open(identity.Config{
 		Node: n.cfg.Node, Cluster: n.cfg.Cluster, Epoch: n.cfg.Epoch, Members: n.cfg.Members, FormAfter: n.cfg.FormAfter,
 	}, identity.Deps{
-		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono, Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt,
+		Raft: raft, Epoch: n.replica.Epoch, Rand: n.rand, Clock: n.deps.Clocks.Mono,
+		Logger: n.deps.Logger, Changed: n.peers.Retry, Halt: n.deps.Halt,
 	})
 	if err != nil {
 		return errors.Join(err, raft.Shutdown(context.Background()))

@@ -100,9 +100,11 @@ func TestEarlierProcessDoesNotSpeakForTheNextIncarnation(t *testing.T) {
 			grant := holder.acquire("/" + node)
 			old.queue("/" + node)
 			successor := nodestest.NewCaller(t, c.Connect(old.network, node))
-			taken := successor.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{
-				Session: old.session, Secret: old.secret, Nonce: 7,
-			}}}).GetSessionTakenOver()
+			taken := successor.Must(&lockstepv1.ClientFrame{
+				Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{
+					Session: old.session, Secret: old.secret, Nonce: 7,
+				}},
+			}).GetSessionTakenOver()
 			require.EqualValues(t, 2, taken.GetIncarnation())
 			forged := old.acquireFrame("/b", 0, 0)
 			forged.GetAcquire().Header.Incarnation = 2

@@ -194,7 +194,9 @@ func TestTakeOverShutsTheOldProcessOut(t *testing.T) {
 		assert.Equal(t, lockstepv1.HeartbeatResult_STATE_SUPERSEDED, old.beat())
 		refused := old.ops.Must(old.acquireFrame("/b", 0, 0)).GetRefusal()
 		assert.Equal(t, lockstepv1.Reason_REASON_SESSION_SUPERSEDED, refused.GetReason())
-		state := ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: old.session}}})
+		state := ops.Must(&lockstepv1.ClientFrame{
+			Body: &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: old.session}},
+		})
 		require.Len(t, state.GetSessionState().GetGrants(), 1)
 		assert.Equal(t, grant.GetToken(), state.GetSessionState().GetGrants()[0].GetGrant().GetToken())
 	})

@@ -88,7 +88,9 @@ func (k *key) isPowerless(to string) {
 		purpose transport.Purpose
 		hello   *lockstepv1.Hello
 	}{
-		"relay":          {transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1}},
+		"relay": {
+			transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: "operator", RelayedConnection: 1},
+		},
 		"Raft":           {transport.PurposeRaft, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
 		"snapshot":       {transport.PurposeBulk, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
 		"question":       {transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_PEER}},
@@ -140,7 +142,8 @@ func TestEveryUseOfTheKeyOfAStrangerIsRecorded(t *testing.T) {
 			assert.Equal(t, "node/"+node, recorded[0].Principal)
 		}
 		member := steal(t, c, c.Followers()[0])
-		require.NotNil(t, member.says(member.dial(c.Leader()), c.Leader(), transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT}).GetProblem())
+		require.NotNil(t, member.says(member.dial(c.Leader()), c.Leader(), transport.PurposeOps,
+			&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT}).GetProblem())
 		assert.Empty(t, notes.Take(audit.ConnectionRefused))
 	})
 }

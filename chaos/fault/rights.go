@@ -13,7 +13,8 @@ import (
 // Rights that an operator gives and takes away.
 var rightsKinds = []Kind{{
 	Name: "rights", Family: clientFamily, Needs: CanGovern, Least: 200 * time.Millisecond,
-	Does:  "an operator sets an access control list: some clients lose rights, and quotas bound what each principal and each namespace may use",
+	Does: "an operator sets an access control list: " +
+		"some clients lose rights, and quotas bound what each principal and each namespace may use",
 	Heals: "the operator removes the list",
 	takes: []parameter{
 		func(v *values) field.Field { return field.OneOf("who", &v.rights.who, whoHas, 0) },

@@ -11,16 +11,18 @@ import (
 var successorKinds = []Kind{
 	{
 		Name: "unheard-transfer", Family: membership, Needs: CanTransfer | CanImpair | CanCut, Least: 200 * time.Millisecond,
-		when:  severalVoters,
-		Does:  "the leadership is transferred, but the old leader receives nothing from its successor, and messages from the other voters arrive late or never; non-voters stay with the old leader",
+		when: severalVoters,
+		Does: "the leadership is transferred, but the old leader receives nothing from its successor, " +
+			"and messages from the other voters arrive late or never; non-voters stay with the old leader",
 		Heals: "the old leader learns of its successor",
 		takes: []parameter{slowness, never},
 		begin: unheardTransfer,
 	},
 	{
 		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, Least: 200 * time.Millisecond,
-		when:  severalVoters,
-		Does:  "messages from the voters to the leader are delayed more and more, and then all messages from the leader are lost, so it still receives answers while another leader is elected",
+		when: severalVoters,
+		Does: "messages from the voters to the leader are delayed more and more, " +
+			"and then all messages from the leader are lost, so it still receives answers while another leader is elected",
 		Heals: "the leader reaches the voters again",
 		takes: []parameter{slowness},
 		begin: lateAnswers,

@@ -64,12 +64,15 @@ func newFake(s plan.Settings, clients int) *fake {
 		can: fault.EverythingCan, leader: "n1", began: time.Now(), //nolint:forbidigo // virtual time
 		nodes: map[string]*fault.NodeState{}, clients: map[string]*fault.ClientState{},
 		cuts: map[link]bool{}, links: map[link]fault.LinkQuality{}, disks: map[string]fault.DiskQuality{},
-		rates: map[string]fault.Rate{}, threads: map[string]fault.Preemption{}, walls: map[string]time.Duration{}, rotten: map[string]bool{}, spares: map[string]bool{},
+		rates: map[string]fault.Rate{}, threads: map[string]fault.Preemption{},
+		walls: map[string]time.Duration{}, rotten: map[string]bool{}, spares: map[string]bool{},
 		exchanged: map[string]fault.Contents{}, copied: map[string]bool{}, guests: map[string]fault.Stranger{},
 		started: map[string]time.Duration{}, unheard: map[string]bool{},
 	}
 	for _, n := range s.Nodes() {
-		f.nodes[n.Name] = &fault.NodeState{Name: n.Name, Running: n.Role != plan.Spare, Member: n.Role != plan.Spare, Voter: n.Role == plan.Voter, Applied: 1}
+		f.nodes[n.Name] = &fault.NodeState{
+			Name: n.Name, Running: n.Role != plan.Spare, Member: n.Role != plan.Spare, Voter: n.Role == plan.Voter, Applied: 1,
+		}
 		f.spares[n.Name] = n.Role == plan.Spare
 	}
 	for i := range clients {

@@ -87,7 +87,9 @@ func drawRaft(r *rand.Rand, s *Settings) {
 }
 
 func drawLinks(r *rand.Rand, s *Settings) {
-	s.Latency = draw(r, []weighted[time.Duration]{{1, 0}, {3, logTime(r, 100*time.Microsecond, 5*time.Millisecond)}, {2, logTime(r, 5*time.Millisecond, 60*time.Millisecond)}})
+	s.Latency = draw(r, []weighted[time.Duration]{
+		{1, 0}, {3, logTime(r, 100*time.Microsecond, 5*time.Millisecond)}, {2, logTime(r, 5*time.Millisecond, 60*time.Millisecond)},
+	})
 	sometimes(r, 2, &s.Jitter, logTime(r, 100*time.Microsecond, 30*time.Millisecond))
 	sometimes(r, 5, &s.Bandwidth, logInt(r, 256<<10, 16<<20))
 	sometimes(r, 5, &s.Loss, logInt(r, 10, 5000))
@@ -173,7 +175,9 @@ func drawDisk(r *rand.Rand, s *Settings) {
 
 // drawSessions draws TTLs short enough to expire within a run of a minute.
 func drawSessions(r *rand.Rand, s *Settings) {
-	s.TTL = draw(r, []weighted[time.Duration]{{6, 3 * time.Second}, {4, logTime(r, 3*time.Second, 6*time.Second)}, {2, logTime(r, 6*time.Second, 15*time.Second)}})
+	s.TTL = draw(r, []weighted[time.Duration]{
+		{6, 3 * time.Second}, {4, logTime(r, 3*time.Second, 6*time.Second)}, {2, logTime(r, 6*time.Second, 15*time.Second)},
+	})
 	s.Grace = drawGrace(r)
 }
 

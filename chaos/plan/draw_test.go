@@ -102,7 +102,8 @@ func TestUsualSettingsAreProductions(t *testing.T) {
 		n.Rounds.Linger, n.Rounds.Again, n.Rounds.Timeout,
 		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[share.Connections]), n.StopTimeout,
 	}, []any{
-		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout, uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
+		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,
+		uint64(s.SnapshotThreshold), s.SnapshotInterval, uint64(s.TrailingLogs),
 		s.WriteDeadline, s.ProposalQueue, s.BatchCommands, s.BatchBytes, s.BatchLinger, s.RoundLinger, s.RoundAgain, s.RoundTimeout,
 		s.WatchEvents, s.WatchBytes, s.WatchesPerStream, s.MaxConnections, s.StopTimeout,
 	})
@@ -153,7 +154,8 @@ func TestSwarmCoversEverything(t *testing.T) {
 	}
 	assert.Len(t, texts, seeds)
 	for _, k := range fault.Kinds() {
-		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10, "%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])
+		assert.Greater(t, kindsDrawn[k.Name]*100, possible[k.Name]*10,
+			"%s is drawn in %d of %d seeds", k.Name, kindsDrawn[k.Name], possible[k.Name])
 		if k.On != 0 { // a pair counts as possible only in seeds that have pairs
 			assert.Greater(t, possible[k.Name], seeds/8, "%s is possible in few seeds", k.Name)
 		}

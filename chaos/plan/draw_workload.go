@@ -161,7 +161,9 @@ func (c *burst) acquire(r *rand.Rand) *Acquire {
 	a := usual(new(Acquire))
 	a.Path = c.path(r)
 	a.Wait = draw(r, []weighted[time.Duration]{{4, Forever}, {5, logTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
-	a.Keep = draw(r, []weighted[time.Duration]{{3, 0}, {6, logTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logTime(r, 200*time.Millisecond, 2*time.Second)}})
+	a.Keep = draw(r, []weighted[time.Duration]{
+		{3, 0}, {6, logTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logTime(r, 200*time.Millisecond, 2*time.Second)},
+	})
 	sometimes(r, 3, &a.Act, max(a.Keep/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
 	sometimes(r, 4, &a.Patience, logTime(r, 100*time.Millisecond, 8*time.Second))
 	sometimes(r, 12, &a.Mode, Shared)

@@ -135,7 +135,8 @@ func FuzzParse(f *testing.F) {
 	f.Add("plan 2\nseed 7\nset voters=5\nstep c1/w1 acquire path=/a\nfault 1 at=1s for=3s partition shape=isolate-leader\n")
 	f.Add("plan 2\nclock n1 rate=-1% wall=3s # slow\nworker c1/w2 rounds=0\nstep c1/w2 think=5ms list stale=forever")
 	f.Add("plan 2\nstep c1/w2 open ttl=4s grace=smallest\nfault 12 crash-loop every=1s unsynced=torn")
-	f.Add("plan 2\ntree /a hierarchy=on queue=hybrid step=1s\nstep c1/w1 acquire path=/a/b permits=2 of=3\nstep c1/w1 rules path=/a queue=fifo")
+	f.Add("plan 2\ntree /a hierarchy=on queue=hybrid step=1s\n" +
+		"step c1/w1 acquire path=/a/b permits=2 of=3\nstep c1/w1 rules path=/a queue=fifo")
 	f.Fuzz(func(t *testing.T, text string) {
 		p, err := Parse(text)
 		if err != nil {

@@ -296,7 +296,9 @@ func (a *Unwatch) fields() []field.Field {
 }
 
 func (a *TakeOver) fields() []field.Field {
-	return []field.Field{field.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1", "c2/w3"}}.Named("from")}
+	return []field.Field{
+		field.Word{At: &a.From, Fallback: "c1/w1", Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1", "c2/w3"}}.Named("from"),
+	}
 }
 
 func (*Leave) fields() []field.Field      { return nil }

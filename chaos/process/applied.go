@@ -125,7 +125,8 @@ func (t *testimony) entry(index uint64, e seenEntry) {
 	if known {
 		t.checks++
 		if first.sum != e.sum {
-			t.disagree("at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s", index, e.node, first.node, e.line, first.line)
+			t.disagree("at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s",
+				index, e.node, first.node, e.line, first.line)
 		}
 	}
 	if !known || e.at < first.at {

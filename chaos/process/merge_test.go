@@ -113,7 +113,8 @@ func TestTestimony(t *testing.T) {
 		require.Len(t, read(t, one, other).disagreements, 1)
 	})
 	t.Run("so is another state", func(t *testing.T) {
-		const is, was = `{"seq":3,"at":70,"kind":"applied","node":"n1","index":3,"digest":"aa"}`, `{"seq":3,"at":71,"kind":"applied","node":"n2","index":3,"digest":"bb"}`
+		const is, was = `{"seq":3,"at":70,"kind":"applied","node":"n1","index":3,"digest":"aa"}`,
+			`{"seq":3,"at":71,"kind":"applied","node":"n2","index":3,"digest":"bb"}`
 		require.Len(t, read(t, is, was).events, 2)
 		require.Len(t, read(t, is, is).events, 1)
 	})

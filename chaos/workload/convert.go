@@ -20,7 +20,8 @@ func change(e client.Event) history.Change {
 	c := history.Change{
 		Position: position(e.Position), Kind: history.ChangeKind(e.Kind), Time: time.Duration(e.Time),
 		Path: e.Path, Session: uint64(e.Session), Incarnation: e.Incarnation, Owner: uint64(e.Owner), Mode: history.Mode(e.Mode),
-		Token: uint64(e.Token), Floor: uint64(e.Floor), Previous: uint64(e.Previous), Count: e.Count, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
+		Token: uint64(e.Token), Floor: uint64(e.Floor), Previous: uint64(e.Previous),
+		Count: e.Count, Permits: e.Permits, Waiter: uint64(e.Waiter), Sequence: e.Sequence,
 		Until: time.Duration(e.Until), Reason: history.EndReason(e.Reason), Term: e.Term, Name: e.Node,
 		Revocation: e.Revocation, TTL: e.TTL, Age: e.Age, And: e.And,
 	}
@@ -51,7 +52,8 @@ func lock(l client.LockInfo) history.Lock {
 		row.Holders = append(row.Holders, grant(g))
 	}
 	for _, c := range l.LockDelays {
-		row.LockDelays = append(row.LockDelays, history.LockDelay{Mode: history.Mode(c.Mode), Permits: c.Permits, Token: uint64(c.Token), Until: time.Duration(c.Until)})
+		row.LockDelays = append(row.LockDelays,
+			history.LockDelay{Mode: history.Mode(c.Mode), Permits: c.Permits, Token: uint64(c.Token), Until: time.Duration(c.Until)})
 	}
 	return row
 }

@@ -74,7 +74,8 @@ type Backdating interface {
 var ErrMissing = errors.New("workload: something is missing")
 
 func (d Deps) complete() bool {
-	return d.Open != nil && d.Network != nil && d.Address != nil && d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Record != nil &&
+	return d.Open != nil && d.Network != nil && d.Address != nil &&
+		d.Clocks.Mono != nil && d.Clocks.Boot != nil && d.Rand != nil && d.Record != nil &&
 		d.NextOp != nil && d.Board != nil && d.Act != nil && d.Orders != nil && d.Healed != nil && d.Crash != nil
 }
 

@@ -36,7 +36,9 @@ type Inside struct {
 // whether the others have begun.
 func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Inside, error) {
 	if d.n < 1 {
-		return nil, &client.Error{Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("the barrier is for %d participants: want at least 1", d.n)}
+		return nil, &client.Error{
+			Op: "enter", Path: d.path, Err: client.ErrInvalid, Detail: fmt.Sprintf("the barrier is for %d participants: want at least 1", d.n),
+		}
 	}
 	// The watch starts before this participant arrives, so that it cannot miss the moment at which
 	// all are there.

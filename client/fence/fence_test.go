@@ -26,7 +26,8 @@ func openSQLite(tb testing.TB, fences fence.SQL) *sql.DB {
 
 func reopen(tb testing.TB, file string, fences fence.SQL) *sql.DB {
 	tb.Helper()
-	db, err := sql.Open("sqlite", "file:"+file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate")
+	db, err := sql.Open("sqlite",
+		"file:"+file+"?_pragma=busy_timeout(10000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)&_txlock=immediate")
 	require.NoError(tb, err)
 	tb.Cleanup(func() { db.Close() })
 	require.NoError(tb, fences.Create(tb.Context(), db))

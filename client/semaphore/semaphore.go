@@ -35,7 +35,9 @@ func (s *Semaphore) TryAcquire(ctx context.Context, n uint32) (*client.Grant, er
 
 // Do runs fn while it holds n permits, like client.Lock.Do. fn's context ends when the grant is no
 // longer valid.
-func (s *Semaphore) Do(ctx context.Context, n uint32, fn func(ctx context.Context, g *client.Grant) error, opts ...client.LockOption) error {
+func (s *Semaphore) Do(
+	ctx context.Context, n uint32, fn func(ctx context.Context, g *client.Grant) error, opts ...client.LockOption,
+) error {
 	return s.lock(n).Do(ctx, fn, opts...)
 }
 

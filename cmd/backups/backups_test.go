@@ -115,7 +115,8 @@ func TestNewestBackupOfAnySeries(t *testing.T) {
 	_, err := Newest(dir)
 	require.ErrorContains(t, err, "no file with the name of a backup")
 	for _, name := range []string{
-		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at), "orders-notes.backup", "z.backup", unfinished + Name("a", at.Add(2*time.Hour)) + "-1",
+		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at),
+		"orders-notes.backup", "z.backup", unfinished + Name("a", at.Add(2*time.Hour)) + "-1",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}

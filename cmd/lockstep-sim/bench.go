@@ -137,7 +137,8 @@ func (b benchmark) write(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "WHAT\tFIGURE\tUNIT\tTARGET\tRATIO\tORACLES\tWITNESS\t")
 	for _, m := range b.Figures {
-		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n", m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle["WIT"])
+		fmt.Fprintf(w, "%s\t%.1f\t%s\t%.0f\t%.2f\t%.1f %%\t%.1f %%\t\n",
+			m.Name, m.Figure, m.Unit, m.Target, m.Ratio, 100*m.Oracles, 100*m.ByOracle["WIT"])
 	}
 	if err := w.Flush(); err != nil {
 		return err

@@ -205,7 +205,8 @@ func (r *realRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
 	); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "stored the history, the plan and the logs in %s\nto check the history again: lockstep-sim check %s\nto run the plan again: lockstep-sim chaos --plan %s\n",
+	fmt.Fprintf(w, "stored the history, the plan and the logs in %s\n"+
+		"to check the history again: lockstep-sim check %s\nto run the plan again: lockstep-sim chaos --plan %s\n",
 		to, file, filepath.Join(to, "plan"))
 	return nil
 }

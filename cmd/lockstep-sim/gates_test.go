@@ -72,7 +72,8 @@ func TestRunInWhichNothingHappensIsVacuous(t *testing.T) {
 // With a single step, no search for a linearization can finish, and all other oracles are disabled.
 func TestRunThatNobodyCanDecideFails(t *testing.T) {
 	others := slices.DeleteFunc(catalog.Oracles(), func(o string) bool { return o == catalog.PORC })
-	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--with-mutant", "release-ignores-count", "--silent", strings.Join(others, ","),
+	code, says := gated(t, "run", "--once", "--no-shrink", "--steps", "1", "--with-mutant", "release-ignores-count",
+		"--silent", strings.Join(others, ","),
 		"--plan", file(t, t.TempDir(), "taken.plan", taken))
 	assert.Equal(t, 15, code, says)
 	assert.Contains(t, says, "could not be decided in 1 steps")
@@ -234,7 +235,8 @@ func TestBugsThatLiveFail(t *testing.T) {
 	require.NoError(t, err)
 	needs, err := mutants.Needs(t.Context(), both, nil, playing(string(text), same), func(mutants.Need) {})
 	require.NoError(t, err)
-	assert.ErrorContains(t, verdictOf(mutants.Report{Oracles: needs}), fmt.Sprintf("no mutant needs these oracles: %s", strings.Join(catalog.Oracles(), ", ")))
+	assert.ErrorContains(t, verdictOf(mutants.Report{Oracles: needs}),
+		fmt.Sprintf("no mutant needs these oracles: %s", strings.Join(catalog.Oracles(), ", ")))
 
 	// The canary acts in one run of a hundred, but not in this one.
 	var errs bytes.Buffer

@@ -51,7 +51,8 @@ If you interrupt the hunt, it prints its table.`,
 	cfg := swarm.DefaultConfig(1)
 	cmd.Flags().DurationVar(&h.time, "time", 10*time.Minute, "start no new run after this much real time")
 	cmd.Flags().StringVar(&h.of, "seeds-of", "", "derive the seeds from this text (default: random seeds)")
-	cmd.Flags().StringSliceVar(&h.mutants, "with-mutant", nil, "switch on these mutants, to see how failures are handled; lockstep-sim mutants list shows them")
+	cmd.Flags().StringSliceVar(&h.mutants, "with-mutant", nil,
+		"switch on these mutants, to see how failures are handled; lockstep-sim mutants list shows them")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if h.time < time.Second {

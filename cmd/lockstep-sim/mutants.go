@@ -163,7 +163,8 @@ func verdictOf(r mutants.Report) error {
 	alive, needless := r.Alive(), r.NotNeeded()
 	switch {
 	case len(alive) > 0 && len(needless) > 0:
-		return fmt.Errorf("%w: not caught: %s; no mutant needs these oracles: %s", errLives, strings.Join(alive, ", "), strings.Join(needless, ", "))
+		return fmt.Errorf("%w: not caught: %s; no mutant needs these oracles: %s",
+			errLives, strings.Join(alive, ", "), strings.Join(needless, ", "))
 	case len(alive) > 0:
 		return fmt.Errorf("%w: not caught: %s", errLives, strings.Join(alive, ", "))
 	case len(needless) > 0:

@@ -43,9 +43,11 @@ func TestHuntPlaysInTheGuestWithoutNativeProgram(t *testing.T) {
 		works   string
 		says    string
 	}{
-		"it was not built":         {program: filepath.Join(dir, "missing"), says: "there is no native program"},
-		"it is no program":         {program: file(t, dir, "text", "text"), says: "unrecognized file format"},
-		"another Go version":       {program: file(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))), says: "was built by " + other},
+		"it was not built": {program: filepath.Join(dir, "missing"), says: "there is no native program"},
+		"it is no program": {program: file(t, dir, "text", "text"), says: "unrecognized file format"},
+		"another Go version": {
+			program: file(t, dir, "other", string(bytes.ReplaceAll(code, []byte(version), []byte(other)))), says: "was built by " + other,
+		},
 		"it may not be executed":   {program: file(t, dir, "copy", string(code)), says: "permission denied"},
 		"it ends without a result": {program: self, says: "does not work: the guest ended without a result"},
 		"it works":                 {program: self, works: "yes"},

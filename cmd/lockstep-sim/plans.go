@@ -74,7 +74,8 @@ func (a *app) playPlans(cmd *cobra.Command, plans []regression.Plan, play swarm.
 			defer mu.Unlock()
 			if problem := p.Wrong(j); problem != "" {
 				wrong++
-				fmt.Fprintf(a.stdout, "%s: %s, though the plan expects %s\n%s", p.Name, problem, p.Expects(), swarm.Told(swarm.RunOf(p.Plan.Seed, j), ""))
+				fmt.Fprintf(a.stdout, "%s: %s, though the plan expects %s\n%s",
+					p.Name, problem, p.Expects(), swarm.Told(swarm.RunOf(p.Plan.Seed, j), ""))
 				return nil
 			}
 			fmt.Fprintf(a.stdout, "%s: %s, as expected, in %.1fs\n", p.Name, p.Expects(), j.Wall.Seconds())

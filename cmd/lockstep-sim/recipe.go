@@ -37,7 +37,8 @@ func drawn(cmd *cobra.Command) *recipeFlags {
 	flags.IntVar(&r.rate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
 	flags.StringSliceVar(&r.mutants, "with-mutant", nil, "switch on these mutants; lockstep-sim mutants list shows them")
 	flags.StringSliceVar(&r.silent, "silent", nil, "disable these oracles")
-	flags.IntVar(&r.steps, "steps", 0, "maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
+	flags.IntVar(&r.steps, "steps", 0,
+		"maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
 	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
 		"scene": scenes(),

@@ -76,9 +76,11 @@ interrupted before a problem was found; 1 any other error.`,
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.guest, "guest", "", "the guest, the program to simulate (default $LOCKSTEP_GUEST, else guest.wasm beside this program)")
 	flags.StringVar(&a.cache, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, else the user's cache directory)")
-	flags.StringVar(&a.native, "native", "", "run this native program instead of the guest: much faster, but not repeatable (make native builds it)")
+	flags.StringVar(&a.native, "native", "",
+		"run this native program instead of the guest: much faster, but not repeatable (make native builds it)")
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
-	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.seedsCommand(), a.runCommand(), a.drawCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
+	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.seedsCommand(), a.runCommand(),
+		a.drawCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
 		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand(), a.versionCommand())
 	root.AddCommand(a.chaosCommands()...)
 	return root

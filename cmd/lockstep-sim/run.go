@@ -194,7 +194,8 @@ func (a *app) writeRun(format *render.Format, run swarm.Run, j *judge.Judged, fa
 // writeSummary prints how much happened in a run.
 func (r ran) writeSummary(w io.Writer) error {
 	c := r.Counts
-	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n", c.Grants, c.Expiries, c.Waits, c.Leaderships, len(r.Marks))
+	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n",
+		c.Grants, c.Expiries, c.Waits, c.Leaderships, len(r.Marks))
 	var fired []string
 	for _, t := range r.Faults {
 		if t.Fired > 0 {

@@ -58,11 +58,13 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 	flags.DurationVar(&cfg.Within, "within", 0, "start no new run after this much real time (default: no limit)")
 	flags.StringVar(&cfg.Histories, "histories", "", "store the history of every run in this directory")
 	flags.BoolVar(&seeds.noGates, "no-gates", false, "do not fail if too little happened in all runs together")
-	flags.BoolVar(&cfg.Coverage, "coverage", false, "fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
+	flags.BoolVar(&cfg.Coverage, "coverage", false,
+		"fail unless every possible fault fired, every coverage mark was reached and every oracle checked something")
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of", "seeds-in"), chooseOne(cmd, "seed", "seeds", "seeds-in"), chooseOne(cmd, "coverage", "no-gates"))
+		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of", "seeds-in"),
+			chooseOne(cmd, "seed", "seeds", "seeds-in"), chooseOne(cmd, "coverage", "no-gates"))
 		if err != nil {
 			return err
 		}

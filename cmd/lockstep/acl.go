@@ -125,11 +125,13 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 				return usage("lockstep acl allow: %w", err)
 			}
 		case rule.Path == "/":
-			return usage("lockstep acl allow: RIGHTS is missing: at /, say what %q may do everywhere, for example read; admin makes it an operator", rule.Principal)
+			return usage("lockstep acl allow: RIGHTS is missing: at /, say what %q may do everywhere, for example read; admin makes it an operator",
+				rule.Principal)
 		}
 		return a.changeACL(cmd.Context(), flags, func(now *client.Access) (client.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&client.RightAdmin == 0) {
-				return client.ACL{}, fmt.Errorf("%w; first say who is an operator, such as yourself: lockstep acl allow %s / admin", errFirstRule, quote.Arg(now.Principal))
+				return client.ACL{}, fmt.Errorf("%w; first say who is an operator, such as yourself: lockstep acl allow %s / admin",
+					errFirstRule, quote.Arg(now.Principal))
 			}
 			return access.Allow(now.ACL, rule), nil
 		})
@@ -205,7 +207,10 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 				return err
 			}
 			if !now.Operator && now.Principal != args[0] {
-				return &client.Error{Op: "test the rights of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: fmt.Sprintf("%q is no operator, and can only test its own", now.Principal)}
+				return &client.Error{
+					Op: "test the rights of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
+					Detail: fmt.Sprintf("%q is no operator, and can only test its own", now.Principal),
+				}
 			}
 			return a.testACL(*read.format, now.ACL, args[0], right, args[2])
 		})
@@ -215,7 +220,8 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 
 func (a *app) testACL(format render.Format, list client.ACL, principal string, right client.Rights, path string) error {
 	by, allowed := access.May(list, principal, right, path)
-	if err := render.WriteAccessTest(a.stdout, format, render.AccessTest{Principal: principal, Right: right, Path: path, Allowed: allowed, Rule: by}); err != nil {
+	if err := render.WriteAccessTest(a.stdout, format,
+		render.AccessTest{Principal: principal, Right: right, Path: path, Allowed: allowed, Rule: by}); err != nil {
 		return err
 	}
 	if !allowed {
@@ -250,7 +256,8 @@ a revocation that the cluster has, because it accepts these certificates again.`
 			if version != 0 && version != now.Version {
 				return next, &client.Error{
 					Op: "load " + args[0], Err: client.ErrInvalid, Reason: client.ReasonValueChanged,
-					Detail: fmt.Sprintf("it has version %d, and the cluster has version %d by now: compare them, then remove the version from the file", version, now.Version),
+					Detail: fmt.Sprintf("it has version %d, and the cluster has version %d by now: compare them, then remove the version from the file",
+						version, now.Version),
 				}
 			}
 			if ended := access.Readmitted(now.ACL, next); len(ended) > 0 && !flags.yes && !flags.dryRun {
@@ -296,7 +303,10 @@ func (a *app) changeACL(ctx context.Context, flags *aclFlags, change func(now *c
 				return err
 			}
 			if !now.Operator {
-				return &client.Error{Op: "change rights", Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: fmt.Sprintf("%q is no operator of this cluster", now.Principal)}
+				return &client.Error{
+					Op: "change rights", Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
+					Detail: fmt.Sprintf("%q is no operator of this cluster", now.Principal),
+				}
 			}
 			next, err := change(now)
 			if err != nil {

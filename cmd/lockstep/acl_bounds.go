@@ -93,7 +93,8 @@ it has a new one, so that needs --yes.`,
 	}
 	flags := changesACL(cmd)
 	cmd.Flags().StringVar(&serial, "serial", "", "serial number of the only certificate to revoke, in hexadecimal digits")
-	cmd.Flags().StringVar(&before, "before", "", "revoke certificates that were issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
+	cmd.Flags().StringVar(&before, "before", "",
+		"revoke certificates that were issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
 	cmd.Flags().BoolVar(&undo, "undo", false, "accept the certificates again")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r := client.RevokedCertificate{Principal: args[0], Before: time.Now().UTC().Truncate(time.Second)}

@@ -24,10 +24,12 @@ func (a *app) unusedCertificates(ctx context.Context, node string) (unused []cli
 				continue
 			}
 			if n.Status == nil || n.Status.Certificates == nil || n.Status.Certificates.Issued.IsZero() {
-				return fmt.Errorf("%w: %s does not say which certificate it uses; start it, or upgrade it, or name a time with --before", errUnused, n.Node)
+				return fmt.Errorf("%w: %s does not say which certificate it uses; start it, or upgrade it, or name a time with --before",
+					errUnused, n.Node)
 			}
 			used := n.Status.Certificates
-			say(a.stderr, "%s uses the certificate issued at %s, with serial number %s, which stays valid.", n.Node, used.Issued.Format(time.RFC3339), used.Serial)
+			say(a.stderr, "%s uses the certificate issued at %s, with serial number %s, which stays valid.",
+				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
 			unused = append(unused, client.RevokedCertificate{Principal: ofNodes + n.Node, Before: used.Issued})
 		}
 		if len(unused) == 0 {

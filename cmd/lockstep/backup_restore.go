@@ -140,7 +140,8 @@ func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[strin
 		if f.rename || maps.Equal(configured, saved) {
 			return configured, nil
 		}
-		return nil, usage("lockstep backup restore: which members is the restored cluster to have?\n  --members %s  %s\n  --members %s  %s, as in %s",
+		return nil, usage("lockstep backup restore: which members is the restored cluster to have?\n"+
+			"  --members %s  %s\n  --members %s  %s, as in %s",
 			fromBackup, addresses(saved), fromConfig, addresses(configured), f.config)
 	default:
 		return nil, usage("lockstep backup restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
@@ -216,7 +217,8 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return err
 		}
 		if h.Cluster != s.Cluster && !f.rename {
-			return usage("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename", file, h.Cluster, f.config, s.Cluster)
+			return usage("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
+				file, h.Cluster, f.config, s.Cluster)
 		}
 		members, err := f.membersOf(s, h)
 		if err != nil {
@@ -274,7 +276,8 @@ func (a *app) nobodyRuns(ctx context.Context, s *settings.Loaded, h backup.Heade
 		say(a.stderr, "nobody has checked whether nodes of the old cluster still run: %s", plain(err))
 		return nil
 	case len(run) > 0:
-		return fmt.Errorf("%w: %s; if they can go on, restore nothing (lockstep status); otherwise stop them first", errOldCluster, strings.Join(slices.Sorted(maps.Keys(run)), ", "))
+		return fmt.Errorf("%w: %s; if they can go on, restore nothing (lockstep status); otherwise stop them first",
+			errOldCluster, strings.Join(slices.Sorted(maps.Keys(run)), ", "))
 	}
 	return nil
 }

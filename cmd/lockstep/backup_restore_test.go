@@ -26,7 +26,8 @@ func TestRestoreOnARunningNodeIsNoReasonToMoveItsData(t *testing.T) {
 	cfg := disk.DefaultConfig()
 	cfg.Directory, cfg.Identity, cfg.MinFree = t.TempDir(), disk.Identity{Cluster: "orders", Node: "n1"}, 0
 	config := filepath.Join(t.TempDir(), "node.yaml")
-	require.NoError(t, os.WriteFile(config, []byte("node: n1\ncluster: orders\ndata: "+cfg.Directory+"\ntls: {ca: a, certificate: b, key: c}\n"), 0o600))
+	require.NoError(t,
+		os.WriteFile(config, []byte("node: n1\ncluster: orders\ndata: "+cfg.Directory+"\ntls: {ca: a, certificate: b, key: c}\n"), 0o600))
 	restore := func() string {
 		var out bytes.Buffer
 		code, _ := run([]string{"backup", "restore", "x.backup", "--node-config", config}, io.Discard, &out)

@@ -108,7 +108,9 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 
 // No cluster is known here: whoever asked one first would report that.
 func TestWrongPathsAreRefusedAtOnce(t *testing.T) {
-	for _, path := range []string{"/x/", "//x", "/x//y", "/x/../y", "x", "", "/caf\xe9", "/a\nb", "/\x1b[31mred", "/" + strings.Repeat("x", 10_000)} {
+	for _, path := range []string{
+		"/x/", "//x", "/x//y", "/x/../y", "x", "", "/caf\xe9", "/a\nb", "/\x1b[31mred", "/" + strings.Repeat("x", 10_000),
+	} {
 		for _, args := range [][]string{
 			{"lock", path, "--", "true"},
 			{"lock", "/fine", path, "--skip", "--", "true"},
@@ -192,7 +194,8 @@ func TestMessages(t *testing.T) {
 	for want, err := range map[string]error{
 		`sh -c 'echo '\''a b'\'''`: fmt.Errorf("%w: %s", holding.ErrNotFound, "echo 'a b'"),
 		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
-			Op: "write value", Path: "/x", Err: client.ErrInvalid, Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",
+			Op: "write value", Path: "/x", Err: client.ErrInvalid,
+			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",
 		},
 		"lockstep: open session: no leader; it is not known whether the request took effect\n": &client.Error{
 			Op: "open session", Err: client.ErrUnavailable, Cause: fmt.Errorf("%w: no leader", client.ErrOutcomeUnknown),
@@ -207,13 +210,15 @@ func TestMessages(t *testing.T) {
 
 func TestNamesOfPackagesAreLeftOut(t *testing.T) {
 	for text, want := range map[string]string{
-		"lockstep: open: engine: disk: no session":                                                            "no session",
-		"lockstep: acquire /apps/lockstep: the lock is not free":                                              "acquire /apps/lockstep: the lock is not free",
-		"first: gone\ntransport: second":                                                                      "first: gone\nsecond",
-		"only a majority can do it: list locks /: the service is not available: no leader":                    "only a majority can do it: no leader",
+		"lockstep: open: engine: disk: no session":                                         "no session",
+		"lockstep: acquire /apps/lockstep: the lock is not free":                           "acquire /apps/lockstep: the lock is not free",
+		"first: gone\ntransport: second":                                                   "first: gone\nsecond",
+		"only a majority can do it: list locks /: the service is not available: no leader": "only a majority can do it: no leader",
+
 		"list locks /: the service is not available: no answer from 10.0.0.1:7411: context deadline exceeded": "no answer from 10.0.0.1:7411",
-		"the member runs on its own disk: n2 needs no replacement":                                            "the member runs on its own disk: n2 needs no replacement",
-		"nobody knows the current epoch: look at the log of one (disk: x)":                                    "nobody knows the current epoch: look at the log of one (x)",
+
+		"the member runs on its own disk: n2 needs no replacement":         "the member runs on its own disk: n2 needs no replacement",
+		"nobody knows the current epoch: look at the log of one (disk: x)": "nobody knows the current epoch: look at the log of one (x)",
 	} {
 		assert.Equal(t, want, plain(errors.New(text)))
 	}

@@ -51,7 +51,9 @@ LOCKSTEP_CONFIG names one file that is read instead of both.`,
 
 // request returns the choices of the global flags.
 func (a *app) request() locate.Request {
-	return locate.Request{Endpoints: a.endpoints, CA: a.ca, Cert: a.cert, Key: a.key, DataDir: a.data, Cluster: a.cluster, ConfigFile: a.config}
+	return locate.Request{
+		Endpoints: a.endpoints, CA: a.ca, Cert: a.cert, Key: a.key, DataDir: a.data, Cluster: a.cluster, ConfigFile: a.config,
+	}
 }
 
 // configuration returns what other commands use, and the first reason why they cannot connect.
@@ -59,9 +61,11 @@ func (a *app) configuration(now time.Time) (render.Config, error) {
 	config := render.Config{Clusters: []render.ConfiguredCluster{}}
 	if all, err := locate.Clusters(a.request()); err == nil { // otherwise Find has the error, if it needs the files
 		for _, c := range all.All {
-			certificate, _ := inspect(&locate.Found{CA: locate.Value{Value: c.CA}, Cert: locate.Value{Value: c.Cert}, Key: locate.Value{Value: c.Key}}, now)
+			certificate, _ := inspect(
+				&locate.Found{CA: locate.Value{Value: c.CA}, Cert: locate.Value{Value: c.Cert}, Key: locate.Value{Value: c.Key}}, now)
 			config.Clusters = append(config.Clusters, render.ConfiguredCluster{
-				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1, Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),
+				Name: c.Name, Default: c.Name == all.Default || len(all.All) == 1,
+				Endpoints: c.Endpoints, Certificate: certificate, From: c.At.String(),
 			})
 		}
 	}

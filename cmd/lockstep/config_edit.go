@@ -65,14 +65,16 @@ func (a *app) addCluster(name string, replace bool) error {
 		return err
 	}
 	return a.edit(func(edit *clientfile.Edit) (done string, err error) {
-		err = edit.Put(&clientfile.Cluster{Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value}, replace)
+		err = edit.Put(
+			&clientfile.Cluster{Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value}, replace)
 		if errors.Is(err, clientfile.ErrExists) {
 			return "", usage("lockstep config add: %w; to replace it: --replace", err)
 		}
 		// Commands that name no cluster must not change their meaning.
 		if before.Default == "" && len(before.All) == 1 && before.All[0].Name != name {
 			edit.SetDefault(before.All[0].Name)
-			return fmt.Sprintf("Added cluster %s. The default is still %s; to change it: lockstep config use %s.", name, before.All[0].Name, name), err
+			return fmt.Sprintf("Added cluster %s. The default is still %s; to change it: lockstep config use %s.",
+				name, before.All[0].Name, name), err
 		}
 		return fmt.Sprintf("Added cluster %s.", name), err
 	})

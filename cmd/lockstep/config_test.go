@@ -32,7 +32,8 @@ func clientMachine(t *testing.T, valid time.Duration) (flags string) {
 	require.NoError(t, pki.Init("pki", "orders", certs.Validity{Now: time.Now(), For: time.Hour}))
 	authority, err := pki.Authority("pki")
 	require.NoError(t, err)
-	require.NoError(t, pki.IssueClient(authority, "certs", "backup", certs.Validity{Now: time.Now().Add(-time.Minute), For: time.Minute + valid}))
+	require.NoError(t,
+		pki.IssueClient(authority, "certs", "backup", certs.Validity{Now: time.Now().Add(-time.Minute), For: time.Minute + valid}))
 	return " --ca certs/ca.pem --cert certs/client.pem --key certs/client-key.pem"
 }
 
@@ -89,10 +90,22 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 		want       string
 	}{
 		{"typo", "clusters:\n  a:\n    endpoint: [b:1]\n", time.Hour, exitUsage, `did you mean "endpoints"?`},
-		{"missing certificates", "clusters:\n  a: {endpoints: ['b:1'], ca: x, cert: x, key: x}\n", time.Hour, exitUsage, "cannot read the authority that "},
-		{"expired", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n", -time.Second, exitNotPermitted, "expired or not valid yet"},
-		{"key of another", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: pki/ca-key.pem}\n", time.Hour, exitUsage, "certs/client.pem"},
-		{"another authority", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n", time.Hour, exitNotPermitted, "stranger"},
+		{
+			"missing certificates", "clusters:\n  a: {endpoints: ['b:1'], ca: x, cert: x, key: x}\n",
+			time.Hour, exitUsage, "cannot read the authority that ",
+		},
+		{
+			"expired", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
+			-time.Second, exitNotPermitted, "expired or not valid yet",
+		},
+		{
+			"key of another", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: pki/ca-key.pem}\n",
+			time.Hour, exitUsage, "certs/client.pem",
+		},
+		{
+			"another authority", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
+			time.Hour, exitNotPermitted, "stranger",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clientMachine(t, c.valid)

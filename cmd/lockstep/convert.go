@@ -29,7 +29,8 @@ lock and acquire it again.
 
 The conversion also changes the grant's token. Pass the output to eval to update the variables.
 After a failure the output is a statement that fails, such as "(exit 75)".`,
-		Example:           `  lockstep lock /report --shared -- sh -c './check && new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
+		Example: `  lockstep lock /report --shared -- sh -c './check && ` +
+			`new=$(lockstep convert X) && eval "$new" && ./update "$LOCKSTEP_TOKEN"'`,
 		Args:              atLeast(1, "MODE", "PATH"),
 		ValidArgsFunction: firstOnly(oneOf("IS", "IX", "S", "SIX", "X")),
 	}
@@ -104,7 +105,8 @@ func (a *app) control(ctx context.Context, q socket.Request, format render.Forma
 			}
 		}
 		behind := socket.Behind(i)
-		words = append(words, fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", behind, now.Token, behind, now.Floor, behind, now.Mode))
+		words = append(words,
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", behind, now.Token, behind, now.Floor, behind, now.Mode))
 	}
 	_, err = fmt.Fprintln(a.stdout, strings.Join(words, " "))
 	return err

@@ -65,7 +65,8 @@ var exits = []struct {
 }{
 	{syscall.EMFILE, exitSystem, "this process may open too few files; raise the limit: ulimit -n 1024"},
 	{syscall.ENFILE, exitSystem, "this machine has too many open files: see fs.file-max"},
-	{certs.ErrStranger, exitNotPermitted, "use the endpoints and the certificates of one cluster; to see which are used, and why: lockstep config"},
+	{certs.ErrStranger, exitNotPermitted, "use the endpoints and the certificates of one cluster; " +
+		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, exitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
 	{certs.ErrKind, exitNotPermitted, "use a client's certificate: lockstepd certs client --help"},
 	{errUnused, exitUnavailable, ""},
@@ -75,9 +76,12 @@ var exits = []struct {
 	{access.ErrFile, exitUsage, ""},
 	{client.ReasonLockout, exitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
 	{client.ReasonForbidden, exitNotPermitted, "see your rights: lockstep acl"},
-	{client.ErrNotPermitted, exitNotPermitted, "use a certificate that may do this; to see which one is used, and why: lockstep config; to see its rights: lockstep acl"},
-	{client.ReasonWrongCluster, exitNotPermitted, "name the cluster as its nodes do; to see which cluster and endpoints are used, and why: lockstep config"},
-	{errOwnLock, exitUsage, "if the outer lock suffices for the inner command, add --reentrant to the inner \"lockstep lock\"; else let it take another lock"},
+	{client.ErrNotPermitted, exitNotPermitted, "use a certificate that may do this; " +
+		"to see which one is used, and why: lockstep config; to see its rights: lockstep acl"},
+	{client.ReasonWrongCluster, exitNotPermitted, "name the cluster as its nodes do; " +
+		"to see which cluster and endpoints are used, and why: lockstep config"},
+	{errOwnLock, exitUsage, "if the outer lock suffices for the inner command, add --reentrant to the inner \"lockstep lock\"; " +
+		"else let it take another lock"},
 	{errSilent, exitUnavailable, "see which nodes answer: lockstep status"},
 	{errWriteHeld, exitNotAcquired, "write with the holder's token, or wait until the lock is free: lockstep set --help"},
 	{client.ReasonValueChanged, exitNotAcquired, "see the current value and version: lockstep get PATH -o json"},
@@ -103,7 +107,8 @@ var exits = []struct {
 	{client.ErrTimeout, exitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
 	{client.ReasonLimit, exitNotAcquired, "try again later; docs/reference.md lists the limits"},
 	{client.ErrLost, exitLost, ""},
-	{client.ReasonVersion, exitUnavailable, "install compatible versions of lockstep and lockstepd: lockstep version and lockstep status show them"},
+	{client.ReasonVersion, exitUnavailable, "install compatible versions of lockstep and lockstepd: " +
+		"lockstep version and lockstep status show them"},
 	{errConfig, exitUsage, ""},
 	{backup.ErrForeign, exitUsage, "name a file that \"lockstep backup save\" or a node has written"},
 	{backup.ErrNewer, exitUsage, ""},
@@ -112,8 +117,10 @@ var exits = []struct {
 	{client.ReasonTooStale, exitUnavailable, "allow an older answer with --stale, or leave out --stale"},
 	{client.ReasonTakenOver, exitUnavailable, "another process continues this session: lockstep sessions"},
 	{client.ReasonNewEpoch, exitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
-	{client.ErrSessionExpired, exitUnavailable, "the service received no heartbeat from this process for the session's TTL; run the command again"},
-	{client.ErrOutcomeUnknown, exitUnavailable, "see what is held: lockstep locks; locks that this process took are freed when its session expires"},
+	{client.ErrSessionExpired, exitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
+		"run the command again"},
+	{client.ErrOutcomeUnknown, exitUnavailable, "see what is held: lockstep locks; " +
+		"locks that this process took are freed when its session expires"},
 	{errBehind, exitUnavailable, ""},
 	{errUpToDate, exitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
 	{errUnsearched, exitUnavailable, "ask again when all nodes answer: lockstep status"},

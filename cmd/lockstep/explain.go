@@ -44,7 +44,9 @@ the last day, it also says who and why.` + staleHelp,
 }
 
 // explain describes a lock, its first waiters, and the locks around it.
-func (a *app) explain(ctx context.Context, c *client.Client, path string, waiters int, options []client.ReadOption) (render.Explained, error) {
+func (a *app) explain(
+	ctx context.Context, c *client.Client, path string, waiters int, options []client.ReadOption,
+) (render.Explained, error) {
 	x, err := c.Explain(ctx, path, waiters, options...)
 	if err != nil {
 		return render.Explained{}, err
@@ -54,7 +56,8 @@ func (a *app) explain(ctx context.Context, c *client.Client, path string, waiter
 		return render.Explained{}, err
 	}
 	if !whole {
-		say(a.stderr, "not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, mostLooked, path)
+		say(a.stderr,
+			"not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, mostLooked, path)
 	}
 	return render.Explain(x, x.Read, near...), nil
 }
@@ -78,7 +81,9 @@ const (
 // around returns the locks above and below that are in the way of an exclusive request: those that are held, and after them
 // those that are closed or waited for. It adds the sessions of the holders to x.
 // whole is false if there are so many locks below that it has not looked at all.
-func around(ctx context.Context, c *client.Client, x *client.Explanation, options []client.ReadOption) (all []client.LockInfo, whole bool, err error) {
+func around(
+	ctx context.Context, c *client.Client, x *client.Explanation, options []client.ReadOption,
+) (all []client.LockInfo, whole bool, err error) {
 	if !x.Rules.Hierarchy {
 		return nil, true, nil
 	}
@@ -153,7 +158,8 @@ func takenAway(ctx context.Context, c *client.Client, path string, exact bool) (
 	ctx, cancel := context.WithTimeout(ctx, historyPatience)
 	defer cancel()
 	h, err := c.Admin().History(ctx, client.HistoryQuery{
-		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"}, Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
+		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
+		Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
 		return nil, plain(err)

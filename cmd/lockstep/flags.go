@@ -25,7 +25,8 @@ func unknownFlag(cmd *cobra.Command, err error) error {
 	}
 	name := unknown.GetSpecifiedName()
 	if known := ofFlock[name]; known != "" && cmd.Flags().Lookup(known) != nil {
-		return usage("%s: no such flag: -%s (did you mean %q?); %s --help lists all flags", cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
+		return usage("%s: no such flag: -%s (did you mean %q?); %s --help lists all flags",
+			cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
 	}
 	return suggest.FlagError(cmd, err)
 }

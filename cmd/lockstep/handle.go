@@ -66,7 +66,8 @@ func (a *app) findHandle(cmd *cobra.Command, args []string) (handle, error) {
 		}
 	}
 	if text == "" {
-		return handle{}, usage("%s: the handle is missing: give @FILE, or set %s to what lockstep acquire printed", cmd.CommandPath(), handleVariable)
+		return handle{}, usage("%s: the handle is missing: give @FILE, or set %s to what lockstep acquire printed",
+			cmd.CommandPath(), handleVariable)
 	}
 	if file, is := strings.CutPrefix(text, "@"); is {
 		content, err := os.ReadFile(file)
@@ -129,9 +130,11 @@ such as "(exit 75)", so that eval fails, too.`,
 	flags := cmd.Flags()
 	f.define(flags)
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "the service frees the lock after this long, unless it is renewed")
-	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
+	flags.StringVar(&f.note, "note", "",
+		"text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
 	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
-	flags.BoolVar(&env, "env", false, "print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
+	flags.BoolVar(&env, "env", false,
+		"print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		f.waitSet, f.yield, f.began = cmd.Flags().Changed("wait"), defaultYield, time.Now()
 		locks, err := a.lockRequests(cmd.CommandPath(), args)
@@ -175,7 +178,9 @@ func writeSecret(name, text string) error {
 
 // acquireHandle acquires the locks and leaves their session to whoever has the handle. Permits get numbers if the output
 // shows them.
-func (a *app) acquireHandle(ctx context.Context, locks []client.LockRequest, f lockFlags, numbered bool) (got acquired, h handle, err error) {
+func (a *app) acquireHandle(
+	ctx context.Context, locks []client.LockRequest, f lockFlags, numbered bool,
+) (got acquired, h handle, err error) {
 	connecting, connected := f.impatient(ctx)
 	defer connected()
 	err = a.with(connecting, func(_ context.Context, c *client.Client) error {
@@ -212,7 +217,8 @@ func (a *app) writeAcquired(format render.Format, got acquired, inFile, env bool
 		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quote.Arg(got.Handle))
 		for i, l := range got.Locks {
 			behind := socket.Behind(i)
-			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n", behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
+			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
+				behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
 			if l.Numbers != "" {
 				fmt.Fprintf(&text, "LOCKSTEP_PERMIT%s=%s\n", behind, quote.Arg(l.Numbers))
 			}
@@ -260,7 +266,8 @@ func (a *app) withHandle(ctx context.Context, h handle, do func(context.Context,
 	return a.with(ctx, func(ctx context.Context, c *client.Client) error {
 		session, err := c.TakeOver(ctx, h.Session)
 		if errors.Is(err, client.ReasonNewEpoch) {
-			say(a.stderr, "%s is no longer held with this handle: the cluster was restored from a backup, which ended all sessions; the lock may stay locked for up to %v", strings.Join(h.Paths, ", "), h.TTL)
+			say(a.stderr, "%s is no longer held with this handle: the cluster was restored from a backup, which ended all sessions; "+
+				"the lock may stay locked for up to %v", strings.Join(h.Paths, ", "), h.TTL)
 			return codeError(exitLost)
 		}
 		if errors.Is(err, client.ErrSessionExpired) {

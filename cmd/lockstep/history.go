@@ -67,7 +67,8 @@ Without --action, it shows all except session-opened and session-ended.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, action := range q.Actions {
 			if !slices.Contains(actions, action) {
-				return usage("lockstep history: --action: there is no action %s%s; choose from: %s", shown(action), suggest.Ask(action, actions), strings.Join(actions, ", "))
+				return usage("lockstep history: --action: there is no action %s%s; choose from: %s",
+					shown(action), suggest.Ask(action, actions), strings.Join(actions, ", "))
 			}
 		}
 		if len(q.Actions) == 0 {
@@ -91,7 +92,8 @@ Without --action, it shows all except session-opened and session-ended.`,
 		if err != nil && (h == nil || len(h.Records) == 0) {
 			return err
 		}
-		return errors.Join(a.writeHistory(*format, h, render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Epoch(), Zone: time.Local}), err)
+		return errors.Join(a.writeHistory(*format, h, render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Epoch(), Zone: time.Local}),
+			err)
 	}
 	return cmd
 }

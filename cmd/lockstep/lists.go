@@ -28,7 +28,8 @@ type readFlags struct {
 
 func (a *app) readable(cmd *cobra.Command) *readFlags {
 	r := &readFlags{format: render.OutputFlag(cmd), cmd: cmd}
-	cmd.Flags().DurationVar(&r.stale, "stale", 0, "accept an answer that is at most this old, from any node; -1s: of any age (default: up to date)")
+	cmd.Flags().DurationVar(&r.stale, "stale", 0,
+		"accept an answer that is at most this old, from any node; -1s: of any age (default: up to date)")
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
 		a.anyNode = cmd.Flags().Changed("stale")
 		a.upToDate = !a.anyNode
@@ -116,7 +117,8 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 	_ = cmd.RegisterFlagCompletionFunc("sort", oneOf(orders...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !slices.Contains(orders, order) {
-			return usage("lockstep sessions: --sort: no such order: %s%s; choose one of: %s", shown(order), suggest.Ask(order, orders), strings.Join(orders, ", "))
+			return usage("lockstep sessions: --sort: no such order: %s%s; choose one of: %s",
+				shown(order), suggest.Ask(order, orders), strings.Join(orders, ", "))
 		}
 		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 			var l render.Sessions

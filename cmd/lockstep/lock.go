@@ -150,12 +150,17 @@ lockstep takes no lock for a CMD that it cannot run.`,
 	cmd.SetFlagErrorFunc(unknownFlag)
 	flags := cmd.Flags()
 	f.define(flags)
-	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: for cron jobs (on a terminal and in a CI system, it says what it waits for)")
-	flags.IntVar(&f.conflictCode, "conflict-exit-code", exitNotAcquired, "exit code if others hold the lock, now with --try or until --wait ends")
+	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: "+
+		"for cron jobs (on a terminal and in a CI system, it says what it waits for)")
+	flags.IntVar(&f.conflictCode, "conflict-exit-code", exitNotAcquired,
+		"exit code if others hold the lock, now with --try or until --wait ends")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
-	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
-	flags.DurationVar(&f.hold, "hold", 0, "hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
-	flags.DurationVar(&f.minHold, "min-hold", 0, "hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
+	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, "+
+		"such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
+	flags.DurationVar(&f.hold, "hold", 0,
+		"hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
+	flags.DurationVar(&f.minHold, "min-hold", 0,
+		"hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
 	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the service frees the lock after this long without a heartbeat")
 	flags.DurationVar(&f.delay, "delay", 0, "lock delay: if the lock is lost, keep it closed this long so that CMD's last writes can settle")
 	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the lock is revoked")
@@ -248,7 +253,8 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 		return err
 	}
 	defer c.Close()
-	session, err := c.NewSession(connecting, client.WithTTL(f.ttl), client.WithGrace(f.ttl/gracePart), client.WithLabel(f.label(command[0])), inside(c))
+	session, err := c.NewSession(connecting, client.WithTTL(f.ttl),
+		client.WithGrace(f.ttl/gracePart), client.WithLabel(f.label(command[0])), inside(c))
 	if err != nil {
 		return err
 	}
@@ -285,7 +291,9 @@ func (a *app) holdOn(ctx context.Context, all *client.Grants, left time.Duration
 }
 
 // acquire acquires the locks with the options that the flags set. Grants that come with an error have to be given back.
-func (a *app) acquire(ctx context.Context, c *client.Client, session *client.Session, locks []client.LockRequest, f lockFlags, options ...client.LockOption) (*client.Grants, error) {
+func (a *app) acquire(
+	ctx context.Context, c *client.Client, session *client.Session, locks []client.LockRequest, f lockFlags, options ...client.LockOption,
+) (*client.Grants, error) {
 	if f.persistent {
 		options = append(options, client.WithPersistence())
 	}
@@ -321,7 +329,8 @@ func (a *app) askFor(ctx context.Context, w *patience, lock *client.Locks, f loc
 	if f.try || f.unsure || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
 		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
 		if f.unsure && isTaken(err) { // it might wait for itself, or skip for ever
-			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w", strings.Join(w.paths, ", "), socket.ErrOtherUser)
+			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",
+				strings.Join(w.paths, ", "), socket.ErrOtherUser)
 		}
 		if own := heldAbove(c, err); own != "" && f.skip { // or the command would never run, and nobody would know
 			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLock(own))

@@ -34,7 +34,8 @@ func ending(session *client.Session, all *client.Grants) string {
 func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.Grants, failed bool) {
 	if failed {
 		for _, g := range all.All() {
-			say(a.stderr, "the command failed, so %s stays locked; check what it left behind, then clear the lock: lockstep release %s --force", g.Path(), quote.Arg(g.Path()))
+			say(a.stderr, "the command failed, so %s stays locked; check what it left behind, then clear the lock: lockstep release %s --force",
+				g.Path(), quote.Arg(g.Path()))
 		}
 		return
 	}
@@ -45,7 +46,8 @@ func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.G
 	}
 	if err := a.clear(ctx, c, all); err != nil { // the session may have ended while this process had no processor time
 		for _, g := range all.All() {
-			say(a.stderr, "no command has failed, but %s may stay locked: %s; to free it: lockstep release %s --force", g.Path(), plain(err), quote.Arg(g.Path()))
+			say(a.stderr, "no command has failed, but %s may stay locked: %s; to free it: lockstep release %s --force",
+				g.Path(), plain(err), quote.Arg(g.Path()))
 		}
 	}
 }
@@ -95,6 +97,7 @@ func (a *app) withdraw(session *client.Session, refusal error) {
 		patience = silentPatience
 	}
 	if endWithin(session, patience) != nil {
-		say(a.stderr, "the service did not confirm that the request is withdrawn: it may still be granted, and then the lock is free again after at most %v", session.TTL())
+		say(a.stderr, "the service did not confirm that the request is withdrawn: "+
+			"it may still be granted, and then the lock is free again after at most %v", session.TTL())
 	}
 }

@@ -29,7 +29,8 @@ func (a *app) lockRequests(command string, args []string) ([]client.LockRequest,
 	}
 	for i, w := range all {
 		if path, how := modeBehind(args[i]); how != "" && w.Path == args[i] {
-			say(a.stderr, "%s is the whole name of this lock, and %s at its end is no mode; to lock %s in that mode: %s; to end this message, write the mode before the name, such as %s",
+			say(a.stderr, "%s is the whole name of this lock, and %s at its end is no mode; "+
+				"to lock %s in that mode: %s; to end this message, write the mode before the name, such as %s",
 				w.Path, how, path, quote.Arg(how+":"+path), quote.Arg("X:"+w.Path))
 		}
 	}

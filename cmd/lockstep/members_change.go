@@ -44,7 +44,8 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
 		}
 		return a.until(cmd.Context(), node, goal, *noWait, func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
 			members, err := add(c.Admin(), ctx, node, address)
-			return members, node + " is now a member of cluster " + c.Cluster() + ", without a vote" + map[bool]string{false: " yet"}[*replica] + ". " + start(c, node, address), err
+			return members, node + " is now a member of cluster " + c.Cluster() +
+				", without a vote" + map[bool]string{false: " yet"}[*replica] + ". " + start(c, node, address), err
 		})
 	}
 	return cmd
@@ -100,7 +101,9 @@ if the remaining voters that answer would not form a quorum.`,
 
 // changeCommand completes a command that changes a member and then prints done, with the names of the
 // node and of the cluster.
-func (a *app) changeCommand(cmd *cobra.Command, change func(*client.Admin, context.Context, string) ([]client.MemberInfo, error), done string) *cobra.Command {
+func (a *app) changeCommand(
+	cmd *cobra.Command, change func(*client.Admin, context.Context, string) ([]client.MemberInfo, error), done string,
+) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = exactly("NODE"), a.completeMember()
 	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
 		members, err := c.Admin().ListMembers(ctx)
@@ -147,7 +150,8 @@ out ADDRESS.` + waitHelp,
 		if len(args) == 1 {
 			return a.until(cmd.Context(), args[0], back, *noWait, func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
 				members, err := c.Admin().ReplaceMember(ctx, args[0])
-				return members, args[0] + " may return with a new disk. If it is not running, start it on an empty data directory with its old configuration.", err
+				return members, args[0] + " may return with a new disk. " +
+					"If it is not running, start it on an empty data directory with its old configuration.", err
 			})
 		}
 		old, node, address := args[0], args[1], optional(args, 2)

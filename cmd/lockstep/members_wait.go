@@ -30,7 +30,9 @@ var (
 	// copies is the goal for a replica.
 	copies = goal{met: client.MemberInfo.Replica, reached: "%s has all data, and serves watches and stale reads.", applied: true}
 	// back is the goal for a member that returns with a new disk, with or without a vote.
-	back = goal{met: func(m client.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s is back with its new disk.", applied: true}
+	back = goal{
+		met: func(m client.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s is back with its new disk.", applied: true,
+	}
 )
 
 // waiting adds the flag --no-wait to the command and returns its value.
@@ -39,7 +41,10 @@ func waiting(cmd *cobra.Command) *bool {
 }
 
 // until makes a change, prints the next step for the user, and waits until the node meets the goal.
-func (a *app) until(ctx context.Context, node string, g goal, noWait bool, change func(context.Context, *client.Client) (members []client.MemberInfo, next string, err error)) error {
+func (a *app) until(
+	ctx context.Context, node string, g goal, noWait bool,
+	change func(context.Context, *client.Client) (members []client.MemberInfo, next string, err error),
+) error {
 	c, err := a.open(ctx)
 	if err != nil {
 		return err
@@ -81,7 +86,10 @@ func (a *app) await(ctx context.Context, c *client.Client, node string, g goal, 
 		now := "Waiting for " + node + " to start..."
 		switch {
 		case !found:
-			return &client.Error{Op: "wait for " + node, Err: client.ErrInvalid, Reason: client.ReasonMembership, Detail: "it has been removed from the cluster in the meantime"}
+			return &client.Error{
+				Op: "wait for " + node, Err: client.ErrInvalid, Reason: client.ReasonMembership,
+				Detail: "it has been removed from the cluster in the meantime",
+			}
 		case met:
 			now = fmt.Sprintf(g.reached, node)
 		case m.Connected:

@@ -18,7 +18,9 @@ func TestPipelineOfACISystem(t *testing.T) {
 		{"GitHub", "https://github.com/acme/shop/actions/runs/4711 by anna", map[string]string{
 			"GITHUB_SERVER_URL": "https://github.com", "GITHUB_REPOSITORY": "acme/shop", "GITHUB_RUN_ID": "4711", "GITHUB_ACTOR": "anna",
 		}},
-		{"GitLab", "https://gitlab.example/jobs/7 by anna", map[string]string{"CI_JOB_URL": "https://gitlab.example/jobs/7", "GITLAB_USER_LOGIN": "anna"}},
+		{"GitLab", "https://gitlab.example/jobs/7 by anna", map[string]string{
+			"CI_JOB_URL": "https://gitlab.example/jobs/7", "GITLAB_USER_LOGIN": "anna",
+		}},
 		{"Azure", "https://dev.azure.com/acme/shop/_build/results?buildId=9", map[string]string{
 			"SYSTEM_COLLECTIONURI": "https://dev.azure.com/acme/", "SYSTEM_TEAMPROJECT": "shop", "BUILD_BUILDID": "9",
 		}},

@@ -23,7 +23,8 @@ func (a *app) sayOutages(ctx context.Context, serves func(context.Context) bool)
 			return
 		case !well:
 			if missed++; missed == 2 {
-				say(a.stderr, "the service has no leader, or does not answer; waiting for it: no event will be missing. To see which nodes answer: lockstep status")
+				say(a.stderr,
+					"the service has no leader, or does not answer; waiting for it: no event will be missing. To see which nodes answer: lockstep status")
 			}
 		case missed >= 2:
 			say(a.stderr, "the service works again")

@@ -31,7 +31,9 @@ func hasNumbers(l client.LockRequest) bool {
 // The service counts permits and does not tell them apart, so a number is a lock of its own. The options are those of the
 // locks themselves: a device stays taken as long as the permit for it. Persistent permits have no numbers: whoever frees one
 // by hand would have to free its number, too.
-func (a *app) permitNumbers(ctx context.Context, c *client.Client, all *client.Grants, locks []client.LockRequest, f lockFlags, options ...client.LockOption) (map[string]string, error) {
+func (a *app) permitNumbers(
+	ctx context.Context, c *client.Client, all *client.Grants, locks []client.LockRequest, f lockFlags, options ...client.LockOption,
+) (map[string]string, error) {
 	ctx, cancel := holdingOn(ctx, all, f)
 	defer cancel()
 	if f.delay > 0 {
@@ -50,7 +52,8 @@ func (a *app) permitNumbers(ctx context.Context, c *client.Client, all *client.G
 		}
 		done := func() {}
 		if !f.skip || a.attended() {
-			done = a.sayWhile(endPatience, "waiting for the number of a permit, which an earlier holder still has: lockstep locks "+quote.Arg(l.Path))
+			done = a.sayWhile(endPatience,
+				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+quote.Arg(l.Path))
 		}
 		numbers, err := takeNumbers(ctx, c, all.Session(), l, options)
 		done()
@@ -64,7 +67,9 @@ func (a *app) permitNumbers(ctx context.Context, c *client.Client, all *client.G
 
 // takeNumbers takes the lowest free numbers. There are enough for all who hold permits, unless a permit was broken: its
 // holder keeps the number until it has stopped, or its session has expired. So takeNumbers tries again until ctx ends.
-func takeNumbers(ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption) ([]string, error) {
+func takeNumbers(
+	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
+) ([]string, error) {
 	for pause := numberAgain; ; pause = min(2*pause, time.Second) {
 		numbers, err := tryNumbers(context.WithoutCancel(ctx), c, session, l, options)
 		if !isTaken(err) {
@@ -76,7 +81,9 @@ func takeNumbers(ctx context.Context, c *client.Client, session *client.Session,
 	}
 }
 
-func tryNumbers(ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption) ([]string, error) {
+func tryNumbers(
+	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
+) ([]string, error) {
 	taken := map[string]bool{}
 	for n, err := range c.ListLocks(ctx, l.Path+strings.TrimSuffix(permitFolder, "/")).All() {
 		if err != nil {

@@ -65,9 +65,11 @@ func askAbove(ctx context.Context, q socket.Request) (socket.Answer, error) {
 func (f lockFlags) mayBorrow(held socket.HeldLock, wanted client.LockRequest) error {
 	switch {
 	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0:
-		return usage("lockstep lock: an outer command holds %s, and decides how it ends: give --hold, --min-hold, --delay and --persistent to that command", held.Path)
+		return usage("lockstep lock: an outer command holds %s, and decides how it ends: "+
+			"give --hold, --min-hold, --delay and --persistent to that command", held.Path)
 	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
-		return usage("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
+		return usage("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: "+
+			"LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
 	}
 	return nil
 }

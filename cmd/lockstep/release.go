@@ -148,7 +148,10 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 		released = append(released, r)
 	}
 	if f.token != 0 && len(released) == 0 {
-		return nil, &client.Error{Op: "release", Path: path, Err: client.ErrLost, Reason: client.ReasonNotHeld, Detail: fmt.Sprintf("no grant has token %d: lockstep locks shows the tokens", f.token)}
+		return nil, &client.Error{
+			Op: "release", Path: path, Err: client.ErrLost, Reason: client.ReasonNotHeld,
+			Detail: fmt.Sprintf("no grant has token %d: lockstep locks shows the tokens", f.token),
+		}
 	}
 	return released, awaitEnds(ctx, c, path, released)
 }

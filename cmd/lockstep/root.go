@@ -55,7 +55,8 @@ func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) 
 	// If a signal interrupted the command, report the signal and not the error that it caused.
 	var own codeError
 	var died signalError
-	if sig, interrupted := context.Cause(ctx).(signalError); err != nil && interrupted && !errors.As(err, &own) && !errors.As(err, &died) { //nolint:errorlint // the cause is ours, never wrapped
+	//nolint:errorlint // the cause is ours, never wrapped
+	if sig, interrupted := context.Cause(ctx).(signalError); err != nil && interrupted && !errors.As(err, &own) && !errors.As(err, &died) {
 		err = sig
 	}
 	_ = errors.As(err, &died)

@@ -96,7 +96,8 @@ func explainMoves(ctx context.Context, c *client.Client, cluster render.Cluster)
 	members, _ := listed(ctx, c) // the status is right without this hint
 	for i, n := range cluster.Nodes {
 		if m, _ := memberOf(members, n.Node); n.Silent && m.Connected {
-			cluster.Nodes[i].Problem += fmt.Sprintf("; but it is connected to the leader: if it has moved, run `lockstep members set-address %s ADDRESS`, "+
+			cluster.Nodes[i].Problem += fmt.Sprintf("; but it is connected to the leader: "+
+				"if it has moved, run `lockstep members set-address %s ADDRESS`, "+
 				"and otherwise check the network between here and %s", n.Node, n.Address)
 		}
 	}
@@ -181,7 +182,8 @@ func askAll(ctx context.Context, c *client.Client, members []client.Member, pati
 func answered(m client.Member, status *client.Status) render.Node {
 	n := render.Node{Node: m.Node, Address: m.Address}
 	if status.Node != m.Node {
-		n.Problem = fmt.Sprintf("%s answers at this address: if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)
+		n.Problem = fmt.Sprintf("%s answers at this address: "+
+			"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)
 		return n
 	}
 	n.Status = status

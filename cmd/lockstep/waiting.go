@@ -310,10 +310,12 @@ func above(c *client.Client) (sessions []client.SessionID) {
 
 // handleHint returns what to add to a message about a holder, if the handle in the environment is that holder's.
 func handleHint(c *client.Client, holder *client.GrantInfo) string {
-	if h, err := parseHandle(os.Getenv(handleVariable)); err != nil || holder == nil || h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
+	if h, err := parseHandle(os.Getenv(handleVariable)); err != nil || holder == nil ||
+		h.Session.Epoch != c.Epoch() || h.Session.Session != holder.Session {
 		return ""
 	}
-	return handleVariable + " names the holder of " + holder.Path + ": a step of that pipeline needs no \"lockstep lock\" for it, but \"lockstep renew\""
+	return handleVariable + " names the holder of " + holder.Path +
+		": a step of that pipeline needs no \"lockstep lock\" for it, but \"lockstep renew\""
 }
 
 // inside tells the service which locks stay held while a session's request waits, so that it finds deadlocks.

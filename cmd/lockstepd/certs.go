@@ -125,7 +125,8 @@ client.yaml. Then the output directory has everything that a client's machine ne
 				if err := clientConfig(dir, cluster, endpoints); err != nil {
 					return certError(err)
 				}
-				next = "Copy this folder to /etc/lockstep on the client's machine. The users who run lockstep there must be able to read " + pki.ClientKeyFile + "."
+				next = "Copy this folder to /etc/lockstep on the client's machine. The users who run lockstep there must be able to read " +
+					pki.ClientKeyFile + "."
 			}
 			_, err = fmt.Fprintf(stdout, "Issued a certificate for %s to %s.\n%s\n", args[0], dir, next)
 			return err

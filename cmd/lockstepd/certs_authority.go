@@ -129,9 +129,11 @@ func showAuthorities(stdout io.Writer, dir, said string) error {
 	next := ""
 	switch {
 	case states[pki.Next]:
-		next = "Next: run \"lockstepd certs renew\" and copy the folders to all machines. When all nodes and clients trust both\nauthorities, run \"lockstepd certs authority use\".\n"
+		next = "Next: run \"lockstepd certs renew\" and copy the folders to all machines. When all nodes and clients trust both\n" +
+			"authorities, run \"lockstepd certs authority use\".\n"
 	case states[pki.Former]:
-		next = "Next: run \"lockstepd certs renew\" and copy the folders to all machines. When \"lockstep status\" shows no certificate of\nthe former authority, run \"lockstepd certs authority drop\".\n"
+		next = "Next: run \"lockstepd certs renew\" and copy the folders to all machines. When \"lockstep status\" shows no certificate of\n" +
+			"the former authority, run \"lockstepd certs authority drop\".\n"
 	}
 	_, err = io.WriteString(stdout, next)
 	return err

@@ -77,7 +77,8 @@ func usable(s *settings.Settings) error {
 func backupDirectory(directory string) error {
 	_, err := os.ReadDir(directory)
 	if errors.Is(err, fs.ErrNotExist) && !temporary(directory) {
-		return coded(exits.Config, "backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
+		return coded(exits.Config,
+			"backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
 	}
 	return writable("backup.directory", directory)
 }
@@ -95,7 +96,8 @@ func roomToStart(s *settings.Settings) error {
 // writable returns an error if this process cannot change the directory and everything in it, or create it.
 func writable(key, directory string) error {
 	if temporary(directory) {
-		return coded(exits.Config, "%s: %s is in a folder for temporary files, which the service loses when it or its machine stops: choose another directory", key, directory)
+		return coded(exits.Config, "%s: %s is in a folder for temporary files, "+
+			"which the service loses when it or its machine stops: choose another directory", key, directory)
 	}
 	err := filepath.WalkDir(directory, func(path string, entry fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) && path != directory {
@@ -117,7 +119,8 @@ func writable(key, directory string) error {
 		return nil
 	}
 	name := userName(os.Geteuid())
-	remedy := cmp.Or(outOfReach(directory, err), fmt.Sprintf("give it to this user (%s %s %s), or choose another directory", advice, name, directory))
+	remedy := cmp.Or(outOfReach(directory, err),
+		fmt.Sprintf("give it to this user (%s %s %s), or choose another directory", advice, name, directory))
 	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
 }
 

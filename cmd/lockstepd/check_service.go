@@ -28,7 +28,8 @@ const asServiceVariable = "LOCKSTEPD_CHECK_AS_SERVICE"
 const firstOfSystemd = 200
 
 // notForChecks matches the settings of a unit that say what runs when, and not what it may do.
-var notForChecks = regexp.MustCompile(`^(Exec|Type|Restart|Watchdog|Timeout|Notify|Standard|Success|RemainAfterExit|PIDFile|Sockets|FileDescriptor|RuntimeDirectoryPreserve)`)
+var notForChecks = regexp.MustCompile(
+	`^(Exec|Type|Restart|Watchdog|Timeout|Notify|Standard|Success|RemainAfterExit|PIDFile|Sockets|FileDescriptor|RuntimeDirectoryPreserve)`)
 
 // asService returns the command that checks the configuration as the service would read it: as the same user, and with all
 // that the unit permits and forbids. It returns nil if the service does not use this file, or if flags override it.
@@ -52,7 +53,10 @@ func asService(loaded *settings.Loaded) []string {
 // transient returns the command that runs the check with the settings of a unit and of the files that add to it. It returns
 // nil if the unit does not use the file, or runs as root: then nothing is different for the service.
 func transient(unit, file string) []string {
-	command := []string{"systemd-run", "--quiet", "--wait", "--pipe", "--collect", "--property=RuntimeDirectoryPreserve=yes", "--setenv=" + asServiceVariable + "=1"}
+	command := []string{
+		"systemd-run", "--quiet", "--wait", "--pipe", "--collect",
+		"--property=RuntimeDirectoryPreserve=yes", "--setenv=" + asServiceVariable + "=1",
+	}
 	var start []string
 	section, user := "", ""
 	for line := range strings.Lines(unit) {
@@ -87,7 +91,8 @@ func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 		return true, nil
 	}
 	if code := run.ProcessState.ExitCode(); code >= firstOfSystemd {
-		return true, coded(exits.Config, "systemd cannot start a process with the settings of %s (%d): `journalctl --lines 20` says why", serviceUnit, code)
+		return true, coded(exits.Config,
+			"systemd cannot start a process with the settings of %s (%d): `journalctl --lines 20` says why", serviceUnit, code)
 	}
 	why, asked := strings.CutPrefix(strings.TrimSpace(said.String()), "lockstepd: ")
 	return asked, coded(exits.Code(run.ProcessState.ExitCode()),

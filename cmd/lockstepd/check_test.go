@@ -19,11 +19,14 @@ func TestCheckRunsAsTheService(t *testing.T) {
 	unit := packaged(t, "systemd/lockstepd.service")
 	command := transient(unit, settings.StandardFile)
 	assert.Equal(t, []string{"--", "/usr/bin/lockstepd", "serve", "--config", settings.StandardFile, "--check"}, command[len(command)-6:])
-	for _, property := range []string{"User=lockstep", "ProtectHome=yes", "ProtectSystem=full", "StateDirectory=lockstep", "CapabilityBoundingSet="} {
+	for _, property := range []string{
+		"User=lockstep", "ProtectHome=yes", "ProtectSystem=full", "StateDirectory=lockstep", "CapabilityBoundingSet=",
+	} {
 		assert.Contains(t, command, "--property="+property)
 	}
 	assert.False(t, slices.ContainsFunc(command, func(arg string) bool {
-		return strings.HasPrefix(arg, "--property=Exec") || strings.HasPrefix(arg, "--property=Restart") || strings.HasPrefix(arg, "--property=Wanted")
+		return strings.HasPrefix(arg, "--property=Exec") ||
+			strings.HasPrefix(arg, "--property=Restart") || strings.HasPrefix(arg, "--property=Wanted")
 	}), command)
 
 	// What an operator adds with `systemctl edit` counts, too.

@@ -56,7 +56,8 @@ func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credenti
 		if c.Node != "" {
 			who = "node " + c.Node
 		}
-		return nil, coded(exits.Config, "tls.certificate: %s is of %s, but this is node %s: issue one with `lockstepd certs node %s`", s.TLS.Certificate, who, s.Node, s.Node)
+		return nil, coded(exits.Config,
+			"tls.certificate: %s is of %s, but this is node %s: issue one with `lockstepd certs node %s`", s.TLS.Certificate, who, s.Node, s.Node)
 	}
 	if err := c.Check(); err != nil {
 		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`", err)
@@ -79,7 +80,8 @@ func private(path string) error {
 		others = 0o037
 	}
 	if info.Mode().Perm()&others != 0 {
-		return coded(exits.Config, "tls.key: other users can read %s: run chmod 600 %s, or give it to root and the group of the node's user, and run chmod 640", path, path)
+		return coded(exits.Config,
+			"tls.key: other users can read %s: run chmod 600 %s, or give it to root and the group of the node's user, and run chmod 640", path, path)
 	}
 	return nil
 }

@@ -72,7 +72,8 @@ clients to other nodes while it is not ready, but do not restart it: it may be w
 			return err
 		},
 	}
-	cmd.Flags().StringVar(&file, "config", standard, "configuration file of the node; the default is read only if it exists, and if --admin-listen is not given")
+	cmd.Flags().StringVar(&file, "config", standard,
+		"configuration file of the node; the default is read only if it exists, and if --admin-listen is not given")
 	cmd.Flags().BoolVar(&ready, "ready", false, "ask whether the node can serve clients")
 	cmd.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "how long to wait for the answer")
 	cmd.Flags().AddFlag(loaded.Flags.Lookup("admin-listen"))

@@ -171,7 +171,8 @@ func TestKubernetesExample(t *testing.T) {
 		assert.Equal(t, path, accepts(t, command))
 	}
 	assert.Contains(t, c.ReadinessProbe.Exec.Command, "--ready")
-	assert.NotContains(t, append(c.LivenessProbe.Exec.Command, c.StartupProbe.Exec.Command...), "--ready", "nodes that wait for a quorum must not be restarted")
+	assert.NotContains(t, append(c.LivenessProbe.Exec.Command, c.StartupProbe.Exec.Command...),
+		"--ready", "nodes that wait for a quorum must not be restarted")
 	assert.Equal(t, filepath.Dir(path), c.at("config"))
 	assert.Equal(t, dataDir, c.at("data"))
 	for i := range set.Spec.Replicas {
@@ -199,7 +200,9 @@ func TestKeysInKubernetes(t *testing.T) {
 		pod  pod
 		keys []string
 	}{
-		"node":     {nodes.Template.Spec, []string{"lockstep-nodes/ca.pem", "lockstep-nodes/$(POD_NAME).pem", "lockstep-nodes/$(POD_NAME)-key.pem"}},
+		"node": {
+			nodes.Template.Spec, []string{"lockstep-nodes/ca.pem", "lockstep-nodes/$(POD_NAME).pem", "lockstep-nodes/$(POD_NAME)-key.pem"},
+		},
 		"operator": {manifest[object](t, "operator.yaml", "Deployment").Spec.Template.Spec, []string{"lockstep-operator/*"}},
 		"restore": {
 			manifest[object](t, "restore.yaml", "Pod").Spec.pod,

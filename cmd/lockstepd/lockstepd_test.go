@@ -83,7 +83,9 @@ func TestClientFolderCanMove(t *testing.T) {
 func TestPrivateKeyIsPrivate(t *testing.T) {
 	key := filepath.Join(t.TempDir(), "node-key.pem")
 	require.NoError(t, os.WriteFile(key, nil, 0o600))
-	for mode, fine := range map[os.FileMode]bool{0o600: true, 0o400: true, 0o640: os.Getuid() == 0, 0o440: os.Getuid() == 0, 0o660: false, 0o644: false, 0o604: false} {
+	for mode, fine := range map[os.FileMode]bool{
+		0o600: true, 0o400: true, 0o640: os.Getuid() == 0, 0o440: os.Getuid() == 0, 0o660: false, 0o644: false, 0o604: false,
+	} {
 		require.NoError(t, os.Chmod(key, mode))
 		assert.Equal(t, fine, private(key) == nil, "%v", mode)
 	}
@@ -200,5 +202,6 @@ func TestHaltCodes(t *testing.T) {
 func TestReferenceIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference.md")
 	require.NoError(t, err)
-	require.Contains(t, string(page), settings.Reference(), "docs/reference.md: replace the table of options by this:\n%s", settings.Reference())
+	require.Contains(t, string(page), settings.Reference(),
+		"docs/reference.md: replace the table of options by this:\n%s", settings.Reference())
 }

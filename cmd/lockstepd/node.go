@@ -137,7 +137,8 @@ func hasState(stores raftwire.Stores) bool {
 // scheduleOf returns the schedule of the node's backups. Nodes may share a directory.
 func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metrics, logger *slog.Logger) *backups.Schedule {
 	return &backups.Schedule{
-		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node, Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree),
+		Directory: s.Backup.Directory, Series: s.Cluster + "-" + s.Node,
+		Every: s.Backup.Every, Keep: int(s.Backup.Keep), MinFree: uint64(s.Disk.MinFree),
 		Source: node.Backup, Logger: logger,
 		Epoch: func() uint64 {
 			if node.Ready() != nil {
@@ -219,9 +220,11 @@ func listen(s *settings.Settings) (*ports, error) {
 func portError(key, address string, err error) error {
 	switch {
 	case errors.Is(err, syscall.EADDRNOTAVAIL): // perhaps not yet: the network of a machine that starts can be late
-		return coded(exits.Busy, "%s: this machine does not have the address of %s: is this the configuration of another machine? `ip address` shows the addresses; 0.0.0.0 stands for all of them", key, address)
+		return coded(exits.Busy, "%s: this machine does not have the address of %s: "+
+			"is this the configuration of another machine? `ip address` shows the addresses; 0.0.0.0 stands for all of them", key, address)
 	case errors.Is(err, syscall.EADDRINUSE):
-		return coded(exits.Busy, "%s: %s is in use by another process: end that process (`ss -ulpn` and `ss -tlpn` show it), or choose another address", key, address)
+		return coded(exits.Busy,
+			"%s: %s is in use by another process: end that process (`ss -ulpn` and `ss -tlpn` show it), or choose another address", key, address)
 	}
 	return coded(exits.Config, "%s: cannot listen on %s: %w", key, address, err)
 }

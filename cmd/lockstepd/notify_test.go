@@ -71,7 +71,8 @@ func TestNotify(t *testing.T) {
 	}()
 	require.Eventually(t, func() bool { return node.asked.Load() > 1 }, 30*time.Second, time.Millisecond)
 	node.healthy.Store(true)
-	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Running, but cannot serve clients: no leader is known", next(), "a node that does not run reports nothing")
+	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Running, but cannot serve clients: no leader is known", next(),
+		"a node that does not run reports nothing")
 	assert.Equal(t, "WATCHDOG=1", next())
 	node.ready.Store(true)
 	assert.Equal(t, "WATCHDOG=1\nREADY=1\nSTATUS=Serving clients", news())

@@ -81,7 +81,8 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, epoch.ErrEmpty):
 		return coded(exits.Config, "recover: %s has no data of a cluster: run this on a node that has its disk", s.Data)
 	case errors.Is(err, disk.ErrLocked):
-		return fmt.Errorf("recover: %w: a node runs on it; `lockstep status` says whether a majority is left, and if not, stop this node first", err)
+		return fmt.Errorf("recover: %w: a node runs on it; "+
+			"`lockstep status` says whether a majority is left, and if not, stop this node first", err)
 	case err != nil:
 		return fmt.Errorf("recover: %w", err)
 	case have.Identity.Node != s.Node || have.Identity.Cluster != s.Cluster:
@@ -104,7 +105,8 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
   members   %s
 `, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.Saved.UTC().Format("2006-01-02 15:04:05 MST"),
 		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Values, have.Engine.LastToken(), listed(have.End.Servers, run))
-	if err := needless(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()}, others, run); err != nil {
+	if err := needless(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
+		others, run); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, `
@@ -119,7 +121,8 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 		return err
 	}
 	begun, old, err := offline.Renew(s.Data, epoch.Config{
-		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)}, Others: rivals, Now: time.Now(), Rand: seeded(),
+		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
+		Others: rivals, Now: time.Now(), Rand: seeded(),
 	}, quiet)
 	if errors.Is(err, epoch.ErrClock) {
 		return coded(exits.Config, "recover: %w", err)
@@ -145,20 +148,24 @@ What to do next:
 func needless(node string, own survivors.Node, others []raftwire.Server, run map[string]survivors.Node) error {
 	for _, m := range others {
 		if run[m.Node].Epoch > own.Epoch {
-			return coded(exits.Config, "recover: %s has begun epoch %d already, and the cluster goes on there: remove the data directory of %s, and run `lockstep members add %s ADDRESS`",
+			return coded(exits.Config, "recover: %s has begun epoch %d already, and the cluster goes on there: "+
+				"remove the data directory of %s, and run `lockstep members add %s ADDRESS`",
 				m.Node, run[m.Node].Epoch, node, node)
 		}
 	}
 	if 2*(len(run)+1) > len(others)+1 {
-		return coded(exits.Config, "recover: a majority of the voters is left: start %s with its data directory, and nothing is lost; to replace the lost disks: `lockstep members replace --help`", node)
+		return coded(exits.Config, "recover: a majority of the voters is left: start %s with its data directory, and nothing is lost; "+
+			"to replace the lost disks: `lockstep members replace --help`", node)
 	}
 	for _, m := range others {
 		theirs := run[m.Node]
 		switch {
 		case theirs.Refuses != "":
-			return coded(exits.Config, "recover: %s runs, but does not say what data it has (%s): stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Refuses)
+			return coded(exits.Config, "recover: %s runs, but does not say what data it has (%s): "+
+				"stop it, and compare its data with `lockstepd recover` there", m.Node, theirs.Refuses)
 		case cmp.Or(cmp.Compare(theirs.Term, own.Term), cmp.Compare(theirs.Index, own.Index)) > 0:
-			return coded(exits.Config, "recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)
+			return coded(exits.Config,
+				"recover: %s has more data, up to entry %d of term %d: stop it, and run this command there", m.Node, theirs.Index, theirs.Term)
 		}
 	}
 	return nil

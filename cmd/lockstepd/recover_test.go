@@ -40,9 +40,15 @@ func TestRecoveryThatIsNotNeeded(t *testing.T) {
 		"another one has a later term": {map[string]survivors.Node{"n2": {Term: 4, Index: 9, Epoch: 1}}, "run this command there"},
 		"another one refuses":          {map[string]survivors.Node{"n2": {Refuses: "no"}}, "does not say what data it has (no)"},
 		"a majority refuses":           {map[string]survivors.Node{"n2": {Refuses: "no"}, "n3": {Refuses: "no"}}, "nothing is lost"},
-		"another one has recovered":    {map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has begun epoch 1700000000 already"},
-		"a majority runs":              {map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "nothing is lost"},
-		"a majority runs in a new one": {map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS"},
+		"another one has recovered": {
+			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1700000000}}, "n2 has begun epoch 1700000000 already",
+		},
+		"a majority runs": {
+			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 1}, "n3": {Term: 3, Index: 9, Epoch: 1}}, "nothing is lost",
+		},
+		"a majority runs in a new one": {
+			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
+		},
 	} {
 		err := needless("n1", survivors.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
 		if c.want == "" {

@@ -47,7 +47,8 @@ flag. Flags override the file. Relative paths in the file are relative to its di
 		},
 	}
 	cmd.Flags().StringVar(&file, "config", "", "configuration file in YAML")
-	cmd.Flags().BoolVar(&checkOnly, "check", false, "check and print the configuration, then exit; for root, as the service lockstepd or the owner of the data would use it")
+	cmd.Flags().BoolVar(&checkOnly, "check", false,
+		"check and print the configuration, then exit; for root, as the service lockstepd or the owner of the data would use it")
 	cmd.Flags().AddFlagSet(loaded.Flags)
 	return cmd
 }
@@ -61,7 +62,8 @@ func load(loaded *settings.Loaded, file string) error {
 	}
 	err := loaded.Validate()
 	if err != nil && file == "" {
-		err = fmt.Errorf("%w\nno --config FILE was given: `lockstepd serve --help` lists all options, and `lockstepd dev` writes an example file for each of its nodes", err)
+		err = fmt.Errorf("%w\nno --config FILE was given: "+
+			"`lockstepd serve --help` lists all options, and `lockstepd dev` writes an example file for each of its nodes", err)
 	}
 	return err
 }

@@ -11,7 +11,8 @@ import (
 
 func TestDaysAndWeeks(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"1d": 24 * time.Hour, "1.5d": 36 * time.Hour, "2w": 14 * 24 * time.Hour, "1d12h30m": 36*time.Hour + 30*time.Minute, "-1d": -24 * time.Hour, "90s": 90 * time.Second,
+		"1d": 24 * time.Hour, "1.5d": 36 * time.Hour, "2w": 14 * 24 * time.Hour,
+		"1d12h30m": 36*time.Hour + 30*time.Minute, "-1d": -24 * time.Hour, "90s": 90 * time.Second,
 	} {
 		got, err := Parse(text)
 		require.NoError(t, err, text)

@@ -24,7 +24,8 @@ var available = map[string]string{
 
 // Parameters are the variables that statements may use. A function made by File has them as
 // parameters, in this order.
-const Parameters = "ctx context.Context, c *client.Client, session *client.Session, lock *client.Lock, grant *client.Grant, requested []client.LockRequest"
+const Parameters = "ctx context.Context, c *client.Client, session *client.Session, lock *client.Lock, grant *client.Grant, " +
+	"requested []client.LockRequest"
 
 // Snippet is Go code in a page: a whole program, or statements.
 type Snippet struct {

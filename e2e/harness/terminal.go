@@ -31,7 +31,8 @@ const Prompt = "ready> "
 func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Terminal {
 	t.Helper()
 	cmd := exec.Command(program, args...)
-	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data, "PATH="+filepath.Dir(Binary(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+Prompt)
+	cmd.Env = append(os.Environ(), "LOCKSTEP_DATA="+c.Data,
+		"PATH="+filepath.Dir(Binary(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+Prompt)
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 200})
 	require.NoError(t, err)
 	term := &Terminal{file: file, cmd: cmd, ended: make(chan struct{})}

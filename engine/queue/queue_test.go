@@ -35,7 +35,8 @@ func TestPoliciesOrder(t *testing.T) {
 	}
 	early.Priority, late.Priority = late.Priority, early.Priority
 	assert.Negative(t, Deadline.Key(early, 0, 0).Compare(Deadline.Key(Arrival{Index: 1, Waiter: 1}, 0, 0)), "who waits for ever goes last")
-	assert.Equal(t, 1, FIFO.Key(Arrival{Index: 7, Waiter: 2}, 0, 0).Compare(FIFO.Key(Arrival{Index: 7, Waiter: 1}, 0, 0)), "ties: the order of the log")
+	assert.Equal(t, 1, FIFO.Key(Arrival{Index: 7, Waiter: 2}, 0, 0).Compare(FIFO.Key(Arrival{Index: 7, Waiter: 1}, 0, 0)),
+		"ties: the order of the log")
 }
 
 // In early entries, a request ranked in log order goes before all requests of other policies in the same queue.

@@ -73,7 +73,8 @@ func (l *List) Check(checkPath, checkName func(string) string) string {
 
 func (l *List) checkRules(checkPath, checkName func(string) string) string {
 	if len(l.Rules) > MaxEntries {
-		return fmt.Sprintf("there are %d rules, at most %d are allowed: use patterns for principals that have the same rights", len(l.Rules), MaxEntries)
+		return fmt.Sprintf("there are %d rules, at most %d are allowed: use patterns for principals that have the same rights",
+			len(l.Rules), MaxEntries)
 	}
 	for i, r := range l.Rules {
 		if what := checkPattern(r.Principal, checkName); what != "" {

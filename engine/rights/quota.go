@@ -153,14 +153,16 @@ func (q Quota) check(checkPath, checkName func(string) string) string {
 		return fmt.Sprintf("the quota of %s bounds more than locks: give other quotas to principals", q.Namespace)
 	}
 	if what := checkPath(q.Namespace); q.Namespace != root && (what != "" || strings.Count(q.Namespace, "/") != 1) {
-		return fmt.Sprintf("the quota of %q is for no namespace: write a first path segment such as /orders, or / for all namespaces", q.Namespace)
+		return fmt.Sprintf("the quota of %q is for no namespace: write a first path segment such as /orders, or / for all namespaces",
+			q.Namespace)
 	}
 	return ""
 }
 
 func (l *List) checkRevoked(checkName func(string) string) string {
 	if len(l.Revoked) > MaxEntries {
-		return fmt.Sprintf("there are %d revoked certificates, at most %d are allowed: remove those that have expired", len(l.Revoked), MaxEntries)
+		return fmt.Sprintf("there are %d revoked certificates, at most %d are allowed: remove those that have expired",
+			len(l.Revoked), MaxEntries)
 	}
 	for i, r := range l.Revoked {
 		switch {

@@ -64,7 +64,9 @@ func TestRevokedCertificates(t *testing.T) {
 func TestQuotasAndRevocationsThatCannotBeMeantAreRefused(t *testing.T) {
 	fine := func(string) string { return "" }
 	for want, l := range map[string]List{
-		"":                        {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{{Serial: "1f"}, {Principal: "a", Before: 1}, {Principal: "node/n1", Before: 1}}},
+		"": {Quotas: []Quota{{Principal: "*", Locks: 1}}, Revoked: []Revoked{
+			{Serial: "1f"}, {Principal: "a", Before: 1}, {Principal: "node/n1", Before: 1},
+		}},
 		"bounds more than locks":  {Quotas: []Quota{{Namespace: "/a", Sessions: 1}}},
 		"is for no namespace":     {Quotas: []Quota{{Namespace: "/a/b", Locks: 1}}},
 		"bounds nothing":          {Quotas: []Quota{{Principal: "a"}}},

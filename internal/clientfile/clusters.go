@@ -120,8 +120,12 @@ func (c *Clusters) Choose(name string) (*Cluster, error) {
 			return c.All[0], nil
 		}
 		if c.Default == "" {
-			return nil, &Error{File: at.File, Detail: fmt.Sprintf("there are several clusters (%s): choose one with --cluster or LOCKSTEP_CLUSTER, or set a default with `lockstep config use`",
-				strings.Join(c.Names(), ", "))}
+			return nil, &Error{
+				File: at.File,
+				Detail: fmt.Sprintf("there are several clusters (%s): "+
+					"choose one with --cluster or LOCKSTEP_CLUSTER, or set a default with `lockstep config use`",
+					strings.Join(c.Names(), ", ")),
+			}
 		}
 		name, at = c.Default, c.DefaultAt
 	}

@@ -44,7 +44,9 @@ clusters:
     key: billing/client-key.pem
 `, change(t, whole, func(e *Edit) {
 		e.SetDefault("billing")
-		c := &Cluster{Name: "orders", Endpoints: []string{"10.0.0.9:7411"}, CA: "/new/ca.pem", Cert: "/new/client.pem", Key: "/new/client-key.pem"}
+		c := &Cluster{
+			Name: "orders", Endpoints: []string{"10.0.0.9:7411"}, CA: "/new/ca.pem", Cert: "/new/client.pem", Key: "/new/client-key.pem",
+		}
 		require.ErrorIs(t, e.Put(c, false), ErrExists)
 		require.NoError(t, e.Put(c, true))
 	}))
@@ -58,7 +60,10 @@ func TestNewFile(t *testing.T) {
 	name := filepath.Join(dir, "client.yaml")
 	e, err := Change(name)
 	require.NoError(t, err)
-	c := &Cluster{Name: "012", Endpoints: []string{"[::1]:7411"}, CA: filepath.Join(dir, "pki", "ca.pem"), Cert: filepath.Join(dir, "..", "client.pem"), Key: "/k"}
+	c := &Cluster{
+		Name: "012", Endpoints: []string{"[::1]:7411"}, CA: filepath.Join(dir, "pki", "ca.pem"),
+		Cert: filepath.Join(dir, "..", "client.pem"), Key: "/k",
+	}
 	require.NoError(t, e.Put(c, false))
 	require.NoError(t, e.Save())
 	all, err := ReadFile(name)

@@ -54,8 +54,10 @@ func TestRefusesBadFiles(t *testing.T) {
 		{"not YAML", "clusters: [\n", "f.yaml is not YAML"},
 		{"list at the top", "- a\n", "f.yaml:1: write `name: value`"},
 		{"typo at the top", "cluster: a\n", "f.yaml:1: cluster: no such option; the options are: default, clusters"},
-		{"a node's file", "node: n1\ncluster: a\nlisten: 0.0.0.0:7411\n", "f.yaml: this is the configuration of node n1, not of a client: write one"},
-		{"typo in a cluster", cluster("    endpoint: [a:1]\n" + files), "f.yaml:3: clusters.a.endpoint: no such option; the options are: endpoints, ca, cert, key"},
+		{"a node's file", "node: n1\ncluster: a\nlisten: 0.0.0.0:7411\n", "f.yaml: this is the configuration of node n1, " +
+			"not of a client: write one"},
+		{"typo in a cluster", cluster("    endpoint: [a:1]\n" + files), "f.yaml:3: clusters.a.endpoint: no such option; " +
+			"the options are: endpoints, ca, cert, key"},
 		{"no clusters", "clusters:\n", "f.yaml:1: clusters: has no value"},
 		{"empty clusters", "clusters: {}\n", "f.yaml:1: clusters: is missing"},
 		{"clusters as a list", "clusters: [a]\n", "f.yaml:1: clusters: write `name: value`"},
@@ -66,7 +68,10 @@ func TestRefusesBadFiles(t *testing.T) {
 		{"no certificate", cluster("    endpoints: [a:1]\n    ca: x\n    key: x\n"), "f.yaml:2: clusters.a: cert is missing"},
 		{"empty list of endpoints", cluster("    endpoints: []\n" + files), "f.yaml:3: clusters.a.endpoints: write a list"},
 		{"endpoints as a value", cluster("    endpoints: a:1,b:1\n" + files), "f.yaml:3: clusters.a.endpoints: write a list"},
-		{"endpoint without a port", cluster("    endpoints:\n      - a:1\n      - b\n" + files), `f.yaml:5: clusters.a.endpoints: "b" is not an address: write host:port`},
+		{
+			"endpoint without a port", cluster("    endpoints:\n      - a:1\n      - b\n" + files),
+			`f.yaml:5: clusters.a.endpoints: "b" is not an address: write host:port`,
+		},
 		{"endpoint as a mapping", cluster("    endpoints: [{a: 1}]\n" + files), "f.yaml:3: clusters.a.endpoints: needs a single value"},
 		{"two defaults", "default: [a, b]\n", "f.yaml:1: default: needs a single value"},
 		{"option without a name", "'': a\n", "f.yaml:1: has an option without a name"},

@@ -101,7 +101,8 @@ func (l Layout) Plan() (*Plan, error) {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&p); err != nil || p.Version != planVersion || len(p.Members) == 0 {
-		return nil, fmt.Errorf("%w: this version cannot read %s: use another directory with --data, or delete %s and all data of the cluster", ErrPlan, l.planFile(), l.Root)
+		return nil, fmt.Errorf("%w: this version cannot read %s: use another directory with --data, or delete %s and all data of the cluster",
+			ErrPlan, l.planFile(), l.Root)
 	}
 	return &p, nil
 }
@@ -124,7 +125,8 @@ func (l Layout) nodeConfig(p *Plan, m Member) []byte {
 	for _, other := range p.Members {
 		fmt.Fprintf(&b, "  %s: %s\n", other.Node, other.Address)
 	}
-	fmt.Fprintf(&b, "tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\nform:\n  after: 0s\n", m.Admin)
+	fmt.Fprintf(&b,
+		"tls:\n  ca: ca.pem\n  certificate: node.pem\n  key: node-key.pem\nadmin:\n  listen: %s\n  pprof: true\nform:\n  after: 0s\n", m.Admin)
 	return []byte(b.String())
 }
 

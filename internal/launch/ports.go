@@ -69,12 +69,14 @@ func (p *Plan) taken() error {
 	for _, m := range p.Members {
 		conn, err := net.ListenPacket("udp", m.Address)
 		if err != nil {
-			return fmt.Errorf("UDP port %s of %s is %w, and a cluster cannot change its addresses: end the process that uses it (ss -ulpn shows it), or start a new cluster with another --data", m.Address, m.Node, ErrBusy)
+			return fmt.Errorf("UDP port %s of %s is %w, and a cluster cannot change its addresses: "+
+				"end the process that uses it (ss -ulpn shows it), or start a new cluster with another --data", m.Address, m.Node, ErrBusy)
 		}
 		conn.Close()
 		listener, err := net.Listen("tcp", m.Admin)
 		if err != nil {
-			return fmt.Errorf("TCP port %s of %s is %w: end the process that uses it (ss -tlpn shows it), or change admin.listen in the configuration of %s and dev.json", m.Admin, m.Node, ErrBusy, m.Node)
+			return fmt.Errorf("TCP port %s of %s is %w: end the process that uses it (ss -tlpn shows it), "+
+				"or change admin.listen in the configuration of %s and dev.json", m.Admin, m.Node, ErrBusy, m.Node)
 		}
 		listener.Close()
 	}

@@ -112,8 +112,10 @@ func TestPrecedence(t *testing.T) {
 		},
 		{
 			name: "data directory by flag before all variables", sources: []string{"system", "here", "there"},
-			variables: map[string]string{EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "there", EnvCluster: "billing"},
-			request:   Request{DataDir: "here"}, endpoints: "here:1", certificate: "here/client/client.pem",
+			variables: map[string]string{
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "there", EnvCluster: "billing",
+			},
+			request: Request{DataDir: "here"}, endpoints: "here:1", certificate: "here/client/client.pem",
 		},
 		{
 			name: "cluster by flag that no file has", sources: []string{"system", "here"}, variables: map[string]string{EnvData: "here"},
@@ -121,8 +123,10 @@ func TestPrecedence(t *testing.T) {
 		},
 		{
 			name: "file by flag before all variables", sources: []string{"here", "named"},
-			variables: map[string]string{EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "here", EnvCluster: "billing"},
-			request:   Request{ConfigFile: "named.yaml"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
+			variables: map[string]string{
+				EnvEndpoints: "variable:1", EnvCA: "ca", EnvCert: "cert", EnvKey: "key", EnvData: "here", EnvCluster: "billing",
+			},
+			request: Request{ConfigFile: "named.yaml"}, endpoints: "billing:1", certificate: "/billing/cert", cluster: "billing",
 		},
 		{
 			name: "no files at all", sources: []string{"system", "user", "data"}, variables: map[string]string{EnvConfig: os.DevNull},
@@ -175,11 +179,26 @@ func TestSaysWhatIsMissing(t *testing.T) {
 		{name: "no certificates", request: Request{Endpoints: []string{"a:1"}}, want: "no certificates: name them"},
 		{name: "only a certificate", variables: map[string]string{EnvCert: "x"}, want: "name all three files, or none: LOCKSTEP_CA is not set"},
 		{name: "only a certificate, by flag", request: Request{Cert: "x"}, file: fromSystem, want: "--ca is missing, and LOCKSTEP_CA is not set"},
-		{name: "unknown cluster", file: fromSystem, request: Request{Cluster: "order"}, want: `there is no cluster "order"; the clusters are: billing, orders`},
-		{name: "no data there", file: fromSystem, variables: map[string]string{EnvData: "nowhere"}, want: "start one with `lockstepd dev --data nowhere`"},
-		{name: "no such file, by flag", request: Request{ConfigFile: "nowhere"}, variables: map[string]string{EnvData: "here"}, want: "cannot read the configuration file: open nowhere"},
-		{name: "no port", request: Request{Endpoints: []string{"a:1", "b"}, HasCertificates: true}, want: `"b" is not an address: write host:port, such as 10.0.0.1:7411`},
-		{name: "port out of range", variables: map[string]string{EnvEndpoints: "a:65536"}, request: Request{HasCertificates: true}, want: `LOCKSTEP_ENDPOINTS: "a:65536" is not an address`},
+		{
+			name: "unknown cluster", file: fromSystem, request: Request{Cluster: "order"},
+			want: `there is no cluster "order"; the clusters are: billing, orders`,
+		},
+		{
+			name: "no data there", file: fromSystem, variables: map[string]string{EnvData: "nowhere"},
+			want: "start one with `lockstepd dev --data nowhere`",
+		},
+		{
+			name: "no such file, by flag", request: Request{ConfigFile: "nowhere"},
+			variables: map[string]string{EnvData: "here"}, want: "cannot read the configuration file: open nowhere",
+		},
+		{
+			name: "no port", request: Request{Endpoints: []string{"a:1", "b"}, HasCertificates: true},
+			want: `"b" is not an address: write host:port, such as 10.0.0.1:7411`,
+		},
+		{
+			name: "port out of range", variables: map[string]string{EnvEndpoints: "a:65536"},
+			request: Request{HasCertificates: true}, want: `LOCKSTEP_ENDPOINTS: "a:65536" is not an address`,
+		},
 		{name: "no such file", variables: map[string]string{EnvConfig: "nowhere"}, want: "cannot read the configuration file: open nowhere"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

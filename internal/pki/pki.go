@@ -130,7 +130,8 @@ func saveBundle(dir string, a *certs.Authority) error {
 	if trusted, err := certs.ParseBundle(have); err == nil && !slices.ContainsFunc(trusted, func(t *x509.Certificate) bool {
 		return slices.ContainsFunc(a.Bundle(), t.Equal)
 	}) {
-		return fmt.Errorf("%w: %s belongs to another authority: choose another directory; if this one has missed a replacement of the authority, delete %s and repeat the command", ErrExists, path, path)
+		return fmt.Errorf("%w: %s belongs to another authority: choose another directory; "+
+			"if this one has missed a replacement of the authority, delete %s and repeat the command", ErrExists, path, path)
 	}
 	return replace(path, bundle, 0o644)
 }
@@ -138,7 +139,8 @@ func saveBundle(dir string, a *certs.Authority) error {
 func create(path string, data []byte, mode os.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%w: %s: to renew a certificate, run `lockstepd certs renew %s`; otherwise choose another directory", ErrExists, path, filepath.Dir(path))
+		return fmt.Errorf("%w: %s: to renew a certificate, run `lockstepd certs renew %s`; otherwise choose another directory",
+			ErrExists, path, filepath.Dir(path))
 	}
 	if err != nil {
 		return err

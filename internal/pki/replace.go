@@ -134,7 +134,8 @@ func Drop(dir, id string) (dropped []string, err error) {
 	for i, cert := range a.Bundle() {
 		switch own := states[i]; {
 		case own.ID == id && own.State == Issuing:
-			return nil, fmt.Errorf("%w: %s issues certificates: let another one do that first, with `lockstepd certs authority use`", ErrAuthority, id)
+			return nil, fmt.Errorf("%w: %s issues certificates: let another one do that first, with `lockstepd certs authority use`",
+				ErrAuthority, id)
 		case own.ID == id, id == "" && own.State == Former:
 			dropped = append(dropped, own.ID)
 		default:

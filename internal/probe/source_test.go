@@ -27,7 +27,8 @@ func sources(t *testing.T) (reached uses) {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (strings.HasPrefix(entry.Name(), ".") && entry.Name() != ".." || slices.Contains([]string{"testdata", "tools", "bin", "data"}, entry.Name())):
+		case entry.IsDir() && (strings.HasPrefix(entry.Name(), ".") && entry.Name() != ".." ||
+			slices.Contains([]string{"testdata", "tools", "bin", "data"}, entry.Name())):
 			return filepath.SkipDir
 		case !strings.HasSuffix(file, ".go") || strings.HasSuffix(file, "_test.go"):
 			return nil

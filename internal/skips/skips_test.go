@@ -26,11 +26,17 @@ func TestVerdict(t *testing.T) {
 		fails     string // what the error says; empty: none
 		prints    []string
 	}{
-		"explained skips":            {folder: "tiny", skips: both},
-		"a skip without a reason":    {folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "must explain every skipped test", prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: no such tool"}},
-		"what -short leaves out":     {folder: "tiny", skips: both, arguments: []string{"-short"}},
-		"the same outside CI":        {folder: "tiny", lenient: true, prints: []string{"skipped: " + tiny + " TestNeedsATool"}},
-		"a reason without a skip":    {folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "must explain every skipped test", prints: []string{"no longer skipped: " + tiny + " TestPasses"}},
+		"explained skips": {folder: "tiny", skips: both},
+		"a skip without a reason": {
+			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "must explain every skipped test",
+			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: no such tool"},
+		},
+		"what -short leaves out": {folder: "tiny", skips: both, arguments: []string{"-short"}},
+		"the same outside CI":    {folder: "tiny", lenient: true, prints: []string{"skipped: " + tiny + " TestNeedsATool"}},
+		"a reason without a skip": {
+			folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "must explain every skipped test",
+			prints: []string{"no longer skipped: " + tiny + " TestPasses"},
+		},
 		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n"},
 		"a failure":                  {folder: "tiny", tiny: "fail", skips: both, fails: "tests failed"},
 		"a panic":                    {folder: "tiny", tiny: "panic", skips: both, fails: "tests failed"},

@@ -152,7 +152,9 @@ func TestReadingIsTheInverseOfWriting(t *testing.T) {
 
 func TestLineIsOneFlatObject(t *testing.T) {
 	text := write(t, Line{Seq: 3, At: 5, Event: Act{Client: "c1", Path: "/a", Token: 1 << 60, Floor: 7, Accepted: true}})
-	require.Equal(t, `{"seq":3,"at":5,"kind":"act","client":"c1","path":"/a","token":"1152921504606846976","floor":"7","valid":false,"accepted":true}`+"\n", string(text))
+	require.Equal(t,
+		`{"seq":3,"at":5,"kind":"act","client":"c1","path":"/a","token":"1152921504606846976","floor":"7","valid":false,"accepted":true}`+"\n",
+		string(text))
 }
 
 func TestKeysMayComeInAnyOrder(t *testing.T) {
@@ -320,7 +322,9 @@ func FuzzReader(f *testing.F) {
 }
 
 func BenchmarkWriter(b *testing.B) {
-	l := Line{Seq: 1, Event: Call{Op: 4, Client: "c1", Worker: "c1/w2", Operation: OpAcquire, Session: 3, Owner: 9, Path: "/a/b", Mode: Shared, Wait: time.Second}}
+	l := Line{Seq: 1, Event: Call{
+		Op: 4, Client: "c1", Worker: "c1/w2", Operation: OpAcquire, Session: 3, Owner: 9, Path: "/a/b", Mode: Shared, Wait: time.Second,
+	}}
 	w := NewWriter(io.Discard)
 	for b.Loop() {
 		_ = w.Take(l)

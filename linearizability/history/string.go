@@ -43,9 +43,9 @@ func (h Header) String() string {
 
 // String implements Event.
 func (c Call) String() string {
-	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.And, "session", c.Session, "owner", c.Owner, "token", c.Token,
-		"permits", c.Permits, "wait", lasting(c.Wait), "hold", lasting(c.Hold), "lock delay", lasting(c.Delay), "data", c.Data, "if version", c.Version,
-		"stale", lasting(c.Stale), "TTL", lasting(c.TTL)))
+	return fmt.Sprintf("%s calls %s%s", c.Worker, c.Title(), set("", c.Mode, "and", c.And, "session", c.Session, "owner", c.Owner,
+		"token", c.Token, "permits", c.Permits, "wait", lasting(c.Wait), "hold", lasting(c.Hold), "lock delay", lasting(c.Delay),
+		"data", c.Data, "if version", c.Version, "stale", lasting(c.Stale), "TTL", lasting(c.TTL)))
 }
 
 // Title returns the operation and its lock.
@@ -53,14 +53,16 @@ func (c Call) Title() string { return strings.TrimSpace(c.Operation.String() + "
 
 // String implements Event.
 func (r Return) String() string {
-	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session, "incarnation", r.Incarnation,
-		"token", r.Token, "floor", r.Floor, "and", r.And, "value", r.Value.Data, "version", r.Value.Version, "held", r.View.Held, "as of", r.View.Position,
-		"locks", len(r.View.Locks), "sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters)))
+	return fmt.Sprintf("operation %d returns %v%s", r.Op, r.Outcome, set("", r.Error, "", r.Detail, "session", r.Session,
+		"incarnation", r.Incarnation, "token", r.Token, "floor", r.Floor, "and", r.And, "value", r.Value.Data, "version", r.Value.Version,
+		"held", r.View.Held, "as of", r.View.Position, "locks", len(r.View.Locks),
+		"sessions", len(r.View.Sessions), "waiters", len(r.View.Waiters)))
 }
 
 // String implements Event.
 func (r Request) String() string {
-	return fmt.Sprintf("%s sends request %s.%d to %s: %v%s", r.Client, r.Client, r.Call, cmp.Or(r.Node, "a node"), r.Command, set("attempt", r.Attempt))
+	return fmt.Sprintf("%s sends request %s.%d to %s: %v%s",
+		r.Client, r.Client, r.Call, cmp.Or(r.Node, "a node"), r.Command, set("attempt", r.Attempt))
 }
 
 // String implements Event.
@@ -71,7 +73,8 @@ func (a Answer) String() string {
 // String returns the command with all set fields.
 func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session, "incarnation", c.Incarnation,
-		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version, "target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
+		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
+		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
 		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale))
 }
 
@@ -84,7 +87,8 @@ func (r Result) String() string {
 		}
 		token = 0
 	}
-	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "", r.Cancel, "session", r.Session, "incarnation", r.Incarnation, "token", token,
+	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "", r.Cancel,
+		"session", r.Session, "incarnation", r.Incarnation, "token", token,
 		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version, "takeover_wait", lasting(r.TakeoverWait),
 		"last sequence", r.LastSequence, "at", r.Position)
 }
@@ -151,7 +155,8 @@ func (a Act) String() string {
 	if !a.Accepted {
 		verdict = "rejected by the fence"
 	}
-	return fmt.Sprintf("%s writes to %s%s: %s", cmp.Or(a.Worker, a.Client), a.To(), set("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
+	return fmt.Sprintf("%s writes to %s%s: %s",
+		cmp.Or(a.Worker, a.Client), a.To(), set("session", a.Session, "token", a.Token, "floor", a.Floor), verdict)
 }
 
 // String implements Event.

@@ -14,32 +14,52 @@ func TestEventsInWords(t *testing.T) {
 	command := Command{Kind: CommandAcquire, Session: 3, Owner: 1, Path: "/a", Mode: Exclusive, Wait: -1}
 	granted := Result{Kind: ResultGranted, Position: grant.Position, Grant: Grant{Path: "/a", Mode: Exclusive, Token: 7, Floor: 5, Count: 1}}
 	for want, event := range map[string]interface{ String() string }{
-		"the run begins (target sim, seed 4)":                                                                   Header{Target: TargetSim, Seed: 4},
-		"c1/w1 calls acquire /a (exclusive, session 3, wait 2s)":                                                Call{Worker: "c1/w1", Operation: OpAcquire, Path: "/a", Mode: Exclusive, Session: 3, Wait: 2 * time.Second},
-		"operation 4 returns refused (ErrHeld)":                                                                 Return{Op: 4, Outcome: OutcomeRefused, Error: "ErrHeld"},
-		"c1 sends request c1.2 to n3: acquire /a (exclusive, session 3, owner 1, wait without end) (attempt 1)": Request{Client: "c1", Call: 2, Attempt: 1, Node: "n3", Command: command},
-		"n3 answers request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at 6.1)":                   Answer{Client: "c1", Call: 2, Node: "n3", Result: granted},
-		"a node answers request c1.2: refused (held)":                                                           Answer{Client: "c1", Call: 2, Result: Result{Kind: ResultRefused, Reason: ReasonHeld}},
-		"c1 may act for another 1.5s on /a (exclusive, token 7)":                                                Valid{Client: "c1", Path: "/a", Mode: Exclusive, Token: 7, Held: true, For: 1500 * time.Millisecond},
-		"c1 may no longer act on /a (token 7)":                                                                  Valid{Client: "c1", Path: "/a", Token: 7},
-		"c1 writes to /a/b (token 7, floor 5): rejected by the fence":                                           Act{Client: "c1", Path: "/a", Resource: "/a/b", Token: 7, Floor: 5},
-		"c1 considers session 3 jeopardy (no answer)":                                                           Session{Client: "c1", Session: 3, State: SessionJeopardy, Cause: "no answer"},
-		"c1 hears that its heartbeat of 1.000s has arrived: session 3 is valid until 4.000s":                    Sent{Client: "c1", Session: 3, What: BeatHeartbeat, Sending: time.Second, TTL: 4 * time.Second, Grace: time.Second},
-		"watch c1/1: change: session 3 is granted /a (exclusive, owner 1, token 7, floor 5, at 6.1)":            Watch{Watcher: "c1/1", Step: WatchChange, Change: grant},
-		"watch c1/1: begin (prefix /a)":                                                                         Watch{Watcher: "c1/1", Step: WatchBegin, Prefix: "/a"},
-		"n1 has applied entry 6":                                                                                Applied{Node: "n1", Index: 6},
-		"n1 does not lead in term 2":                                                                            Role{Node: "n1", Term: 2},
-		"fault 1 begins: split (on n1 n2)":                                                                      Fault{ID: 1, Name: "split", Edge: FaultBegins, Injected: []string{"n1", "n2"}},
-		"n1 halted (no space)":                                                                                  Process{Name: "n1", Fate: ProcessHalted, Reason: "no space"},
-		"the run waits no longer for anything to end (clients c1, locks left 2)":                                Phase{Name: PhaseSettled, Clients: []string{"c1"}, Left: Left{Locks: 2}},
-		"the wall clock of n1 is set by -2s":                                                                    Clock{Name: "n1", By: -2 * time.Second},
-		"the disk of n1 holds: nothing":                                                                         Disk{Name: "n1", Holds: HoldsNothing},
-		"n1 votes (cluster x, term 2)":                                                                          Part{Name: "n1", As: PartVotes, Cluster: "x", Term: 2},
+		"the run begins (target sim, seed 4)": Header{Target: TargetSim, Seed: 4},
+		"c1/w1 calls acquire /a (exclusive, session 3, wait 2s)": Call{
+			Worker: "c1/w1", Operation: OpAcquire, Path: "/a", Mode: Exclusive, Session: 3, Wait: 2 * time.Second,
+		},
+		"operation 4 returns refused (ErrHeld)": Return{Op: 4, Outcome: OutcomeRefused, Error: "ErrHeld"},
+		"c1 sends request c1.2 to n3: acquire /a (exclusive, session 3, owner 1, wait without end) (attempt 1)": Request{
+			Client: "c1", Call: 2, Attempt: 1, Node: "n3", Command: command,
+		},
+		"n3 answers request c1.2: granted /a (exclusive, token 7, floor 5, count 1) (at 6.1)": Answer{
+			Client: "c1", Call: 2, Node: "n3", Result: granted,
+		},
+		"a node answers request c1.2: refused (held)": Answer{Client: "c1", Call: 2, Result: Result{Kind: ResultRefused, Reason: ReasonHeld}},
+		"c1 may act for another 1.5s on /a (exclusive, token 7)": Valid{
+			Client: "c1", Path: "/a", Mode: Exclusive, Token: 7, Held: true, For: 1500 * time.Millisecond,
+		},
+		"c1 may no longer act on /a (token 7)":                        Valid{Client: "c1", Path: "/a", Token: 7},
+		"c1 writes to /a/b (token 7, floor 5): rejected by the fence": Act{Client: "c1", Path: "/a", Resource: "/a/b", Token: 7, Floor: 5},
+		"c1 considers session 3 jeopardy (no answer)": Session{
+			Client: "c1", Session: 3, State: SessionJeopardy, Cause: "no answer",
+		},
+		"c1 hears that its heartbeat of 1.000s has arrived: session 3 is valid until 4.000s": Sent{
+			Client: "c1", Session: 3, What: BeatHeartbeat, Sending: time.Second, TTL: 4 * time.Second, Grace: time.Second,
+		},
+		"watch c1/1: change: session 3 is granted /a (exclusive, owner 1, token 7, floor 5, at 6.1)": Watch{
+			Watcher: "c1/1", Step: WatchChange, Change: grant,
+		},
+		"watch c1/1: begin (prefix /a)":    Watch{Watcher: "c1/1", Step: WatchBegin, Prefix: "/a"},
+		"n1 has applied entry 6":           Applied{Node: "n1", Index: 6},
+		"n1 does not lead in term 2":       Role{Node: "n1", Term: 2},
+		"fault 1 begins: split (on n1 n2)": Fault{ID: 1, Name: "split", Edge: FaultBegins, Injected: []string{"n1", "n2"}},
+		"n1 halted (no space)":             Process{Name: "n1", Fate: ProcessHalted, Reason: "no space"},
+		"the run waits no longer for anything to end (clients c1, locks left 2)": Phase{
+			Name: PhaseSettled, Clients: []string{"c1"}, Left: Left{Locks: 2},
+		},
+		"the wall clock of n1 is set by -2s": Clock{Name: "n1", By: -2 * time.Second},
+		"the disk of n1 holds: nothing":      Disk{Name: "n1", Holds: HoldsNothing},
+		"n1 votes (cluster x, term 2)":       Part{Name: "n1", As: PartVotes, Cluster: "x", Term: 2},
 	} {
 		assert.Equal(t, want, event.String())
 	}
-	entry := Entry{Index: 6, Term: 2, Commands: []Command{command, {Kind: CommandTick}, {Kind: CommandTick}, {Kind: CommandTick}}, Results: []Result{{Kind: ResultQueued, Waiter: 1}}}
-	assert.Equal(t, "entry 6 of term 2: acquire /a (exclusive, session 3, owner 1, wait without end): queued (waiter 1); tick; tick; 1 more", entry.String())
+	entry := Entry{
+		Index: 6, Term: 2, Commands: []Command{command, {Kind: CommandTick}, {Kind: CommandTick}, {Kind: CommandTick}},
+		Results: []Result{{Kind: ResultQueued, Waiter: 1}},
+	}
+	assert.Equal(t,
+		"entry 6 of term 2: acquire /a (exclusive, session 3, owner 1, wait without end): queued (waiter 1); tick; tick; 1 more", entry.String())
 	for k := ChangeLeadershipBegan; k <= ChangeRulesSet; k++ {
 		if int(k) < len(changeKindNames) && changeKindNames[k] != "" {
 			assert.NotContains(t, Change{Kind: k}.String(), "unknown")

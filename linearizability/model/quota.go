@@ -67,9 +67,10 @@ func (s *Service) overNamespaceQuota(path string, more int) (reason history.Reas
 
 // tooEarly reports whether a command revokes the certificates of a node before all nodes do so.
 func (s *Service) tooEarly(c *history.Command) bool {
-	return s.level < charged && c.Kind == history.CommandSetACL && slices.ContainsFunc(c.ACL.Revoked.Items(), func(r history.RevokedCertificate) bool {
-		return strings.HasPrefix(r.Principal, "node/")
-	})
+	return s.level < charged && c.Kind == history.CommandSetACL &&
+		slices.ContainsFunc(c.ACL.Revoked.Items(), func(r history.RevokedCertificate) bool {
+			return strings.HasPrefix(r.Principal, "node/")
+		})
 }
 
 // validACL reports whether a list is complete, in order and without repetitions.

@@ -160,7 +160,8 @@ func (s *Service) searchReordered() {
 	}
 	s.reordered = false
 	for _, w := range s.waiting() {
-		if s.waitsStill(w) && (len(w.session.outers) > 0 || slices.ContainsFunc(w.session.grants, w.mine)) && detects(s.rulesOf(w.requested[0].Path).scheme) {
+		if s.waitsStill(w) && (len(w.session.outers) > 0 || slices.ContainsFunc(w.session.grants, w.mine)) &&
+			detects(s.rulesOf(w.requested[0].Path).scheme) {
 			s.breakDeadlock(w)
 		}
 	}

@@ -110,7 +110,9 @@ func (s *Service) Waiters(prefix, afterPath string, afterWaiter uint64, limit ui
 }
 
 // waiters is like Waiters for somebody who knows only some of the paths.
-func (s *Service) waiters(prefix, afterPath string, afterWaiter uint64, limit uint32, known func(path string) bool) (waiters []history.Waiter, more bool) {
+func (s *Service) waiters(
+	prefix, afterPath string, afterWaiter uint64, limit uint32, known func(path string) bool,
+) (waiters []history.Waiter, more bool) {
 	for _, p := range s.paths(prefix) {
 		if p < afterPath {
 			continue
@@ -153,7 +155,9 @@ func (s *Service) Sessions(after uint64, limit uint32) (sessions []history.Sessi
 
 // Session returns one session with its grants ordered by token, its waiters in the order of
 // queueing, and its ended waits by position. It returns false if the session is unknown.
-func (s *Service) Session(id uint64) (info history.SessionInfo, grants []history.Grant, waits []history.Waiter, ended []history.WaitOutcome, found bool) {
+func (s *Service) Session(
+	id uint64,
+) (info history.SessionInfo, grants []history.Grant, waits []history.Waiter, ended []history.WaitOutcome, found bool) {
 	x := s.sessions[id]
 	if x == nil {
 		return history.SessionInfo{}, nil, nil, nil, false

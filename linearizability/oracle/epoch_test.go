@@ -100,7 +100,9 @@ func TestNewEpochThatBreaksAPromise(t *testing.T) {
 		"an old session is continued": {oracle.Witness, func(r *run) {
 			spoil(r, 0, func(e *history.Entry) bool {
 				if len(e.Commands) == 1 && e.Commands[0].Kind == history.CommandExpireSession {
-					e.Commands[0] = history.Command{Kind: history.CommandTakeOver, Session: e.Commands[0].Session, SecretHash: "c1", Principal: "c1", Nonce: 1}
+					e.Commands[0] = history.Command{
+						Kind: history.CommandTakeOver, Session: e.Commands[0].Session, SecretHash: "c1", Principal: "c1", Nonce: 1,
+					}
 					e.Results = []history.Result{{Kind: history.ResultTakenOver, Incarnation: 2}}
 					return true
 				}
@@ -171,7 +173,9 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 		r.record(history.Process{Name: "c1", Fate: history.ProcessStarted, Principal: "c1"})
 		op := p.call(history.Call{Operation: history.OpOpenSession, TTL: ttl, Grace: grace})
 		sending := r.at
-		p.session = r.commit(history.Command{Kind: history.CommandOpenSession, TTL: ttl, Grace: grace, SecretHash: "c1", Principal: "c1"})[0].Session
+		p.session = r.commit(history.Command{
+			Kind: history.CommandOpenSession, TTL: ttl, Grace: grace, SecretHash: "c1", Principal: "c1",
+		})[0].Session
 		if restored {
 			r.restore(2)
 		}

@@ -15,7 +15,8 @@ import (
 // excludes can write.
 //
 // If the history lacks log entries, Fence checks the grants that callers were told of.
-var Fence = Oracle{"FENCE", "Tokens rise with every grant and are never used again, floors lie between the past and the token, and a guarded resource refuses the past.", checkFence}
+var Fence = Oracle{"FENCE", "Tokens rise with every grant and are never used again, " +
+	"floors lie between the past and the token, and a guarded resource refuses the past.", checkFence}
 
 // checkFence follows tokens through the log and to the resources.
 func checkFence(log *history.Log) Judgement {
@@ -123,7 +124,8 @@ func (f *fences) grant(seq uint64, c history.Change, first uint64) {
 		f.broke([]uint64{seq}, "%s is granted with token %d, which is not above its floor %d", c.Path, c.Token, c.Floor)
 	}
 	if c.Floor < f.earlier.floor {
-		f.broke([]uint64{f.earlier.seq, seq}, "%s is granted with floor %d, which does not exclude the tokens of earlier epochs up to %d", c.Path, c.Floor, f.earlier.floor)
+		f.broke([]uint64{f.earlier.seq, seq},
+			"%s is granted with floor %d, which does not exclude the tokens of earlier epochs up to %d", c.Path, c.Floor, f.earlier.floor)
 	}
 	f.granted[c.Token] = granting{seq, c}
 	if first == 0 || first != f.first {

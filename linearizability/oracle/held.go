@@ -19,7 +19,8 @@ func checkHeld(log *history.Log) Judgement {
 	h := log.Header()
 	k := keeping{
 		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100,
-		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{}, gaveUp: map[tenant]bool{}, grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
+		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{},
+		gaveUp: map[tenant]bool{}, grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
 		calls: map[uint64]history.Line{}, asked: map[requestKey]asking{}, closed: map[string][]time.Duration{},
 	}
 	k.patience = h.RequestTimeout

@@ -136,7 +136,8 @@ func (k *keeping) says(l history.Line, e history.Valid) {
 	k.checked()
 	switch {
 	case e.Ended:
-		k.broke([]uint64{v.seq, l.Seq}, "%s: the context of token %d has ended in %s, although the grant was valid all the time, and is for %v more",
+		k.broke([]uint64{v.seq, l.Seq},
+			"%s: the context of token %d has ended in %s, although the grant was valid all the time, and is for %v more",
 			e.Path, e.Token, e.Worker, left)
 	case e.For < left-k.lag:
 		k.broke([]uint64{v.seq, l.Seq}, "%s: %s holds token %d valid for %v at %v, and must for %v: what it sent at %v lasts for %v",

@@ -31,6 +31,7 @@ func (k *keeping) inItsPlace(begun, l history.Line, c history.Call) {
 	}
 	k.checked()
 	if letGo != 0 {
-		k.broke([]uint64{begun.Seq, l.Seq}, "%s is refused %s because it is revoked, although its owner had let go of it at %v", c.Worker, c.Path, letGo)
+		k.broke([]uint64{begun.Seq, l.Seq},
+			"%s is refused %s because it is revoked, although its owner had let go of it at %v", c.Worker, c.Path, letGo)
 	}
 }

@@ -107,7 +107,9 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 		"what a client still has of a session that it has taken over from itself": func(_ *run, p *person, g history.Grant) {
 			p.commit(history.Command{Kind: history.CommandTakeOver, Session: p.session, SecretHash: p.name, Principal: p.name, Nonce: 7})
 			p.takenOverByAnother()
-			p.record(history.Sent{Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatHeartbeat, Sending: p.at, TTL: ttl, Grace: grace})
+			p.record(history.Sent{
+				Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatHeartbeat, Sending: p.at, TTL: ttl, Grace: grace,
+			})
 			p.pass(time.Second)
 			p.saysAs(1, g, 4*time.Second)
 		},
@@ -173,8 +175,10 @@ func TestHeldCatches(t *testing.T) {
 		spoil  func(r *run, p *person, g history.Grant)
 		says   string
 	}{
-		"a grant that is lost early":                {nil, func(_ *run, p *person, g history.Grant) { p.says(g, 0) }, "holds token 1 valid for 0s"},
-		"a grant that is held for too short a time": {nil, func(_ *run, p *person, g history.Grant) { p.says(g, 2*time.Second) }, "holds token 1 valid for 2s"},
+		"a grant that is lost early": {nil, func(_ *run, p *person, g history.Grant) { p.says(g, 0) }, "holds token 1 valid for 0s"},
+		"a grant that is held for too short a time": {
+			nil, func(_ *run, p *person, g history.Grant) { p.says(g, 2*time.Second) }, "holds token 1 valid for 2s",
+		},
 		"half a hold": {hold, func(_ *run, p *person, g history.Grant) { p.says(g, time.Second) }, "holds token 1 valid for 1s"},
 		"a heartbeat that is ignored": {nil, func(_ *run, p *person, g history.Grant) {
 			p.pass(3 * time.Second)
@@ -277,7 +281,8 @@ func (p *person) says(g history.Grant, left time.Duration) { p.saysAs(0, g, left
 // saysAs is says for an incarnation of the session.
 func (p *person) saysAs(incarnation uint32, g history.Grant, left time.Duration) {
 	p.record(history.Valid{
-		Client: p.name, Worker: p.name + "/w1", Session: p.session, Incarnation: incarnation, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+		Client: p.name, Worker: p.name + "/w1", Session: p.session,
+		Incarnation: incarnation, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
 		Held: left > 0, For: left,
 	})
 }
@@ -303,7 +308,9 @@ func (p *person) leaveToAnother() {
 // takenOverByAnother lets another worker of the client take over the session.
 func (p *person) takenOverByAnother() {
 	p.record(history.Call{Op: 99, Client: p.name, Worker: p.name + "/w2", Operation: history.OpTakeOver, Session: p.session})
-	p.record(history.Sent{Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatTakeOver, Sending: p.at, TTL: ttl, Grace: grace})
+	p.record(history.Sent{
+		Client: p.name, Session: p.session, Incarnation: 2, What: history.BeatTakeOver, Sending: p.at, TTL: ttl, Grace: grace,
+	})
 	p.returned(99, history.Return{Outcome: history.OutcomeOK, Session: p.session, Incarnation: 2})
 }
 

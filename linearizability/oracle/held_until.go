@@ -171,14 +171,16 @@ func (k *keeping) sees(l history.Line, e history.Session) {
 	switch e.State {
 	case history.SessionExpired, history.SessionEnded:
 		k.checked()
-		k.broke([]uint64{l.Seq}, "%s takes session %d for lost, although it lives and nobody else has taken it over: %s", e.Client, e.Session, e.Cause)
+		k.broke([]uint64{l.Seq},
+			"%s takes session %d for lost, although it lives and nobody else has taken it over: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
 		if e.Told {
 			return // this state may be outdated
 		}
 		k.checked()
 		if v, left := k.surely(e.Client, s.session, l.At); left > k.lag {
-			k.broke([]uint64{v.seq, l.Seq}, "%s doubts session %d at %v, although it is valid for %v more: a heartbeat sent at %v was acknowledged, which lasts for %v",
+			k.broke([]uint64{v.seq, l.Seq},
+				"%s doubts session %d at %v, although it is valid for %v more: a heartbeat sent at %v was acknowledged, which lasts for %v",
 				e.Client, e.Session, l.At, left, v.sent, v.length)
 		} else if long := 2*e.TTL + calm; e.TTL-e.Grace >= leastValid && k.quiet.around(e.Client, l.At, long) {
 			k.broke([]uint64{l.Seq}, "%s doubts session %d at %v, although nothing has gone wrong for more than %v: it sends too few heartbeats",

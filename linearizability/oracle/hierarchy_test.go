@@ -14,7 +14,9 @@ func (p *person) rule(c history.Command) (refused bool) {
 	p.t.Helper()
 	c = p.request(c)
 	c.Kind = history.CommandSetRules
-	op := p.call(history.Call{Operation: history.OpSetRules, Session: p.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy, Scheme: c.Scheme})
+	op := p.call(history.Call{
+		Operation: history.OpSetRules, Session: p.session, Path: c.Path, Hierarchy: c.Hierarchy, Policy: c.Policy, Scheme: c.Scheme,
+	})
 	call := p.ask(c)
 	r := p.commit(c)[0]
 	p.told(call, r)

@@ -10,8 +10,12 @@ import (
 
 // Live checks that a healed core finishes while everything else stays as it is. It requires a run
 // that healed a core and was observed until its end.
-var Live = Oracle{"LIVE", "Once a majority of the nodes and some clients are healed, and everything else stays as it is, these clients finish what they have begun, " +
-	"these nodes catch up, and what others left behind is cleared away, within a bound. Where a plan sets a bound for it, no failure keeps a client from its next grant for longer.", checkLive}
+var Live = Oracle{
+	"LIVE", "Once a majority of the nodes and some clients are healed, " +
+		"and everything else stays as it is, these clients finish what they have begun, " +
+		"these nodes catch up, and what others left behind is cleared away, within a bound. " +
+		"Where a plan sets a bound for it, no failure keeps a client from its next grant for longer.", checkLive,
+}
 
 // checkLive looks for unfinished work of the core when everything should have ended.
 func checkLive(log *history.Log) Judgement {
@@ -77,7 +81,8 @@ func (l *living) gap(client string, now history.Line) {
 	}
 	l.Checks++
 	if gap := now.At - last.At; gap > l.within {
-		l.broke([]uint64{last.Seq, now.Seq}, "%s got no lock for %v, although it asked for free ones all the time", client, gap.Round(time.Millisecond))
+		l.broke([]uint64{last.Seq, now.Seq},
+			"%s got no lock for %v, although it asked for free ones all the time", client, gap.Round(time.Millisecond))
 	}
 }
 
@@ -103,7 +108,8 @@ func (l *living) settled(line history.Line, e history.Phase) {
 	for _, c := range e.Clients {
 		late[c] = true
 		if first, found := l.first(c); found {
-			l.broke([]uint64{first.seq, l.healed, line.Seq}, "%s has not come to its end within %v of the healing of %v: %v of %s by %s has not returned",
+			l.broke([]uint64{first.seq, l.healed, line.Seq},
+				"%s has not come to its end within %v of the healing of %v: %v of %s by %s has not returned",
 				c, took, l.core.Nodes, first.call.Operation, first.call.Path, first.call.Worker)
 			continue
 		}
@@ -111,14 +117,16 @@ func (l *living) settled(line history.Line, e history.Phase) {
 	}
 	for _, c := range l.core.Clients {
 		if first, found := l.first(c); found && !late[c] {
-			l.broke([]uint64{first.seq, line.Seq}, "%s has come to its end, but %v of %s by %s has never returned", c, first.call.Operation, first.call.Path, first.call.Worker)
+			l.broke([]uint64{first.seq, line.Seq}, "%s has come to its end, but %v of %s by %s has never returned",
+				c, first.call.Operation, first.call.Path, first.call.Worker)
 		}
 	}
 	for _, n := range e.Nodes {
 		l.broke(seqs, "%s has not caught up within %v of the healing of %v", n, took, l.core.Nodes)
 	}
 	if left := e.Left; left != (history.Left{}) {
-		l.broke(seqs, "no client runs any more, and %v after the healing %d sessions, %d locks and %d waiters are left", took, left.Sessions, left.Locks, left.Waiters)
+		l.broke(seqs, "no client runs any more, and %v after the healing %d sessions, %d locks and %d waiters are left",
+			took, left.Sessions, left.Locks, left.Waiters)
 	}
 }
 

@@ -9,8 +9,11 @@ import (
 // One checks that there is one cluster with one history. It compares the actions of nodes with the
 // contents of their disks: a node must not take part if its disk has lost data, or never belonged
 // to the cluster. States checks that all nodes apply the same entries, and Fence that tokens rise.
-var One = Oracle{"ONE", "A cluster has one identity and one log, which never begins anew; and no node votes, applies entries or serves clients " +
-	"with an empty disk, an old copy of its own or a copy of another node's, unless an operator has let that disk take the old one's place.", checkOne}
+var One = Oracle{
+	"ONE", "A cluster has one identity and one log, which never begins anew; and no node votes, applies entries or serves clients " +
+		"with an empty disk, an old copy of its own or a copy of another node's, " +
+		"unless an operator has let that disk take the old one's place.", checkOne,
+}
 
 // checkOne tracks the contents of disks and the actions of their nodes.
 func checkOne(log *history.Log) Judgement {
@@ -147,7 +150,8 @@ func (o *ones) entry(seq uint64, e history.Entry) {
 	// Entries committed earlier may still be applied, but no requests sent since then.
 	for _, c := range e.Commands {
 		if asked := o.asked[request{c.Session, c.Sequence}]; c.Sequence != 0 && asked > o.still {
-			o.broke([]uint64{o.still, asked, seq}, "a command of session %d is executed although most of the nodes have lost their disks since before it was sent", c.Session)
+			o.broke([]uint64{o.still, asked, seq},
+				"a command of session %d is executed although most of the nodes have lost their disks since before it was sent", c.Session)
 		}
 	}
 }
@@ -157,7 +161,8 @@ func (o *ones) sameEntry(a applied) {
 	if in, known := o.terms[a.Index]; known && slices.Contains(o.members, a.Name) {
 		o.checked()
 		if in.term != a.Term {
-			o.broke([]uint64{in.seq, a.seq}, "%s applies entry %d of term %d, and the log has one of term %d there", a.Name, a.Index, a.Term, in.term)
+			o.broke([]uint64{in.seq, a.seq},
+				"%s applies entry %d of term %d, and the log has one of term %d there", a.Name, a.Index, a.Term, in.term)
 		}
 	}
 }

@@ -9,8 +9,11 @@ import (
 // Rights checks that no principal acts beyond its rights. It compares what clients were told, and what the log
 // did for them, with the access control lists alone. Witness checks that clients are told everything that
 // they may know. Runs without a list have nothing to check.
-var Rights = Oracle{"RIGHTS", "No client learns of a lock that it may not read, and none gets, waits for, writes or takes away a lock without the right to do so, " +
-	"by the access control list at that place in the log.", checkRights}
+var Rights = Oracle{
+	"RIGHTS",
+	"No client learns of a lock that it may not read, and none gets, waits for, writes or takes away a lock without the right to do so, " +
+		"by the access control list at that place in the log.", checkRights,
+}
 
 // checkRights checks each answer, each watch and each entry.
 func checkRights(log *history.Log) Judgement {

@@ -34,7 +34,10 @@ func (p *person) refused(path string) {
 // watches records what a watch of everything yields from now on.
 func (p *person) watches() (yields func()) {
 	from := len(p.log.Lines)
-	p.record(history.Watch{Watcher: p.name + "/watch", Client: p.name, Step: history.WatchBegin, Prefix: "/", Resumed: true, After: history.Position{Index: p.index, N: ^uint32(0)}})
+	p.record(history.Watch{
+		Watcher: p.name + "/watch", Client: p.name, Step: history.WatchBegin, Prefix: "/",
+		Resumed: true, After: history.Position{Index: p.index, N: ^uint32(0)},
+	})
 	return func() {
 		acl := p.service.ACL()
 		for _, l := range p.log.Lines[from:] {
@@ -90,7 +93,9 @@ func TestListIsReplacedInTheNextEpoch(t *testing.T) {
 	r := newRun(t)
 	a := r.join("c1")
 	one := history.Quota{Principal: "c1", Sessions: 1}
-	a.commit(a.request(history.Command{Kind: history.CommandSetACL, ACL: history.ACL{Rules: history.ListOf(operator), Quotas: history.ListOf(one)}}))
+	a.commit(a.request(history.Command{
+		Kind: history.CommandSetACL, ACL: history.ACL{Rules: history.ListOf(operator), Quotas: history.ListOf(one)},
+	}))
 	r.restore(2)
 	r.join("c1").governs(1, operator, teamOfA)
 	r.join("c2").acquire(1, "/a/x", history.Exclusive)
@@ -144,7 +149,9 @@ func TestRightsCatches(t *testing.T) {
 				if len(e.Results) != 1 || e.Results[0].Reason != history.ReasonForbidden {
 					return false
 				}
-				e.Changes = []history.Change{{Kind: history.ChangeGranted, Session: 2, Path: "/secret", Position: history.Position{Index: e.Index, N: 1}}}
+				e.Changes = []history.Change{
+					{Kind: history.ChangeGranted, Session: 2, Path: "/secret", Position: history.Position{Index: e.Index, N: 1}},
+				}
 				return true
 			})
 		}, "lacks the right acquire at /secret"},
@@ -155,7 +162,8 @@ func TestRightsCatches(t *testing.T) {
 				}
 				e.Commands = []history.Command{{Kind: history.CommandRevoke, Session: 2, Path: "/secret", Token: 1}}
 				e.Changes = []history.Change{{
-					Kind: history.ChangeGrantEnded, Session: 1, Path: "/secret", Token: 1, Reason: history.EndBroken, Position: history.Position{Index: e.Index, N: 1},
+					Kind: history.ChangeGrantEnded, Session: 1, Path: "/secret", Token: 1,
+					Reason: history.EndBroken, Position: history.Position{Index: e.Index, N: 1},
 				}}
 				return true
 			})

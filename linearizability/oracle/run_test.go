@@ -135,7 +135,9 @@ func (p *person) toldOf(call uint64, attempt uint32, r history.Result) {
 func (p *person) beat() {
 	sending := p.at
 	p.pass(time.Millisecond)
-	p.record(history.Sent{Client: p.name, Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: sending, TTL: ttl, Grace: grace})
+	p.record(history.Sent{
+		Client: p.name, Session: p.session, Incarnation: 1, What: history.BeatHeartbeat, Sending: sending, TTL: ttl, Grace: grace,
+	})
 }
 
 // request fills in the session's fields of a mutating request.

@@ -158,9 +158,10 @@ func TestWitnessCatchesSeveralLocks(t *testing.T) {
 func (p *person) toldOfAll(c history.Command, first, second uint64) {
 	c = p.request(c)
 	op := p.call(callOf(c))
-	p.told(p.ask(c), history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first}, And: history.ListOf(history.Grant{
-		Path: c.And.Items()[0].Path, Token: second,
-	})})
+	p.told(p.ask(c),
+		history.Result{Kind: history.ResultGranted, Grant: history.Grant{Path: c.Path, Token: first}, And: history.ListOf(history.Grant{
+			Path: c.And.Items()[0].Path, Token: second,
+		})})
 	p.returned(op, toldAll(p.session, []history.Grant{{Token: first, Floor: first - 1}, {Token: second, Floor: first - 1}}))
 }
 

@@ -127,7 +127,8 @@ func (t *times) noFasterThanTrue(l history.Line, e history.Entry) {
 	}
 	zero := l.At - t.true(e.Time)
 	if t.aheadSet && zero < t.ahead-time.Microsecond {
-		t.broke([]uint64{t.aheadSeq, l.Seq}, "log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
+		t.broke([]uint64{t.aheadSeq, l.Seq},
+			"log time %v at event %d is ahead of true time by %v: since event %d it has run faster than any clock",
 			e.Time, l.Seq, t.ahead-zero, t.aheadSeq)
 	}
 	for _, c := range e.Commands {

@@ -203,7 +203,8 @@ func (s *silences) mustHaveExpired(l history.Line, id uint64, x *silent) {
 	silence := time.Duration(float64(x.recorded+x.observed) * s.slowest)
 	if silence > x.ttl+x.quarter()+silenceMargin {
 		x.told = true
-		s.broke([]uint64{x.since, l.Seq}, "session %d with a TTL of %v has not expired, although leaders have observed the silence of its dead client for %v",
+		s.broke([]uint64{x.since, l.Seq},
+			"session %d with a TTL of %v has not expired, although leaders have observed the silence of its dead client for %v",
 			id, x.ttl, silence)
 	}
 }

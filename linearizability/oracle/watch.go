@@ -10,7 +10,8 @@ import (
 // Watch checks that a watch yields the log's changes in order, without gaps or duplicates, from its
 // stated position on, and that it does not fall silent. If the history lacks log entries, the
 // watches of the run are compared with each other.
-var Watch = Oracle{"WATCH", "A watch yields every change that it is about once, as the log has it and in the log's order, from where it begins, and goes on as long as it is wanted.", checkWatch}
+var Watch = Oracle{"WATCH", "A watch yields every change that it is about once, " +
+	"as the log has it and in the log's order, from where it begins, and goes on as long as it is wanted.", checkWatch}
 
 // checkWatch compares every watch with the log.
 func checkWatch(log *history.Log) Judgement {

@@ -10,8 +10,12 @@ import (
 // Witness checks linearizability against the committed log. It replays the log on the model, and
 // everything that any client was told must follow from it. It takes one pass, and needs a history
 // with log entries and client requests.
-var Witness = Oracle{"WIT", "Every answer follows from the committed log, which holds each request after it was sent and before it was answered, once in its effect; " +
-	"reads show the state at their place in the log, and all that was committed when they were asked; what failed for certain is not in the log; nobody speaks for a session without its secret.", checkWitness}
+var Witness = Oracle{
+	"WIT", "Every answer follows from the committed log, " +
+		"which holds each request after it was sent and before it was answered, once in its effect; " +
+		"reads show the state at their place in the log, and all that was committed when they were asked; " +
+		"what failed for certain is not in the log; nobody speaks for a session without its secret.", checkWitness,
+}
 
 // OnlyCalls reports whether a history was recorded from outside of the client: it has neither log entries nor requests.
 // Witness does not judge it, but Porcupine does.
@@ -158,8 +162,10 @@ type fate struct {
 func newWitness(log *history.Log) *witness {
 	w := &witness{
 		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()),
-		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{}, byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
-		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName]*operation{}, changing: map[ownerName]*operation{}, grants: map[uint64]*stand{},
+		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{},
+		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
+		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName]*operation{},
+		changing: map[ownerName]*operation{}, grants: map[uint64]*stand{},
 	}
 	w.collectReads(log)
 	return w

@@ -255,7 +255,8 @@ func (w *witness) gotOne(l history.Line, asked uint64, c history.Call, e history
 		w.broke([]uint64{g.end, asked, l.Seq}, "%s is told that it holds %s with token %d, which had ended (%v) before it asked",
 			c.Worker, c.Path, e.Token, g.reason)
 	case g.toldAcquired > g.acquired:
-		w.broke([]uint64{g.begun, asked, l.Seq}, "%s is told for the %d. time that it acquired %s with token %d; the log has it acquired %d times",
+		w.broke([]uint64{g.begun, asked, l.Seq},
+			"%s is told for the %d. time that it acquired %s with token %d; the log has it acquired %d times",
 			c.Worker, g.toldAcquired, c.Path, e.Token, g.acquired)
 	}
 }
@@ -320,7 +321,8 @@ func (w *witness) grantedLater(l history.Line, c history.Change) {
 			continue // it was never sent, and another request has its sequence
 		}
 		op := a.op
-		if a.command.Kind != history.CommandAcquire && a.command.Kind != history.CommandConvert || op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRefused {
+		if a.command.Kind != history.CommandAcquire && a.command.Kind != history.CommandConvert ||
+			op == nil || op.ended == 0 || op.overlaps || op.result.Outcome != history.OutcomeRefused {
 			return
 		}
 		w.checked()

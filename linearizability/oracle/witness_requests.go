@@ -80,7 +80,8 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 	s := a.sent(e.Attempt)
 	switch {
 	case s == nil:
-		w.broke([]uint64{a.first, l.Seq}, "%s is answered to sending %d of a request that was sent %d times", e.Client, e.Attempt, len(a.sendings))
+		w.broke([]uint64{a.first, l.Seq},
+			"%s is answered to sending %d of a request that was sent %d times", e.Client, e.Attempt, len(a.sendings))
 	case e.Result.Kind == history.ResultProblem:
 		if e.Result.Code != history.CodeUnknownOutcome && !s.denied {
 			s.denied = true

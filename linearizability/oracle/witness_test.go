@@ -64,7 +64,8 @@ func TestWitnessCatches(t *testing.T) {
 		}, "change 1 is session 1 no longer holds"},
 		"a client that reads another's session": {func(r *run) {
 			thief := r.join("c3")
-			thief.returned(thief.call(history.Call{Operation: history.OpSteal, Session: 1}), history.Return{Outcome: history.OutcomeOK, Detail: "all of it"})
+			thief.returned(thief.call(history.Call{Operation: history.OpSteal, Session: 1}),
+				history.Return{Outcome: history.OutcomeOK, Detail: "all of it"})
 		}, "speaks for session 1 without its secret: all of it"},
 		"an engine that does something that nobody asked for": {func(r *run) {
 			spoil(r, 0, func(e *history.Entry) bool {
@@ -114,7 +115,9 @@ func TestWitnessCatches(t *testing.T) {
 		}, "the log granted"},
 		"a caller told of a grant twice": {func(r *run) {
 			op := r.ops + 1
-			r.record(history.Call{Op: op, Client: "c2", Worker: "c2/w1", Operation: history.OpAcquire, Session: 2, Owner: 2, Path: "/x", Mode: history.Exclusive})
+			r.record(history.Call{
+				Op: op, Client: "c2", Worker: "c2/w1", Operation: history.OpAcquire, Session: 2, Owner: 2, Path: "/x", Mode: history.Exclusive,
+			})
 			r.record(history.Return{Op: op, Outcome: history.OutcomeOK, Token: 2, Floor: 1})
 		}, "had ended (released) before it asked"},
 		"a caller told of an acquisition too many": {func(r *run) {

@@ -12,7 +12,8 @@ func changes(before, after *rights.List) string {
 	var all []string
 	all = differences(all, before.Rules, after.Rules, rights.Rule.String)
 	all = differences(all, before.Quotas, after.Quotas, func(q rights.Quota) string { return "quota of " + q.Principal + q.Namespace })
-	all = differences(all, before.Revoked, after.Revoked, func(r rights.Revoked) string { return "revocation of " + cmp.Or(r.Principal, r.Serial) })
+	all = differences(all, before.Revoked, after.Revoked,
+		func(r rights.Revoked) string { return "revocation of " + cmp.Or(r.Principal, r.Serial) })
 	if len(all) == 0 {
 		return "no change"
 	}

@@ -105,7 +105,9 @@ func TestEveryActionHasItsLine(t *testing.T) {
 
 	s.apply(&engine.SetRules{Request: s.of(ops), Path: "/builds", Policy: engine.Priority})
 	s.apply(&engine.SetACL{Request: s.of(ops), List: rights.List{
-		Rules:   []rights.Rule{{Principal: "alice", Path: "/", Verbs: rights.Admin}, {Principal: "ci", Path: "/", Verbs: rights.Acquire | rights.Value}},
+		Rules: []rights.Rule{
+			{Principal: "alice", Path: "/", Verbs: rights.Admin}, {Principal: "ci", Path: "/", Verbs: rights.Acquire | rights.Value},
+		},
 		Revoked: []rights.Revoked{{Principal: "mallory", Before: 1}},
 	}})
 	s.apply(&engine.SetACL{Request: s.of(ops), Version: 1, List: rights.List{
@@ -120,7 +122,9 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
 
-	s.collector.Note(audit.Record{Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411"})
+	s.collector.Note(audit.Record{
+		Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411",
+	})
 	s.collector.Note(audit.Record{Action: audit.Refused, Principal: "ci", Path: "/secret", Reason: "no right to acquire"})
 	s.collector.Note(audit.Record{Action: audit.ConnectionRefused, Host: "192.0.2.7:5000", Reason: "unknown authority"})
 	s.collector.Note(audit.Record{Action: audit.BackupSent, Principal: "alice", Host: "192.0.2.8:5000"})
@@ -148,7 +152,8 @@ func TestTimeOfAHoldIncludesOutages(t *testing.T) {
 	s.replica.ProposedAt(noon.Add(s.time), nil)
 	s.index++
 	release := &engine.Release{Request: s.of(ci), Owner: engine.OwnerID(s.sequence - 1), Path: "/a", Token: token}
-	s.replica.Apply(s.index, 3, replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(log + time.Second), Commands: []engine.Command{release}}))
+	s.replica.Apply(s.index, 3,
+		replica.AppendEntry(nil, 3, engine.Batch{Time: engine.LogTime(log + time.Second), Commands: []engine.Command{release}}))
 	assert.Contains(t, s.lines(), `"held_ms":60000`)
 }
 
@@ -298,13 +303,16 @@ func TestRecordsNameTheNodeThatRelayed(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
 	open := func(principal string) *engine.OpenSession {
 		s.sequence++
-		return &engine.OpenSession{SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal}
+		return &engine.OpenSession{
+			SecretHash: [32]byte{byte(s.sequence), 1}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: principal,
+		}
 	}
 	opened := s.applyRelayed(replica.AppendRelay(replica.AppendRelay(nil, 1, "n2"), 3, "n3"), open("a"), open("b"), open("c"))
 	a, b := opened[0].(*engine.Opened).Session, opened[1].(*engine.Opened).Session
 	asked, broken := s.acquire(a, "/asked", engine.Exclusive), s.acquire(a, "/broken", engine.Exclusive)
 	s.apply(&engine.Acquire{Request: s.of(b), Owner: 99, Path: "/broken", Mode: engine.Exclusive, Wait: engine.WaitForever})
-	number := s.applyRelayed(replica.AppendRelay(nil, 1, "n2"), &engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).Number
+	number := s.applyRelayed(replica.AppendRelay(nil, 1, "n2"),
+		&engine.Revoke{Request: s.of(b), Path: "/asked", Token: asked})[0].(*engine.Revoked).Number
 	s.apply(&engine.RevocationSeen{Request: s.of(a), Number: number})
 	s.applyRelayed(replica.AppendRelay(nil, 1, "n2"), &engine.Revoke{Request: s.of(b), Path: "/broken", Token: broken, Now: true})
 

@@ -69,7 +69,8 @@ func (q *Query) Concerns(of Action, principal string) bool {
 	if of == "" {
 		return true
 	}
-	if len(q.Actions) > 0 && !slices.ContainsFunc(q.Actions, func(a Action) bool { return a == of || of == Use && !slices.Contains(rare, a) }) {
+	if len(q.Actions) > 0 &&
+		!slices.ContainsFunc(q.Actions, func(a Action) bool { return a == of || of == Use && !slices.Contains(rare, a) }) {
 		return false
 	}
 	// Rare records also name the principal from whom a lock was taken.

@@ -114,7 +114,8 @@ func TestMergeFillsGaps(t *testing.T) {
 	}
 	gap := func(after, through uint64) string {
 		return string(audit.AppendLine(nil, &audit.Record{
-			Time: noon, Action: audit.Gap, After: &audit.Position{Epoch: 1, Index: after}, Position: audit.Position{Epoch: 1, Index: through, N: 1, Node: "n1"},
+			Time: noon, Action: audit.Gap, After: &audit.Position{Epoch: 1, Index: after},
+			Position: audit.Position{Epoch: 1, Index: through, N: 1, Node: "n1"},
 		}))
 	}
 	down := search(100, fileOf(7, 9), fileOf(1, 2)+gap(2, 6))
@@ -155,7 +156,8 @@ func TestWhatIsMissingOfAPrincipalIsCounted(t *testing.T) {
 		}))
 	}
 	files := []string{
-		fileOf(7, 9) + gap(audit.Use, "mallory", 7, 9, 20), fileOf(1, 6) + gap(audit.Use, "mallory", 2, 6, 10) + gap(audit.Refused, "eve", 2, 6, 5),
+		fileOf(7, 9) + gap(audit.Use, "mallory", 7, 9, 20),
+		fileOf(1, 6) + gap(audit.Use, "mallory", 2, 6, 10) + gap(audit.Refused, "eve", 2, 6, 5),
 	}
 	search := func(q audit.Query, files ...string) audit.Found {
 		q.Prefix, q.Limit = "/", 100
@@ -204,7 +206,8 @@ func TestMergePrefersTheRecordThatNamesTheOperator(t *testing.T) {
 func TestMergeOrdersByTimeWhatOnlyOneNodeHas(t *testing.T) {
 	hit := func(node string, n uint32, second int) audit.Hit {
 		return audit.Hit{Record: audit.Record{
-			Time: noon.Add(time.Duration(second) * time.Second), Action: audit.Refused, Position: audit.Position{Epoch: 1, Index: 3, N: n, Node: node},
+			Time: noon.Add(time.Duration(second) * time.Second), Action: audit.Refused,
+			Position: audit.Position{Epoch: 1, Index: 3, N: n, Node: node},
 		}}
 	}
 	logged := audit.Hit{Record: audit.Record{Time: noon.Add(time.Hour), Position: audit.Position{Epoch: 1, Index: 3, N: 1}}}

@@ -228,7 +228,8 @@ func (s *summed) header() (h Header, err error) {
 		err = json.Unmarshal([]byte(text), &h)
 	}
 	if written > version {
-		return h, fmt.Errorf("%w: it has format %d (%s), and this program knows %d; use that version or a later one", ErrNewer, written, h.Version, version)
+		return h, fmt.Errorf("%w: it has format %d (%s), and this program knows %d; use that version or a later one",
+			ErrNewer, written, h.Version, version)
 	}
 	return h, err
 }

@@ -23,7 +23,8 @@ func million(b *testing.B) *engine.Engine {
 		commands = nil
 	}
 	for i := range sequence {
-		commands = append(commands, &engine.OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"})
+		commands = append(commands,
+			&engine.OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: engine.DefaultTTL, Grace: engine.DefaultTTL / 2, Principal: "p"})
 	}
 	flush()
 	for i := range 1_000_000 {

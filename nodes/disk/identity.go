@@ -69,7 +69,8 @@ func claim(directory string, want Identity) (Identity, error) {
 // found writes the identity of a new directory.
 func found(directory string, identity Identity) (Identity, error) {
 	if begun(directory) { // an empty node could form a new cluster, with old tokens
-		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s runs, or was interrupted: run the same command again; to start with an empty disk instead, remove the directory",
+		return Identity{}, fmt.Errorf("%w: a restore or recovery of %s runs, or was interrupted: run the same command again; "+
+			"to start with an empty disk instead, remove the directory",
 			ErrDamaged, directory)
 	}
 	for _, name := range []string{logDir, snapshotDir} {

@@ -46,7 +46,8 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		charter[i].Disk = said.GetDisk()
 	}
 	if len(missing) > 0 {
-		return notYet("%s waits for %s, to form the new cluster %q with them: all members have to run", k.cfg.Node, strings.Join(missing, ", "), k.cfg.Cluster)
+		return notYet("%s waits for %s, to form the new cluster %q with them: all members have to run",
+			k.cfg.Node, strings.Join(missing, ", "), k.cfg.Cluster)
 	}
 	if k.record.Cluster == "" && k.deps.Clock.Since(k.opened) < k.cfg.FormAfter {
 		return notYet("%s will form the new cluster %q in a moment, unless a node turns up that has data of it", k.cfg.Node, k.cfg.Cluster)
@@ -86,7 +87,8 @@ func (k *Keeper) agree(charter []member) *lockstepv1.Problem {
 			undecided = append(undecided, m.Node)
 		case id:
 		default:
-			return problem("the new cluster %q cannot be formed: %s was to form it with other disks, one of which has been wiped or exchanged since; "+
+			return problem("the new cluster %q cannot be formed: "+
+				"%s was to form it with other disks, one of which has been wiped or exchanged since; "+
 				"nothing has been granted yet: remove the data directories of %s and start them again", k.cfg.Cluster, m.Node, names(k.members()))
 		}
 	}

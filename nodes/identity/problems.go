@@ -21,15 +21,18 @@ func problem(format string, args ...any) *lockstepv1.Problem {
 
 // wiped reports that the cluster knows the node with a different disk.
 func wiped(node, cluster string) *lockstepv1.Problem {
-	return problem("%s has an empty disk, but cluster %q knows it by another one, which is not mounted here, or was lost, wiped or exchanged: "+
-		"start it with that disk, or, if that is lost, run `lockstep members replace %s` to let the new one take its place; if %s runs on another machine, this one has its configuration: give it its own",
+	return problem("%s has an empty disk, but cluster %q knows it by another one, "+
+		"which is not mounted here, or was lost, wiped or exchanged: "+
+		"start it with that disk, or, if that is lost, run `lockstep members replace %s` to let the new one take its place; "+
+		"if %s runs on another machine, this one has its configuration: give it its own",
 		node, cluster, node, node)
 }
 
 // copied reports that the disk was restored from an old copy, and has forgotten what the node
 // acknowledged since.
 func copied(node string) string {
-	return fmt.Sprintf("the disk of %[1]s lacks what %[1]s has acknowledged: it is an old copy of itself, or a process on a copy has taken its place: "+
+	return fmt.Sprintf("the disk of %[1]s lacks what %[1]s has acknowledged: "+
+		"it is an old copy of itself, or a process on a copy has taken its place: "+
 		"remove its data directory, start it again, and run `lockstep members replace %[1]s`", node)
 }
 
@@ -42,7 +45,8 @@ func replaced(node, cluster string) *lockstepv1.Problem {
 
 // expelled reports that the node is no member, although it says that its disk has data of the cluster.
 func expelled(node, cluster string) *lockstepv1.Problem {
-	return problem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again", node, cluster, node)
+	return problem("%s is not a member of cluster %q: if it was removed, stop it, or run `lockstep members add %s ADDRESS` to add it again",
+		node, cluster, node)
 }
 
 // unknown reports that a node says that it became a member while this one was away.
@@ -69,7 +73,8 @@ func names(members []*lockstepv1.DiskMember) string {
 // foreign reports that the two disks belong to different clusters.
 func (k *Keeper) foreign(node string, said *lockstepv1.Introduction) *lockstepv1.Problem {
 	probe.Reached(probe.IdentityForeign)
-	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): check the member lists, the addresses and the data directories; "+
+	return problem("%s and %s belong to two clusters that are both called %q (%s and %s): "+
+		"check the member lists, the addresses and the data directories; "+
 		"after a restore, all nodes except the restored one start with empty data directories",
 		k.cfg.Node, node, k.cfg.Cluster, k.record.Cluster, said.GetClusterId())
 }

@@ -96,8 +96,10 @@ func (k *Keeper) incomplete() string {
 			missing = append(missing, m.Node)
 		}
 	}
-	return fmt.Sprintf("cluster %q has begun a new epoch on %s, and serves as soon as %d of its members have the data: start %s with empty data directories; "+
-		"if another node was restored, too, remove its data directory", k.cfg.Cluster, k.cfg.Node, k.record.Quorum, strings.Join(missing, " and "))
+	return fmt.Sprintf("cluster %q has begun a new epoch on %s, and serves as soon as %d of its members have the data: "+
+		"start %s with empty data directories; "+
+		"if another node was restored, too, remove its data directory",
+		k.cfg.Cluster, k.cfg.Node, k.record.Quorum, strings.Join(missing, " and "))
 }
 
 // settled reports whether this node follows or is a leader, and knows that its configuration is committed.

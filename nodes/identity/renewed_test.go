@@ -29,7 +29,8 @@ func TestEmptyDiskDoesNotJoinWhatWasLeftBehind(t *testing.T) {
 	old.disk.append(1, raftwire.Server{Node: "n1", Address: "n1:1", Voter: true}, raftwire.Server{Node: "n3", Address: "n3:1", Joining: true})
 	old.disk.leaderless = true
 	restored.record.Cluster = "restored"
-	restored.disk.append(1, raftwire.Server{Node: "n2", Address: "n2:1", Voter: true}, raftwire.Server{Node: "n3", Address: "n3:1", Joining: true})
+	restored.disk.append(1, raftwire.Server{Node: "n2", Address: "n2:1", Voter: true},
+		raftwire.Server{Node: "n3", Address: "n3:1", Joining: true})
 
 	n3 := start(t, "n3", nil)
 	meet(old, n3)
@@ -45,7 +46,8 @@ func TestRenewedClusterNeedsAMajority(t *testing.T) {
 	for key, value := range id.Values {
 		d.kept[key] = value
 	}
-	d.append(1, raftwire.Server{Node: "n1", Disk: id.Disk, Voter: true}, raftwire.Server{Node: "n2", Joining: true}, raftwire.Server{Node: "n3", Joining: true})
+	d.append(1, raftwire.Server{Node: "n1", Disk: id.Disk, Voter: true},
+		raftwire.Server{Node: "n2", Joining: true}, raftwire.Server{Node: "n3", Joining: true})
 	n1 := start(t, "n1", d)
 	assert.False(t, n1.Complete())
 	assert.False(t, n1.Gathered(1))
@@ -74,7 +76,9 @@ func alone(t *testing.T) *process {
 }
 
 func later(voters ...string) *lockstepv1.Introduction {
-	said := &lockstepv1.Introduction{Disk: "another", ClusterId: "another", Epoch: 9, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_SERVING}
+	said := &lockstepv1.Introduction{
+		Disk: "another", ClusterId: "another", Epoch: 9, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_SERVING,
+	}
 	for _, node := range voters {
 		said.Members = append(said.Members, &lockstepv1.DiskMember{Node: node, Voter: true})
 	}
@@ -100,6 +104,7 @@ func TestRebuiltClusterYieldsToNobody(t *testing.T) {
 	assert.Empty(t, n1.halted)
 	assert.Equal(t, lockstepv1.Alone_ALONE_REBUILT, n1.Introduce("n2").GetAlone())
 	other := alone(t)
-	other.Admit("n2", &lockstepv1.Introduction{Disk: "x", ClusterId: "x", Epoch: 3, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_REBUILT})
+	other.Admit("n2",
+		&lockstepv1.Introduction{Disk: "x", ClusterId: "x", Epoch: 3, LastIndex: 7, LastTerm: 3, Alone: lockstepv1.Alone_ALONE_REBUILT})
 	assert.NotEmpty(t, other.halted, "a node that goes on alone yields to a rebuilt cluster")
 }

@@ -29,7 +29,9 @@ var ErrNoAnswer = errors.New("peerrpc: no answer")
 
 // Peers opens and accepts streams between nodes. *peers.Manager implements it.
 type Peers interface {
-	Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*peers.Outbound, error)
+	Open(
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 }
 
@@ -232,7 +234,9 @@ func (a *Caller) answer(ctx context.Context, writer *transport.FrameWriter, q *l
 		a.answers.History(ctx, body.History, func(found *lockstepv1.History, problem *lockstepv1.Problem) {
 			reply := &lockstepv1.PeerReply{Id: q.GetId(), Body: &lockstepv1.PeerReply_History{History: found}}
 			if problem == nil && writer.Pending() > historyBytes {
-				problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "it has sent too much that has not arrived yet: try again"}
+				problem = &lockstepv1.Problem{
+					Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: "it has sent too much that has not arrived yet: try again",
+				}
 			}
 			if problem != nil {
 				reply.Body = &lockstepv1.PeerReply_Problem{Problem: problem}

@@ -47,7 +47,9 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 }
 
 // exchange sends an introduction and reads the response.
-func (m *Manager) exchange(ctx context.Context, conn transport.Conn, node string, introduction *lockstepv1.Introduction) (*lockstepv1.Welcome, error) {
+func (m *Manager) exchange(
+	ctx context.Context, conn transport.Conn, node string, introduction *lockstepv1.Introduction,
+) (*lockstepv1.Welcome, error) {
 	ctx, cancel := m.within(ctx, helloTimeout)
 	defer cancel()
 	welcome, err := Say(ctx, conn, introductions, m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Introduction: introduction}))
@@ -81,7 +83,9 @@ func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 
 // receive returns why a connection that another node has dialed must not be used, or nil, and what this node says about
 // itself.
-func (m *Manager) receive(ctx context.Context, in *Inbound, said *lockstepv1.Introduction) (refused *lockstepv1.Problem, own *lockstepv1.Introduction) {
+func (m *Manager) receive(
+	ctx context.Context, in *Inbound, said *lockstepv1.Introduction,
+) (refused *lockstepv1.Problem, own *lockstepv1.Introduction) {
 	node := in.Peer.Node
 	if m.identity.Stranger(node) {
 		return m.identity.Admit(node, said), m.identity.Introduce(node)
@@ -157,7 +161,8 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 	found := l.whoAnswers(asking, address)
 	switch {
 	case ctx.Err() != nil, found == nil && (l.current() != nil || !l.alone(said.GetProcess())):
-		return problem(lockstepv1.Code_CODE_NO_LEADER, "nobody answers at %s, where %s should be: %s waits a few seconds for another process of it",
+		return problem(lockstepv1.Code_CODE_NO_LEADER,
+			"nobody answers at %s, where %s should be: %s waits a few seconds for another process of it",
 			address, l.node, l.m.cfg.Node)
 	case found.GetDisk() == said.GetDisk() && found.GetProcess() != said.GetProcess():
 		probe.Reached(probe.PeersFoundACopy)

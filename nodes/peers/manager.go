@@ -240,7 +240,9 @@ func (m *Manager) Retry() {
 // and to_node of hello, which may be nil. If a dial is running, Open waits for it until ctx ends.
 // After a failed dial, it immediately returns ErrNotConnected. If the other node refuses the
 // stream, the first Read returns the refusal.
-func (m *Manager) Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*Outbound, error) {
+func (m *Manager) Open(
+	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+) (*Outbound, error) {
 	l, err := m.known(node)
 	if err != nil {
 		return nil, err

@@ -110,7 +110,8 @@ func TestLogTellsWhoFromWhom(t *testing.T) {
 		w.settle(time.Minute)
 		said := log.String()
 		for _, line := range []string{
-			`msg="connected to a node" node=n1 peer=n2`, `msg="lost a node" node=n1 peer=n2`, `msg="cannot connect to a node, trying on" node=n1 peer=n3`,
+			`msg="connected to a node" node=n1 peer=n2`, `msg="lost a node" node=n1 peer=n2`,
+			`msg="cannot connect to a node, trying on" node=n1 peer=n3`,
 		} {
 			assert.Contains(t, said, line)
 		}
@@ -248,7 +249,8 @@ func TestNodeThatMissedARestoreTellsNoLaterEpoch(t *testing.T) {
 			"client of the new cluster":         {9, "id", 1},
 			"client of this cluster knows more": {5, "old", 5},
 		} {
-			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version, Epoch: c.epoch, ClusterId: c.id})
+			hello, err := transport.AppendMessage(nil,
+				&lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version, Epoch: c.epoch, ClusterId: c.id})
 			require.NoError(t, err)
 			welcome, _, err := greetRaw(t, w.dialRaw(name, simnet.AsClient("ci"), "a"), transport.PurposeOps, hello)
 			require.NoError(t, err)

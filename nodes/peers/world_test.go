@@ -36,7 +36,10 @@ type world struct {
 func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()), all: make(map[string]*Manager), ids: make(map[string]*identity), log: slog.DiscardHandler}
+		w := &world{
+			t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()),
+			all: make(map[string]*Manager), ids: make(map[string]*identity), log: slog.DiscardHandler,
+		}
 		defer func() {
 			for _, end := range w.ends {
 				end()

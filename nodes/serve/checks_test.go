@@ -25,10 +25,13 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{Session: 1, Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_TakeOverSession{TakeOverSession: &lockstepv1.TakeOverSession{Session: 1, Secret: secret, Nonce: 1}}},
 		{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
-			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED, And: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},
+			Header: h, Owner: 1, Path: "/a", Mode: lockstepv1.Mode_MODE_SHARED,
+			And: []*lockstepv1.LockRequest{{Path: "/b", Mode: lockstepv1.Mode_MODE_SHARED}},
 		}}},
 		{Body: &lockstepv1.ClientFrame_Release{Release: &lockstepv1.Release{Header: h, Owner: 1, Path: "/a", Token: 1}}},
-		{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{Header: h, Owner: 1, Path: "/a", Token: 1, Mode: lockstepv1.Mode_MODE_SHARED}}},
+		{Body: &lockstepv1.ClientFrame_Convert{
+			Convert: &lockstepv1.Convert{Header: h, Owner: 1, Path: "/a", Token: 1, Mode: lockstepv1.Mode_MODE_SHARED},
+		}},
 		{Body: &lockstepv1.ClientFrame_Extend{Extend: &lockstepv1.Extend{Header: h, Owner: 1, Path: "/a", Token: 1, HoldNs: 1e9}}},
 		{Body: &lockstepv1.ClientFrame_SetValue{SetValue: &lockstepv1.SetValue{Header: h, Path: "/a", Data: []byte("v")}}},
 		{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{Header: h, Path: "/a", Seed: 1}}},
@@ -41,7 +44,9 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
-		{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{Prefix: "/a", Principal: "p", After: &lockstepv1.Left{Path: "/a"}}}},
+		{Body: &lockstepv1.ClientFrame_ListLeft{
+			ListLeft: &lockstepv1.ListLeft{Prefix: "/a", Principal: "p", After: &lockstepv1.Left{Path: "/a"}},
+		}},
 		{Body: &lockstepv1.ClientFrame_ListRules{ListRules: &lockstepv1.ListRules{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: &lockstepv1.ChangeMember{Node: "n", Address: "a:1", Old: "o", Client: "c"}}},

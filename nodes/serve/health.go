@@ -82,7 +82,9 @@ func (s *Server) await(done <-chan struct{}) {
 // ask calls answered once with the time that a node took to answer.
 func (s *Server) ask(node string, answered func(took time.Duration, ok bool)) {
 	begun := s.clocks.Mono.Now()
-	s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}}}, func(r *lockstepv1.PeerReply) {
+	s.asker.Ask(node, &lockstepv1.PeerRequest{
+		Body: &lockstepv1.PeerRequest_Abilities{Abilities: &lockstepv1.AbilitiesRequest{}},
+	}, func(r *lockstepv1.PeerReply) {
 		answered(s.clocks.Mono.Since(begun), r != nil)
 	})
 }

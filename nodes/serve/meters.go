@@ -123,6 +123,7 @@ func (q *request) hasty() *lockstepv1.Problem {
 	}
 	return &lockstepv1.Problem{
 		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(max(wait, time.Millisecond)),
-		Detail: fmt.Sprintf("%q has sent more than the %d requests in a second that its quota allows: send fewer, or ask an operator for a larger quota", principal, quota),
+		Detail: fmt.Sprintf("%q has sent more than the %d requests in a second that its quota allows: "+
+			"send fewer, or ask an operator for a larger quota", principal, quota),
 	}
 }

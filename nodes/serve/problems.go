@@ -27,8 +27,9 @@ func (s *Server) problem(err error) *lockstepv1.Problem {
 		}
 	case errors.Is(err, quorum.ErrNoQuorum):
 		return &lockstepv1.Problem{
-			Code:   lockstepv1.Code_CODE_NO_QUORUM,
-			Detail: fmt.Sprintf("no quorum: %s leads, but too few of the %d voters answer; start the nodes that are down", s.id.Node, len(s.raft.Voters())),
+			Code: lockstepv1.Code_CODE_NO_QUORUM,
+			Detail: fmt.Sprintf("no quorum: %s leads, but too few of the %d voters answer; start the nodes that are down",
+				s.id.Node, len(s.raft.Voters())),
 		}
 	case errors.Is(err, propose.ErrOver), errors.Is(err, quorum.ErrOver), errors.Is(err, leadership.ErrOver):
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, "this node has stopped leading; try the new leader")

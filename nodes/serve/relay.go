@@ -43,7 +43,8 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
 			"no leader: "+s.id.Node+" hears of none; unless an election is under way, start nodes until a majority runs")
 	case s.id.Node:
-		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, cmp.Or(s.cluster.Waits(), s.id.Node+" was elected and is becoming leader; try again"))
+		return nil, s.noLeader(lockstepv1.Code_CODE_NO_LEADER,
+			cmp.Or(s.cluster.Waits(), s.id.Node+" was elected and is becoming leader; try again"))
 	}
 	if err := c.account.Take(share.Relays, 1); err != nil {
 		return nil, exhausted(err)

@@ -27,7 +27,9 @@ type Identity struct {
 
 // Peers opens and accepts streams, and counts the clients of other protocols. *peers.Manager implements it.
 type Peers interface {
-	Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*peers.Outbound, error)
+	Open(
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+	) (*peers.Outbound, error)
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 	Admit(c peers.Client) (account *share.Account, leave func(), refused *lockstepv1.Problem)
 }
@@ -158,8 +160,10 @@ var _ replica.Sink = (*Server)(nil)
 // anything. Start must follow.
 func New(deps Deps) *Server {
 	s := &Server{
-		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker, peers: deps.Peers, members: deps.Members, operators: deps.Operators,
-		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit, started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
+		id: deps.Identity, limits: deps.Limits, replica: deps.Replica, tracker: deps.Tracker,
+		peers: deps.Peers, members: deps.Members, operators: deps.Operators,
+		clocks: deps.Clocks, logger: deps.Logger, audit: deps.Audit,
+		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
 		making: share.NewTurns(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,

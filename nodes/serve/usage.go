@@ -32,7 +32,8 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 		}
 	}
 	slices.SortFunc(used, func(a, b engine.Usage) int {
-		return cmp.Or(cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes), cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
+		return cmp.Or(cmp.Compare(b.Memory+b.ValueBytes, a.Memory+a.ValueBytes),
+			cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
 	})
 	for _, u := range used[:min(len(used), maxUsages)] {
 		usage := wire.Usage(u)

@@ -350,7 +350,9 @@ func (w *wire) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.Requ
 	})
 }
 
-func (w *wire) RequestPreVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
+func (w *wire) RequestPreVote(
+	id raft.ServerID, at raft.ServerAddress, q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse,
+) error {
 	return exchange(w, id, q, a, func(q *raft.RequestPreVoteRequest, a *raft.RequestPreVoteResponse) error {
 		return w.NetworkTransport.RequestPreVote(id, at, q, a)
 	})
@@ -362,7 +364,9 @@ func (w *wire) TimeoutNow(id raft.ServerID, at raft.ServerAddress, q *raft.Timeo
 	})
 }
 
-func (w *wire) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader) error {
+func (w *wire) InstallSnapshot(
+	id raft.ServerID, at raft.ServerAddress, q *raft.InstallSnapshotRequest, a *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	all, err := io.ReadAll(data)
 	if err != nil {
 		return err

@@ -39,7 +39,8 @@ func TestU3_PlainLeaderRefusesEverythingForEver(t *testing.T) {
 	require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error(), "it leaves its call behind")
 	c.until("the flag is taken back", func() bool { return n1.apply("more") == nil })
 	second := n1.raft.LeadershipTransferToServer("n2", "n2")
-	c.until("the flag is set", func() bool { return n1.apply("refused") == raft.ErrLeadershipTransferInProgress }) //nolint:errorlint // that very one
+	//nolint:errorlint // that very one
+	c.until("the flag is set", func() bool { return n1.apply("refused") == raft.ErrLeadershipTransferInProgress })
 	c.setRule(func(m message) fate {
 		if deaf(m) {
 			return fate{held: release}

@@ -302,7 +302,9 @@ type holdingPeers struct {
 	node *wiredNode
 }
 
-func (p *holdingPeers) Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*peers.Outbound, error) {
+func (p *holdingPeers) Open(
+	ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+) (*peers.Outbound, error) {
 	out, err := p.Peers.Open(ctx, node, kind, purpose, hello)
 	if err == nil && purpose == transport.PurposeRaft {
 		out.Stream = &holdingStream{Stream: out.Stream, c: p.node.c, from: p.node.name, to: node}

@@ -69,16 +69,22 @@ func TestRaftCatches(t *testing.T) {
 			store(t, watched(i, "n1"), entry(1, 1, "a"), entry(2, 1, "b"))
 			store(t, watched(i, "n2"), entry(1, 1, "a"), entry(2, 1, "c"))
 		}},
-		{"equal entries after different ones", "LogsMatch", "before entry 2 of term 2 stands one of term 2 in the log of n2 and of term 1 in that of n1", func(t *testing.T, i *Checker) {
-			store(t, watched(i, "n1"), entry(1, 1, "a"), entry(2, 2, "b"))
-			store(t, watched(i, "n2"), entry(1, 2, "a"), entry(2, 2, "b"))
-		}},
-		{"a committed entry that is deleted", "CommittedStays", "n1 deletes entry 2 of term 1 from the end of its log, which n2 had applied", func(t *testing.T, i *Checker) {
-			log := watched(i, "n1")
-			store(t, log, entry(1, 1, "a"), entry(2, 1, "b"))
-			i.ApplyingEntry("n2", 2, 1, 0xb)
-			require.NoError(t, log.DeleteRange(2, 2))
-		}},
+		{
+			"equal entries after different ones", "LogsMatch",
+			"before entry 2 of term 2 stands one of term 2 in the log of n2 and of term 1 in that of n1", func(t *testing.T, i *Checker) {
+				store(t, watched(i, "n1"), entry(1, 1, "a"), entry(2, 2, "b"))
+				store(t, watched(i, "n2"), entry(1, 2, "a"), entry(2, 2, "b"))
+			},
+		},
+		{
+			"a committed entry that is deleted", "CommittedStays",
+			"n1 deletes entry 2 of term 1 from the end of its log, which n2 had applied", func(t *testing.T, i *Checker) {
+				log := watched(i, "n1")
+				store(t, log, entry(1, 1, "a"), entry(2, 1, "b"))
+				i.ApplyingEntry("n2", 2, 1, 0xb)
+				require.NoError(t, log.DeleteRange(2, 2))
+			},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			i := New()

@@ -23,7 +23,8 @@ func (i *Checker) ownConfiguration(node string, e *raft.Log) {
 	i.checked("ONE")
 	for _, s := range raft.DecodeConfiguration(e.Data).Servers {
 		if !i.nodes[string(s.ID)] {
-			i.found("ONE", rule, "%s stores a configuration with %s, at %d of term %d, which is none of the cluster's nodes", node, s.ID, e.Index, e.Term)
+			i.found("ONE", rule,
+				"%s stores a configuration with %s, at %d of term %d, which is none of the cluster's nodes", node, s.ID, e.Index, e.Term)
 			return
 		}
 	}

@@ -201,7 +201,9 @@ var spoilers = map[string]func(log *history.Log){
 		}
 	},
 	"a fence that lets the past in": func(log *history.Log) {
-		past := history.Act{Client: "c1", Worker: "c1/w1", Session: 1, Owner: 1 << 32, Path: "/jobs/1", Mode: history.Exclusive, Token: 1, Accepted: true}
+		past := history.Act{
+			Client: "c1", Worker: "c1/w1", Session: 1, Owner: 1 << 32, Path: "/jobs/1", Mode: history.Exclusive, Token: 1, Accepted: true,
+		}
 		seen := false
 		spoil(log, func(e *history.Act) bool {
 			if e.Token == 2 && seen {
@@ -339,7 +341,8 @@ func TestReportAsDocument(t *testing.T) {
 	assert.Equal(t, "safety", back.Outcome)
 	assert.Equal(t, len(log.Lines), back.Run.Events)
 	assert.Equal(t, 42, back.Run.Operations)
-	require.Len(t, back.Oracles, len(oracle.All())-2, "LIVE is not judged: the run was not followed to its end; RIGHTS neither: nobody set rights")
+	require.Len(t, back.Oracles, len(oracle.All())-2,
+		"LIVE is not judged: the run was not followed to its end; RIGHTS neither: nobody set rights")
 	for _, o := range back.Oracles {
 		assert.Equal(t, o.Outcome == "safety", len(o.Findings) > 0, o.Oracle)
 		assert.NotEmpty(t, o.Claim)

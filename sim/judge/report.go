@@ -138,7 +138,9 @@ func (r Run) text(b *strings.Builder, name string) {
 }
 
 var targets = map[string]string{
-	history.TargetSim: "the simulated world", history.TargetSimFull: "the simulated world at full depth", history.TargetProcess: "real processes",
+	history.TargetSim:     "the simulated world",
+	history.TargetSimFull: "the simulated world at full depth",
+	history.TargetProcess: "real processes",
 }
 
 func (a Asked) text(b *strings.Builder) {

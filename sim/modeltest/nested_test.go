@@ -42,8 +42,12 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 			}
 			s := engine.SessionID(1 + rng.IntN(sessions))
 			sequence[s]++
-			r := engine.Request{Session: s, Incarnation: 1, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: entry.Index}}
-			entry.Commands = []engine.Command{&engine.Acquire{Request: r, Owner: 1, Path: fmt.Sprint("/", rng.IntN(5)), Mode: engine.Exclusive, Wait: engine.WaitForever}}
+			r := engine.Request{
+				Session: s, Incarnation: 1, Sequence: sequence[s], AckedThrough: sequence[s] - 1, SeenThrough: engine.Position{Index: entry.Index},
+			}
+			entry.Commands = []engine.Command{
+				&engine.Acquire{Request: r, Owner: 1, Path: fmt.Sprint("/", rng.IntN(5)), Mode: engine.Exclusive, Wait: engine.WaitForever},
+			}
 			if held := e.SessionGrants(s); len(held) > 0 && rng.IntN(2) == 0 {
 				entry.Commands[0] = &engine.Release{Request: r, Owner: 1, Path: held[0].Path, Token: held[0].Token}
 			}

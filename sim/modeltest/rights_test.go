@@ -77,7 +77,8 @@ func (w *world) oddACL(r engine.Request) engine.Command {
 	case 0:
 		c.List.Rules = []rights.Rule{rule, rule}
 	case 1:
-		c.List.Rules = []rights.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Verbs: rights.Read}} // JSON has no other bytes
+		// JSON has no other bytes than those of UTF-8.
+		c.List.Rules = []rights.Rule{{Principal: pick(w, "", "*p", "p"), Path: strings.ToValidUTF8(w.oddPath(), "//"), Verbs: rights.Read}}
 	case 2:
 		c.List.Rules = []rights.Rule{{Principal: "p", Path: "/a"}}
 	case 3:

@@ -240,7 +240,8 @@ func (w *world) hoard(p *person, r engine.Request) engine.Command {
 		return &engine.EndSession{Request: r}
 	case 2:
 		return &engine.Acquire{
-			Request: r, Owner: engine.OwnerID(r.Sequence), Path: "/a", Mode: engine.Shared, And: []engine.LockRequest{{Path: path, Mode: engine.Shared}},
+			Request: r, Owner: engine.OwnerID(r.Sequence), Path: "/a", Mode: engine.Shared,
+			And:        []engine.LockRequest{{Path: path, Mode: engine.Shared}},
 			Persistent: w.chance(2), Delay: time.Minute,
 		}
 	default:
@@ -368,7 +369,9 @@ func (w *world) nonsense(p *person) engine.Command {
 			Scheme: engine.Scheme(w.rng.IntN(7)), Step: pick(w, 0, 0, odd()), Seed: w.rng.Uint64N(2),
 		}
 	case 10:
-		requested := []engine.LockRequest{{Path: "/a", Mode: engine.Shared}, {Path: "/b", Mode: engine.Mode(w.rng.IntN(7))}, {Path: "/a", Mode: mode.Permit}}
+		requested := []engine.LockRequest{
+			{Path: "/a", Mode: engine.Shared}, {Path: "/b", Mode: engine.Mode(w.rng.IntN(7))}, {Path: "/a", Mode: mode.Permit},
+		}
 		for i := range requested {
 			requested[i].Permits, requested[i].Of = pick(w, 0, 0, w.rng.Uint32N(3)), pick[uint32](w, 0, 0, 2, 1<<30+1)
 		}

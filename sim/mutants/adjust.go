@@ -165,7 +165,8 @@ var deafLeaders = with(
 func frozenLeaders(p *plan.Plan) {
 	s := &p.Settings
 	s.HeartbeatTimeout, s.SilenceTimeout = 200*time.Millisecond, 5*time.Second
-	s.Latency, s.Jitter, s.SyncTime = min(s.Latency, 5*time.Millisecond), min(s.Jitter, 5*time.Millisecond), min(s.SyncTime, 5*time.Millisecond)
+	s.Latency, s.Jitter, s.SyncTime = min(s.Latency, 5*time.Millisecond),
+		min(s.Jitter, 5*time.Millisecond), min(s.SyncTime, 5*time.Millisecond)
 	with(
 		"at=3s for=1500ms pause-leader", "at=6s for=1500ms pause-leader", "at=9s for=1500ms pause-leader",
 		"at=12s for=1500ms pause-leader", "at=15s for=1500ms pause-leader",

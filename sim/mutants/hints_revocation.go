@@ -11,7 +11,9 @@ var revocationHints = map[string]hint{
 	"revoked-dropped-at-once": {limits: habits("revoker"), adjust: revoked(300 * time.Millisecond)},
 	"revoked-is-free":         {limits: habits("revoker"), adjust: revoked(300 * time.Millisecond)},
 	"revoked-reacquired":      {limits: habits("revoker"), adjust: all(revoked(300*time.Millisecond), shared, oneOwner)},
-	"revoked-valid-too-long":  {limits: plan.Limits{Habits: []string{"revoker"}, Kinds: []string{"slow-client", "slow-way"}}, adjust: revoked(0)},
+	"revoked-valid-too-long": {
+		limits: plan.Limits{Habits: []string{"revoker"}, Kinds: []string{"slow-client", "slow-way"}}, adjust: revoked(0),
+	},
 }
 
 // revoked makes all workers hold the same two locks for a long time and revoke them in between.

@@ -90,7 +90,8 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	}).play(t, 1, 2, 3, 9)
 	var told []string
 	cfg := Config{
-		Bugs: describe(t, "retry-counts-again", "release-ignores-count", "readers-pass-writer", "dead-waiters-stay"), Fresh: []uint64{1, 2, 3}, Workers: 2,
+		Bugs:  describe(t, "retry-counts-again", "release-ignores-count", "readers-pass-writer", "dead-waiters-stay"),
+		Fresh: []uint64{1, 2, 3}, Workers: 2,
 		Known: Known{Seeds: seedsOf(Reproducer{"release-ignores-count", 9, 0})},
 	}
 	results, err := Hunt(t.Context(), cfg, play, func(r Trial) { told = append(told, r.Line()) })

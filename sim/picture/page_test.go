@@ -72,7 +72,8 @@ func partition(t testing.TB) *judge.Judged {
 	require.NoError(t, err)
 	script, _, _ := strings.Cut(strings.TrimPrefix(string(text), "history\n"), "----")
 	j := judged(t, script, "VALIDITY", "/orders/1: c1 and c2 both consider it valid between events 36 and 38\nand more")
-	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\nstep c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
+	p, err := plan.Parse("plan 2\nseed 7\nset ttl=4s\nclock c1 rate=+0.4%\nworker c1/w1\n" +
+		"step c1/w1 acquire path=/orders/1\nfault 1 at=2s for=6s client-cut-off client=c1\n")
 	require.NoError(t, err)
 	j.Plan, j.Mutants = p, []string{"valid-until-told"}
 	return j
@@ -83,7 +84,8 @@ func TestPageTellsWhatWasFound(t *testing.T) {
 	require.Equal(t, "/orders/1: c1 and c2 both consider it valid between events 36 (5.502 s) and 38 (5.900 s)", textOf(d.all("h1")[0]))
 	head := textOf(d.all("header")[0])
 	for _, says := range []string{
-		"safety found by VALIDITY", oracle.Validity.Claim, "valid-until-told: The client considers a grant valid until the service reports its end.",
+		"safety found by VALIDITY", oracle.Validity.Claim,
+		"valid-until-told: The client considers a grant valid until the service reports its end.",
 		"bin/lockstep-sim run --plan shrunk.plan --with-mutant valid-until-told",
 	} {
 		require.Contains(t, head, says)
@@ -205,7 +207,9 @@ func big(n int) *judge.Judged {
 		valid := history.Valid{
 			Client: client, Worker: worker, Session: session, Owner: 1, Path: path, Mode: history.Exclusive, Token: op, Held: true, For: time.Second,
 		}
-		call := history.Call{Op: op, Client: client, Worker: worker, Operation: history.OpAcquire, Session: session, Owner: 1, Path: path, Mode: history.Exclusive}
+		call := history.Call{
+			Op: op, Client: client, Worker: worker, Operation: history.OpAcquire, Session: session, Owner: 1, Path: path, Mode: history.Exclusive,
+		}
 		r.Record(call)
 		entry(history.ChangeGranted)
 		r.Record(history.Return{Op: op, Outcome: history.OutcomeOK, Token: op, Floor: max(op, 14) - 14})

@@ -181,7 +181,9 @@ func plain(event fmt.Stringer, f judge.Finding) float64 {
 	case history.Phase:
 		return map[history.PhaseName]float64{history.PhaseHealed: 3, history.PhaseSettled: 3}[e.Name]
 	case history.Change:
-		return map[history.ChangeKind]float64{history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionGone: -1}[e.Kind]
+		return map[history.ChangeKind]float64{
+			history.ChangeLeadershipBegan: 4, history.ChangeSessionExpired: 2, history.ChangeSessionGone: -1,
+		}[e.Kind]
 	case history.Watch:
 		if !strings.Contains(f.Says, e.Watcher) {
 			return -1

@@ -124,7 +124,8 @@ func (t *timeline) lane(title, label string) *lane {
 // begin draws a bar that starts at the current event and lasts until end is called with its key.
 func (t *timeline) begin(key, title, label, kind, says string, event fmt.Stringer) *bar {
 	b := &bar{
-		Kind: kind, From: t.line.At, To: t.run.end, Begin: t.line.Seq, Label: says, Says: t.say(event), Found: slices.Contains(t.found, t.line.Seq),
+		Kind: kind, From: t.line.At, To: t.run.end, Begin: t.line.Seq, Label: says,
+		Says: t.say(event), Found: slices.Contains(t.found, t.line.Seq),
 	}
 	l := t.lane(title, label)
 	l.Bars = append(l.Bars, b)

@@ -40,7 +40,8 @@ func play(w runner, latest time.Duration, log io.Writer) RunResult {
 	select {
 	case e = <-ended:
 	case <-alarm.C:
-		e.err = fmt.Errorf("%w: after %v of virtual time it should long have been over; run it with --log to see who waits for what", errEndless, latest)
+		e.err = fmt.Errorf("%w: after %v of virtual time it should long have been over; run it with --log to see who waits for what",
+			errEndless, latest)
 		tellStacks(log)
 	}
 	r := RunResult{World: e.Outcome, Marks: probe.Coverage()}

@@ -24,7 +24,9 @@ func TestPlansSayWhatIsExpected(t *testing.T) {
 		want           Plan
 	}{
 		{"nothing is found", "# expect ok\n", Plan{Verdict: judge.OK}},
-		{"an oracle", "# mutant readers-pass-writer expect LIVE\n", Plan{Mutants: []string{"readers-pass-writer"}, Oracles: []string{catalog.LIVE}}},
+		{"an oracle", "# mutant readers-pass-writer expect LIVE\n", Plan{
+			Mutants: []string{"readers-pass-writer"}, Oracles: []string{catalog.LIVE},
+		}},
 		{"a verdict and oracles", "# mutant readers-pass-writer dead-waiters-stay\n# expect liveness LIVE WIT\n", Plan{
 			Mutants: []string{"readers-pass-writer", "dead-waiters-stay"}, Verdict: judge.Liveness, Oracles: []string{catalog.LIVE, catalog.WIT},
 		}},
@@ -46,7 +48,8 @@ func TestPlansSayWhatIsExpected(t *testing.T) {
 
 func TestUnclearExpectationsAreRefused(t *testing.T) {
 	for name, comments := range map[string]string{
-		"none": "", "only mutants": "# mutant readers-pass-writer\n", "unknown bug": "# mutant M99 expect LIVE\n", "unknown word": "# expect trouble\n",
+		"none": "", "only mutants": "# mutant readers-pass-writer\n",
+		"unknown bug": "# mutant M99 expect LIVE\n", "unknown word": "# expect trouble\n",
 		"two verdicts": "# expect ok\n# expect safety\n", "in passing": "# this does not expect ok\n",
 		"unknown mark": "# expect ok\n# reaches the stars\n",
 	} {

@@ -47,7 +47,8 @@ func ReadChosen(r io.Reader) (Chosen, error) {
 		seed, err := strconv.ParseUint(words[0], 10, 64)
 		full := len(words) == 2 && words[1] == fullWord
 		if err != nil || len(words) > 1 && !full || slices.Contains(c.Seeds, seed) {
-			return Chosen{}, fmt.Errorf("%w: line %d, %q: write a seed that is not there yet, and maybe the word %s", ErrChosen, number, text, fullWord)
+			return Chosen{}, fmt.Errorf("%w: line %d, %q: write a seed that is not there yet, and maybe the word %s",
+				ErrChosen, number, text, fullWord)
 		}
 		c.Seeds = append(c.Seeds, seed)
 		if full {

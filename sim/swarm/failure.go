@@ -58,7 +58,8 @@ type Case struct {
 func (s *Swarm) lookInto(ctx context.Context) {
 	first := s.firstOfEachClass()
 	if s.cfg.Brief && s.cfg.ShrinkRuns > 0 && len(first) > 0 {
-		fmt.Fprintf(s.deps.Out, "\nthe time for playing is over; now each of %d kinds of failure is looked into, which takes some minutes each\n", len(first))
+		fmt.Fprintf(s.deps.Out,
+			"\nthe time for playing is over; now each of %d kinds of failure is looked into, which takes some minutes each\n", len(first))
 	}
 	for _, run := range first {
 		if ctx.Err() != nil {

@@ -99,6 +99,7 @@ func (r *Report) Unreached() []string {
 // idleOracles returns the oracles that compared nothing although they were not switched off.
 func (r *Report) idleOracles(cfg Config) []string {
 	return slices.DeleteFunc(catalog.Oracles(), func(name string) bool {
-		return slices.Contains(cfg.Silent, name) || slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
+		return slices.Contains(cfg.Silent, name) ||
+			slices.ContainsFunc(r.Oracles, func(o OracleTally) bool { return o.Oracle == name && o.Checks > 0 })
 	})
 }

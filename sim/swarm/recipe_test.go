@@ -22,9 +22,21 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 		{"full depth", Recipe{Limits: full}, "make sim-full SEED=7"},
 		{"full depth, longer", Recipe{Limits: long}, "make sim-full SEED=7 TIME=30m0s"},
 		{"a scene", Recipe{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
-		{"mutants", Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"LIVE", "WIT"}}, "bin/lockstep-sim run --seed 7 --silent LIVE,WIT --with-mutant readers-pass-writer"},
-		{"full, with a mutant", Recipe{Limits: full, Mutants: []string{"readers-pass-writer"}}, "bin/lockstep-sim run --seed 7 --full --with-mutant readers-pass-writer"},
-		{"some kinds", Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MostClients: 2}}, "bin/lockstep-sim run --seed 7 --kinds crash,shape=ring --clients 2"},
+		{
+			"mutants",
+			Recipe{Mutants: []string{"readers-pass-writer"}, Silent: []string{"LIVE", "WIT"}},
+			"bin/lockstep-sim run --seed 7 --silent LIVE,WIT --with-mutant readers-pass-writer",
+		},
+		{
+			"full, with a mutant",
+			Recipe{Limits: full, Mutants: []string{"readers-pass-writer"}},
+			"bin/lockstep-sim run --seed 7 --full --with-mutant readers-pass-writer",
+		},
+		{
+			"some kinds",
+			Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MostClients: 2}},
+			"bin/lockstep-sim run --seed 7 --kinds crash,shape=ring --clients 2",
+		},
 		{
 			"a recipe with a name",
 			Recipe{Mutants: []string{"readers-pass-writer"}, Flags: " --mutant readers-pass-writer", Adjust: func(*plan.Plan) {}},

@@ -61,7 +61,8 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 	require.NoError(t, err)
 	assert.Contains(t, string(text), "# expect ok\n")
 	drawn := filepath.Join(dir, "seed-1-reproduced", DrawnFile)
-	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer", r.Failures[1].Replay, "what is enabled is enabled again")
+	assert.Equal(t, "bin/lockstep-sim run --plan "+drawn+" --with-mutant readers-pass-writer",
+		r.Failures[1].Replay, "what is enabled is enabled again")
 	var table bytes.Buffer
 	require.NoError(t, r.WriteTable(&table))
 	assert.Contains(t, table.String(), filepath.Dir(drawn), "people are told where to look")

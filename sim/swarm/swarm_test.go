@@ -289,10 +289,15 @@ func TestGates(t *testing.T) {
 		{"everything is covered", coverage, 200, nil, ""},
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
-		{"a guest without marks", coverage, 60, func(j *judge.Judged, _ int) { j.Result.Marks = nil }, fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage()))},
+		{
+			"a guest without marks", coverage, 60, func(j *judge.Judged, _ int) { j.Result.Marks = nil },
+			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
+		},
 		{"an oracle is not covered", coverage, 60, idle, "WATCH compared nothing in 60 runs"},
 		{"an oracle is switched off", Config{Coverage: true, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 200, idle, ""},
-		{"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible"},
+		{
+			"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.cfg.Seeds = SeedsFrom(1, c.seeds)
@@ -323,12 +328,13 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	w := newWorld(nil)
 	n := 0
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true}, Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o judge.Options) (*judge.Judged, error) {
-		if n++; n == 5 {
-			cancel()
-		}
-		return w.play(ctx, p, o)
-	}})
+	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
+		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o judge.Options) (*judge.Judged, error) {
+			if n++; n == 5 {
+				cancel()
+			}
+			return w.play(ctx, p, o)
+		}})
 	require.NoError(t, err)
 	r, err := s.Run(ctx)
 	require.NoError(t, err)
@@ -339,9 +345,10 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 
 func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 	broken := errors.New("broken")
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 2}, Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, judge.Options) (*judge.Judged, error) {
-		return nil, broken
-	}})
+	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 2},
+		Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, judge.Options) (*judge.Judged, error) {
+			return nil, broken
+		}})
 	require.NoError(t, err)
 	_, err = s.Run(t.Context())
 	require.ErrorIs(t, err, broken)
@@ -350,7 +357,8 @@ func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 func TestNoRunBeginsAfterTheTime(t *testing.T) {
 	now := time.Unix(0, 0)
 	w := newWorld(func(*judge.Judged, int) { now = now.Add(time.Second) })
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Within: 3 * time.Second}, Deps{Now: func() time.Time { return now }, Play: w.play})
+	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Within: 3 * time.Second},
+		Deps{Now: func() time.Time { return now }, Play: w.play})
 	require.NoError(t, err)
 	r, err := s.Run(t.Context())
 	require.NoError(t, err)

@@ -64,7 +64,9 @@ func (l *liar) persuade(ctx context.Context, target string, threatens bool) {
 		hello   *lockstepv1.Hello
 	}{
 		{history.PartVotes, transport.PurposeRaft, &lockstepv1.Hello{Kind: peer}},
-		{history.PartServes, transport.PurposeOps, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1}},
+		{history.PartServes, transport.PurposeOps, &lockstepv1.Hello{
+			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1,
+		}},
 	} {
 		if answer := l.says(ctx, target, wants.purpose, wants.hello); answer != nil {
 			l.world.deps.Record.Record(history.Part{Name: l.name, As: wants.as, Cluster: answer.GetClusterId()})

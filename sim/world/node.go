@@ -126,7 +126,9 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 	}
 }
 
-func (n *node) build(g *gate.Gate, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string)) (*nodes.Node, error) {
+func (n *node) build(
+	g *gate.Gate, net transport.Network, stores raftwire.Stores, logger *slog.Logger, incarnation uint64, halt func(string),
+) (*nodes.Node, error) {
 	w := n.world
 	cfg := w.nodeConfig(n.name, n.clocks.Rate())
 	cfg.Node, cfg.Members = n.id, w.addresses(n.members)

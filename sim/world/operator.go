@@ -75,7 +75,9 @@ const operators = 1 << 16
 var errNoVote = errors.New("world: the member has no vote yet")
 
 // change connects the operator and asks the cluster for a change. The cluster may refuse it.
-func (w *World) change(ctx context.Context, ask func(context.Context, *client.Admin) ([]client.MemberInfo, error)) ([]client.MemberInfo, error) {
+func (w *World) change(
+	ctx context.Context, ask func(context.Context, *client.Admin) ([]client.MemberInfo, error),
+) ([]client.MemberInfo, error) {
 	c, leave, err := w.operate(ctx, false)
 	if err != nil {
 		return nil, err

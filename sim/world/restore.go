@@ -128,7 +128,8 @@ func (n *node) wall() time.Time { return n.clocks.Clocks(gate.New()).Wall() }
 
 // recordRest records the entries of a log that no node has applied.
 func (w *World) recordRest(stores raftwire.Stores) error {
-	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: limits(w.plan.Settings)}, w.deps.Logger, func(reason string) { panic("world: " + reason) })
+	machine, err := replica.New(engine.Config{Epoch: firstEpoch, Limits: limits(w.plan.Settings)},
+		w.deps.Logger, func(reason string) { panic("world: " + reason) })
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,8 @@ func TestParseBundle(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := certs.ParseBundle([]byte(c.text))
 			require.ErrorIs(t, err, certs.ErrPEM)
-			require.ErrorContains(t, err, strings.NewReplacer("line N", "line "+strconv.Itoa(lines+1), "line M", "line "+strconv.Itoa(lines+2)).Replace(c.says))
+			require.ErrorContains(t, err,
+				strings.NewReplacer("line N", "line "+strconv.Itoa(lines+1), "line M", "line "+strconv.Itoa(lines+2)).Replace(c.says))
 		})
 	}
 }
@@ -197,8 +198,14 @@ func TestLoadNamesTheFileAtFault(t *testing.T) {
 		{"authorities", "ca.pem: ", []byte("x"), func(*certs.Pair) {}, certs.ErrPEM},
 		{"certificate", "a.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Cert = nil }, certs.ErrPEM},
 		{"key", "a-key.pem: ", home.ca.Cert, func(p *certs.Pair) { p.Key = nil }, certs.ErrPEM},
-		{"key of another certificate", "a-key.pem is not the key of a.pem, certificate of \"alice\"", home.ca.Cert, func(p *certs.Pair) { p.Key = issue(home).Key }, certs.ErrKey},
-		{"another authority", "ca.pem has only \"test authority\"", home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrStranger},
+		{
+			"key of another certificate", "a-key.pem is not the key of a.pem, certificate of \"alice\"",
+			home.ca.Cert, func(p *certs.Pair) { p.Key = issue(home).Key }, certs.ErrKey,
+		},
+		{
+			"another authority", "ca.pem has only \"test authority\"",
+			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrStranger,
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			pair := good

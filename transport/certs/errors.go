@@ -5,7 +5,8 @@ import "errors"
 var (
 	// ErrStranger is returned for a certificate that none of the trusted authorities issued. It belongs to
 	// another cluster, or one side lacks an authority of this cluster.
-	ErrStranger = errors.New("certificate of a stranger: no trusted authority issued it; both sides need certificates and the current ca.pem of one cluster")
+	ErrStranger = errors.New("certificate of a stranger: no trusted authority issued it; " +
+		"both sides need certificates and the current ca.pem of one cluster")
 	// ErrExpired is returned for a certificate that has expired or is not valid yet. A wrong wall
 	// clock has the same effect.
 	ErrExpired = errors.New("certificate expired or not valid yet: renew it, or set the clock right")

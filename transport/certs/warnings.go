@@ -27,12 +27,15 @@ func (c *Credentials) Warnings(within time.Duration) []Warning {
 	on := date(c.NotAfter)
 	add(c.NotAfter,
 		fmt.Sprintf("the certificate of %s expires on %s: renew it with `lockstepd certs renew`", c.Principal, on),
-		fmt.Sprintf("the certificate of %s expired on %s, so nobody accepts new connections from here: renew it with `lockstepd certs renew`", c.Principal, on))
+		fmt.Sprintf("the certificate of %s expired on %s, so nobody accepts new connections from here: renew it with `lockstepd certs renew`",
+			c.Principal, on))
 	for _, a := range c.authorities {
 		name, on := nameOf(a), date(a.NotAfter)
 		add(a.NotAfter,
-			fmt.Sprintf("the authority %s expires on %s, and with it all certificates that it issued: replace it with `lockstepd certs authority add`", name, on),
-			fmt.Sprintf("the authority %s expired on %s, and with it all certificates that it issued: replace it with `lockstepd certs authority add`, or remove it from ca.pem if no certificate is left", name, on))
+			fmt.Sprintf("the authority %s expires on %s, and with it all certificates that it issued: "+
+				"replace it with `lockstepd certs authority add`", name, on),
+			fmt.Sprintf("the authority %s expired on %s, and with it all certificates that it issued: "+
+				"replace it with `lockstepd certs authority add`, or remove it from ca.pem if no certificate is left", name, on))
 	}
 	return all
 }

@@ -46,7 +46,8 @@ func (n *Network) newConn(quicConn *quicgo.Conn, dialed bool, issuer string) (*c
 		return nil, err
 	}
 	c := &conn{
-		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced), backlogs: &n.backlogs, shown: shown[0], dialed: dialed, issuer: issuer,
+		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced),
+		backlogs: &n.backlogs, shown: shown[0], dialed: dialed, issuer: issuer,
 		peer: transport.Peer{
 			Principal: principal, Node: node, Address: quicConn.RemoteAddr().String(),
 			Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),

@@ -243,7 +243,8 @@ func TestClientIsToldThatThereAreTooManyHandshakes(t *testing.T) {
 
 func TestClosingAListenerEndsTheWaitOfHandshakes(t *testing.T) {
 	home := newAuthority(t)
-	server, alice := newNetwork(t, quic.DefaultConfig(), quic.UDP, home.node(t, "n1")), newNetwork(t, quic.DefaultConfig(), quic.UDP, home.client(t, "alice"))
+	server, alice := newNetwork(t, quic.DefaultConfig(), quic.UDP, home.node(t, "n1")),
+		newNetwork(t, quic.DefaultConfig(), quic.UDP, home.client(t, "alice"))
 	clock := quic.Full(server) // it stands still, so the handshake would wait for ever
 	defer clock.Advance(time.Minute)
 	listener := listen(t, server, "127.0.0.1:0")

@@ -91,7 +91,8 @@ func (f *follower) reconnect(ctx context.Context) {
 			f.again = true
 			if why := err.Error(); why != f.refused && ctx.Err() == nil {
 				f.refused = why
-				f.deps.Logger.Warn("a peer does not accept the new certificate; the old connection stays in use", "peer", c.Peer().Principal, "why", err)
+				f.deps.Logger.Warn("a peer does not accept the new certificate; the old connection stays in use",
+					"peer", c.Peer().Principal, "why", err)
 			}
 			continue
 		}

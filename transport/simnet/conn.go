@@ -71,7 +71,9 @@ func (n *Net) newSide(c *conn, here, there *Host, firstStream uint64) *side {
 	out.from, out.to = here, there
 	s := &side{
 		net: n, conn: c, host: here, out: out,
-		peer:    transport.Peer{Principal: there.who.Principal, Node: there.who.Node, Address: there.name, Serial: there.who.Serial, Issued: there.who.Issued},
+		peer: transport.Peer{
+			Principal: there.who.Principal, Node: there.who.Node, Address: there.name, Serial: there.who.Serial, Issued: there.who.Issued,
+		},
 		streams: map[uint64]*stream{}, nextStream: firstStream, slots: n.cfg.MaxStreams,
 	}
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())

@@ -86,16 +86,28 @@ func TestRefusalsOfTheClusterArePredicted(t *testing.T) {
 		want          string
 		final         bool
 	}{
-		"more rules":         {before: list, after: Allow(list, client.AccessRule{Principal: "c", Path: "/c", Rights: client.RightRead}), author: "ops"},
-		"nobody governs":     {before: list, after: client.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change rights", final: true},
+		"more rules": {before: list, after: Allow(list, client.AccessRule{Principal: "c", Path: "/c", Rights: client.RightRead}), author: "ops"},
+		"nobody governs": {
+			before: list, after: client.ACL{Rules: list.Rules[1:]}, author: "ops", want: "nobody could change rights", final: true,
+		},
 		"no rules any more":  {before: list, author: "ops", want: "everybody may do everything"},
 		"no rules as before": {author: "ops"},
 		"another operator":   {before: list, after: list, author: "former", want: "former, who makes this change, would lose"},
-		"the same twice":     {before: list, after: client.ACL{Rules: append(list.Rules[:3:3], client.AccessRule{Principal: "a", Path: "/a", Rights: client.RightRead})}, author: "ops", want: "two rules", final: true},
-		"quota without use":  {before: list, after: client.ACL{Rules: list.Rules, Quotas: []client.Quota{{Principal: "a"}}}, author: "ops", want: "bounds nothing", final: true},
-		"no path":            {before: list, after: Allow(list, client.AccessRule{Principal: "a", Path: "a", Rights: client.RightRead}), author: "ops", want: "path", final: true},
-		"own certificate":    {before: list, after: own, author: "ops", want: "revoke its own certificate"},
-		"revoked before":     {before: own, after: own, author: "ops"},
+		"the same twice": {
+			before: list,
+			after:  client.ACL{Rules: append(list.Rules[:3:3], client.AccessRule{Principal: "a", Path: "/a", Rights: client.RightRead})},
+			author: "ops", want: "two rules", final: true,
+		},
+		"quota without use": {
+			before: list, after: client.ACL{Rules: list.Rules, Quotas: []client.Quota{{Principal: "a"}}},
+			author: "ops", want: "bounds nothing", final: true,
+		},
+		"no path": {
+			before: list, after: Allow(list, client.AccessRule{Principal: "a", Path: "a", Rights: client.RightRead}),
+			author: "ops", want: "path", final: true,
+		},
+		"own certificate": {before: list, after: own, author: "ops", want: "revoke its own certificate"},
+		"revoked before":  {before: own, after: own, author: "ops"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := Refusal(c.before, c.after, c.author, false)
@@ -117,7 +129,8 @@ func TestReadmittedCertificatesAreNamed(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, rights: 'acquire,value'}\nquotas:\n- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
+	got, version, err := Parse([]byte("version: 3\nrules:\n- {principal: a, path: /a, rights: 'acquire,value'}\nquotas:\n" +
+		"- {principal: '*', locks: 5, priority_below: 1}\nrevoked:\n- {principal: b, before: 2026-01-31T12:00:00Z}\noperator: true\n"))
 	require.NoError(t, err)
 	assert.EqualValues(t, 3, version)
 	assert.Equal(t, client.AccessRule{Principal: "a", Path: "/a", Rights: client.RightAcquire | client.RightValue}, got.Rules[0])

@@ -211,7 +211,8 @@ func TestOtherProcessesMayFinish(t *testing.T) {
 }
 
 func TestMissingProgram(t *testing.T) {
-	_, err := Start(Spec{Path: "/no/such/program", Args: []string{"x"}, Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}}, time.Now().Add(long))
+	_, err := Start(Spec{Path: "/no/such/program", Args: []string{"x"}, Files: [3]*os.File{os.Stdin, os.Stdout, os.Stderr}},
+		time.Now().Add(long))
 	require.ErrorIs(t, err, os.ErrNotExist)
 	assert.ErrorContains(t, err, "/no/such/program")
 }

@@ -57,7 +57,9 @@ type setup struct {
 
 // arguments returns the guard's arguments before those of the command at path.
 func (s setup) arguments(path string) []string {
-	return []string{guardName, strconv.Itoa(s.orders), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program, path}
+	return []string{
+		guardName, strconv.Itoa(s.orders), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program, path,
+	}
 }
 
 // parse reads the result of arguments, without the guard's name. It returns the rest: the command's path and arguments.

@@ -123,7 +123,9 @@ func (p *Process) follow() {
 	p.mu.Lock()
 	p.over = true
 	p.mu.Unlock()
-	p.ended <- Status{WaitStatus: syscall.WaitStatus(last.value), Overdue: last.news == overdue, Told: last.news == told, Unguarded: err != nil}
+	p.ended <- Status{
+		WaitStatus: syscall.WaitStatus(last.value), Overdue: last.news == overdue, Told: last.news == told, Unguarded: err != nil,
+	}
 	close(p.ended)
 }
 

@@ -74,7 +74,9 @@ func (o order) send(w io.Writer) error {
 func receiveOrder(r io.Reader) (order, error) {
 	var mono, boot, signal uint64
 	err := receive(r, &mono, &boot, &signal)
-	return order{until: deadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff), relayed: signal>>32&1 != 0, keep: int(signal >> 33)}, err
+	return order{
+		until: deadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff), relayed: signal>>32&1 != 0, keep: int(signal >> 33),
+	}, err
 }
 
 // news is the kind of a report from the guard.

@@ -17,7 +17,8 @@ import (
 func TestKilledGuardIsNamed(t *testing.T) {
 	var said []string
 	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
-	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Say: say}, `trap 'kill -KILL $PPID' USR1; echo ready; while :; do sleep 0.05; done`)
+	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Say: say},
+		`trap 'kill -KILL $PPID' USR1; echo ready; while :; do sleep 0.05; done`)
 	r.ready(t)
 	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGUSR1)) // Run forwards it once it knows that the command runs
 	assert.Equal(t, Outcome{Code: 137, Signal: syscall.SIGKILL, Lost: true}, <-r.outcome)

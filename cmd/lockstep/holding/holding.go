@@ -204,7 +204,8 @@ func (r *runner) outcome(status guard.Status) Outcome {
 	case status.Unguarded:
 		r.cfg.Say("the guard process of lockstep was killed, and the command with it")
 	case !outcome.Lost && !r.validity.Held():
-		r.cfg.Say("the command has ended by itself, but lockstep got no processor time and learned of it only after the lock had ended: another holder may have started before the end")
+		r.cfg.Say("the command has ended by itself, but lockstep got no processor time and learned of it only after the lock had ended: " +
+			"another holder may have started before the end")
 	}
 	return outcome
 }
@@ -251,6 +252,7 @@ func (r *runner) tellToStop(why string, args ...any) {
 	r.cfg.Say(why, args...)
 	r.process.Signal(syscall.SIGTERM) // first, because the command may have little time
 	if r.process.Beyond() {
-		r.cfg.Say("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
+		r.cfg.Say("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; " +
+			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
 	}
 }

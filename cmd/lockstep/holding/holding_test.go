@@ -197,11 +197,14 @@ func TestRevokedCommandIsToldToStopThenKilled(t *testing.T) {
 		want         Outcome
 	}{
 		{"stops", `trap 'echo stopping; exit 9' TERM; echo ready; while :; do sleep 0.05; done`, time.Minute, Outcome{Code: 9, Lost: true}},
-		{"goes on", `trap '' TERM; echo ready; while :; do sleep 0.05; done`, 2 * time.Second, Outcome{Code: 137, Signal: syscall.SIGKILL, Lost: true}},
+		{"goes on", `trap '' TERM; echo ready; while :; do sleep 0.05; done`, 2 * time.Second, Outcome{
+			Code: 137, Signal: syscall.SIGKILL, Lost: true,
+		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			revoked := make(chan struct{})
-			r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Ending: func() string { return "time is up" }, Say: t.Logf, Revoked: revoked, Yield: c.yield}, c.script)
+			r := runWith(t, validFor(t, time.Hour),
+				Config{Window: time.Minute, Ending: func() string { return "time is up" }, Say: t.Logf, Revoked: revoked, Yield: c.yield}, c.script)
 			r.ready(t)
 			began := time.Now()
 			close(revoked)

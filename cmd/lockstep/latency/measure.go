@@ -40,7 +40,8 @@ const maxAcquires = 2000
 // the acquires.
 func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 	if cfg.Acquires < 1 || cfg.Acquires > maxAcquires || cfg.Warmup < 0 {
-		return Breakdown{}, fmt.Errorf("latency: %d acquires after a warm-up of %d: want 1 to %d after at least 0", cfg.Acquires, cfg.Warmup, maxAcquires)
+		return Breakdown{}, fmt.Errorf("latency: %d acquires after a warm-up of %d: want 1 to %d after at least 0",
+			cfg.Acquires, cfg.Warmup, maxAcquires)
 	}
 	plan, err := launch.Layout{Root: cfg.Data}.Plan()
 	if err != nil {
@@ -63,7 +64,8 @@ func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 	}
 	r := summarize(match(calls, nodes))
 	if r.Whole == 0 {
-		return r, fmt.Errorf("latency: none of %d acquires has a complete trace: the leader changed or other clients are active; repeat it on an idle cluster", r.Acquires)
+		return r, fmt.Errorf("latency: none of %d acquires has a complete trace: "+
+			"the leader changed or other clients are active; repeat it on an idle cluster", r.Acquires)
 	}
 	return r, nil
 }

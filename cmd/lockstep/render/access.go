@@ -129,7 +129,14 @@ func quota(q client.Quota) string {
 	for _, bound := range []struct {
 		name string
 		most uint32
-	}{{"sessions", q.Sessions}, {"locks", q.Locks}, {"waiters", q.Waiters}, {"watches", q.Watches}, {"requests/s", q.Requests}, {"priority below", q.PriorityBelow}} {
+	}{
+		{"sessions", q.Sessions},
+		{"locks", q.Locks},
+		{"waiters", q.Waiters},
+		{"watches", q.Watches},
+		{"requests/s", q.Requests},
+		{"priority below", q.PriorityBelow},
+	} {
 		if bound.most > 0 {
 			parts = append(parts, bound.name+" "+number(bound.most))
 		}

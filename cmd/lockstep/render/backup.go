@@ -75,7 +75,8 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 			lock.Value = &l.Value.Data
 		}
 		for _, g := range l.Holders {
-			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, uint64(g.Session), labels[g.Session]})
+			lock.Holders = append(lock.Holders,
+				BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, uint64(g.Session), labels[g.Session]})
 		}
 		b.Locks = append(b.Locks, lock)
 	}

@@ -18,7 +18,12 @@ func TestBlocked(t *testing.T) {
 		{"nothing", client.Blocker{}, nil, ""},
 		{"a holder", client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)}, nil, ", which build@host has held for 1m"},
 		{"a lock above", client.Blocker{Path: "/a", Holder: holder("/a", 7, nil)}, nil, ", because build@host has held /a for 1m"},
-		{"one of several locks", client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)}, []client.LockRequest{{Path: "/c"}}, ", because build@host has held /a/b for 1m"},
+		{
+			"one of several locks",
+			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil)},
+			[]client.LockRequest{{Path: "/c"}},
+			", because build@host has held /a/b for 1m",
+		},
 		{
 			"left behind",
 			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 0, nil)},
@@ -35,7 +40,9 @@ func TestBlocked(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := client.ExplainedWaiter{WaiterInfo: client.WaiterInfo{Path: "/a/b", And: c.and}, Blockers: []client.Blocker{c.by}}
-			x := &client.Explanation{Lock: client.LockInfo{Path: "/a/b", Now: 100 * second}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}}}
+			x := &client.Explanation{
+				Lock: client.LockInfo{Path: "/a/b", Now: 100 * second}, Sessions: []client.SessionInfo{{Session: 7, Label: "build@host"}},
+			}
 			assert.Equal(t, c.want, Blocked(x, &w))
 		})
 	}

@@ -73,7 +73,9 @@ func Expiry(what string, until, now time.Time) []string {
 	case left < 0:
 		return []string{fmt.Sprintf("%s expired on %s", what, on)}
 	case left < 48*time.Hour:
-		return []string{fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST"))}
+		return []string{
+			fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST")),
+		}
 	case left < early:
 		return []string{fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/(24*time.Hour)), "day"), on)}
 	}

@@ -18,7 +18,9 @@ var (
 // replacing is a cluster whose authority is being replaced. n2 does not trust the new one yet.
 func replacing() Cluster {
 	n1, n2, n3 := node("n1", "leader", 98), node("n2", "follower", 98), node("n3", "follower", 98)
-	n1.Status.Certificates = &client.Certificates{ValidUntil: today.AddDate(2, 0, 0), Issuer: replaced.ID, Authorities: []client.Authority{old, replaced}}
+	n1.Status.Certificates = &client.Certificates{
+		ValidUntil: today.AddDate(2, 0, 0), Issuer: replaced.ID, Authorities: []client.Authority{old, replaced},
+	}
 	n2.Status.Certificates = &client.Certificates{ValidUntil: today.AddDate(0, 0, 12), Issuer: old.ID, Authorities: []client.Authority{old}}
 	c := NewCluster([]Node{n1, n2, n3}) // n3 runs an earlier version
 	c.Warnings = c.Expiries(today)
@@ -34,7 +36,8 @@ func TestAuthoritiesAreCombined(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	assert.Empty(t, Expiry("x", today.AddDate(0, 0, 30), today))
-	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")}, Expiry("x", today.Add(7*time.Hour), today))
+	assert.Equal(t, []string{"x expires in 7 hours, on " + today.Add(7*time.Hour).Format("2006-01-02 15:04 MST")},
+		Expiry("x", today.Add(7*time.Hour), today))
 	assert.Equal(t, []string{"x expires in 29 days, on 2027-01-20"}, Expiry("x", today.AddDate(0, 0, 29), today))
 	assert.Equal(t, []string{"x expired on 2026-12-21"}, Expiry("x", today.AddDate(0, 0, -1), today))
 }

@@ -76,7 +76,8 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			"revoked, not yet released",
 			client.Rules{Deadlocks: client.DeadlocksWoundWait},
 			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, func(g *client.GrantInfo) { g.Revocation = 3 })},
-			"it is held (exclusive) by session 7 (build@host) for 1m, token 9; it has been asked to release the lock, and may still act on it until it answers",
+			"it is held (exclusive) by session 7 (build@host) for 1m, token 9; " +
+				"it has been asked to release the lock, and may still act on it until it answers",
 			[]string{"lockstep release /a/b --force --now --token 9"},
 		},
 		{
@@ -90,7 +91,8 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			"a take-over wait",
 			client.Rules{},
 			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 7, nil), TakeoverWait: 104 * second},
-			"it is held (exclusive) by session 7 (build@host) for 1m, token 9; another process has taken over the session, and its locks stay held until the old process is certain to have stopped, in 4s",
+			"it is held (exclusive) by session 7 (build@host) for 1m, token 9; " +
+				"another process has taken over the session, and its locks stay held until the old process is certain to have stopped, in 4s",
 			[]string{revoke},
 		},
 		{
@@ -135,7 +137,8 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			"its own grant that is overdue",
 			client.Rules{},
 			client.Blocker{Path: "/a/b", Holder: holder("/a/b", 6, func(g *client.GrantInfo) { g.Until = 99 * second })},
-			"it is held (exclusive) by session 6 for 1m, token 9, until its hold ends now: this is its own grant, which must end before it can get another",
+			"it is held (exclusive) by session 6 for 1m, token 9, until its hold ends now: " +
+				"this is its own grant, which must end before it can get another",
 			[]string{revoke},
 		},
 	} {
@@ -144,8 +147,10 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 				Lock:  client.LockInfo{Path: "/a/b", State: client.LockQueued, Waiters: 1, Now: 100 * second},
 				Rules: c.rules,
 				Waiters: []client.ExplainedWaiter{{
-					WaiterInfo: client.WaiterInfo{Waiter: 3, Path: "/a/b", Session: 6, Owner: 1, Mode: client.ModeExclusive, Priority: 1, SinceTime: 90 * second},
-					Blockers:   []client.Blocker{c.inTheWay},
+					WaiterInfo: client.WaiterInfo{
+						Waiter: 3, Path: "/a/b", Session: 6, Owner: 1, Mode: client.ModeExclusive, Priority: 1, SinceTime: 90 * second,
+					},
+					Blockers: []client.Blocker{c.inTheWay},
 				}},
 				Sessions: []client.SessionInfo{
 					{Session: 7, State: client.StateAlive, Label: "build@host"},
@@ -176,9 +181,13 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 func TestExplainSaysHowTheLockStands(t *testing.T) {
 	now := func(l client.LockInfo) string { return Explain(&client.Explanation{Lock: l}, client.ReadInfo{}).Now }
 	assert.Equal(t, "has no holder; no request is waiting", now(client.LockInfo{Path: "/a"}))
-	assert.Equal(t, "has 2 holders; 3 requests are waiting", now(client.LockInfo{Path: "/a", Holders: make([]client.GrantInfo, 2), Waiters: 3}))
-	assert.Equal(t, "is closed (shared) by a lock delay that ends in 5s: the holder of token 2 was lost before it released the lock; 1 request is waiting",
-		now(client.LockInfo{Path: "/a", Now: second, Waiters: 1, LockDelays: []client.LockDelayInfo{{Mode: client.ModeShared, Token: 2, Until: 6 * second}}}))
+	assert.Equal(t, "has 2 holders; 3 requests are waiting",
+		now(client.LockInfo{Path: "/a", Holders: make([]client.GrantInfo, 2), Waiters: 3}))
+	assert.Equal(t,
+		"is closed (shared) by a lock delay that ends in 5s: the holder of token 2 was lost before it released the lock; 1 request is waiting",
+		now(client.LockInfo{
+			Path: "/a", Now: second, Waiters: 1, LockDelays: []client.LockDelayInfo{{Mode: client.ModeShared, Token: 2, Until: 6 * second}},
+		}))
 }
 
 func TestEmptyListsOfAnExplanationAreNotNull(t *testing.T) {
@@ -194,15 +203,30 @@ func TestExplainSaysWhetherALockMayBeFreed(t *testing.T) {
 		says    string
 		do      string
 	}{
-		"running":             {client.SessionInfo{State: client.StateAlive, Heard: time.Second, Address: "10.0.0.7:5000"}, "from 10.0.0.7:5000, for 1m. Its last heartbeat came 1s ago. If it runs, and you free the lock, it is told to stop", "--force --token 9"},
-		"silent":              {client.SessionInfo{State: client.StateJeopardy, Heard: 8 * time.Second}, "Its last heartbeat came 8s ago: it has died, hangs, or has lost the network. Unless it comes back, the lock is freed by itself in 2s, so wait.", "--force --now --token 9"},
-		"no longer connected": {client.SessionInfo{State: client.StateAlive, Heard: 2 * time.Second}, "and it has no connection now: it has probably died. Unless it comes back, the lock is freed by itself in 8s.", "--force --now --token 9"},
-		"pipeline":            {client.SessionInfo{State: client.StateAlive, Left: true, Heard: 4 * time.Second}, "It was renewed 4s ago, and is freed by itself in 6s.", "--force --now --token 9"},
+		"running": {
+			client.SessionInfo{State: client.StateAlive, Heard: time.Second, Address: "10.0.0.7:5000"},
+			"from 10.0.0.7:5000, for 1m. Its last heartbeat came 1s ago. If it runs, and you free the lock, it is told to stop", "--force --token 9",
+		},
+		"silent": {
+			client.SessionInfo{State: client.StateJeopardy, Heard: 8 * time.Second},
+			"Its last heartbeat came 8s ago: it has died, hangs, or has lost the network. " +
+				"Unless it comes back, the lock is freed by itself in 2s, so wait.", "--force --now --token 9",
+		},
+		"no longer connected": {
+			client.SessionInfo{State: client.StateAlive, Heard: 2 * time.Second},
+			"and it has no connection now: it has probably died. Unless it comes back, the lock is freed by itself in 8s.",
+			"--force --now --token 9",
+		},
+		"pipeline": {
+			client.SessionInfo{State: client.StateAlive, Left: true, Heard: 4 * time.Second},
+			"It was renewed 4s ago, and is freed by itself in 6s.", "--force --now --token 9",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.session.Session, c.session.TTL, c.session.Label, c.session.Principal = 7, 10*time.Second, "build@host", "ci"
 			facts := &client.Explanation{Lock: client.LockInfo{Path: "/deploy", Now: 100 * second}, Sessions: []client.SessionInfo{c.session}}
-			x := Explain(facts, client.ReadInfo{}, client.LockInfo{Path: "/deploy/prod", Holders: []client.GrantInfo{*holder("/deploy/prod", 7, nil)}})
+			x := Explain(facts, client.ReadInfo{},
+				client.LockInfo{Path: "/deploy/prod", Holders: []client.GrantInfo{*holder("/deploy/prod", 7, nil)}})
 			assert.Equal(t, "has no holder, but nobody can take it exclusively, because /deploy/prod is held; no request is waiting", x.Now)
 			require.Len(t, x.Holders, 1)
 			assert.Contains(t, x.Holders[0].Says, "/deploy/prod (exclusive): build@host, principal ci")

@@ -147,7 +147,8 @@ func block(node *yaml.Node) {
 		node.Style = 0
 	}
 	var plain any
-	if node.Kind == yaml.ScalarNode && node.Tag == "!!str" && quote.Lines(node.Value) == node.Value && yaml.Unmarshal([]byte(node.Value), &plain) == nil {
+	if node.Kind == yaml.ScalarNode && node.Tag == "!!str" &&
+		quote.Lines(node.Value) == node.Value && yaml.Unmarshal([]byte(node.Value), &plain) == nil {
 		if _, still := plain.(string); still {
 			node.Style = 0
 		}

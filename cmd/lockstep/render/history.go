@@ -96,7 +96,8 @@ func (v HistoryView) notes(h *client.History) string {
 		switch {
 		case gap.Of != "":
 			if !gap.Until.Before(v.Since) {
-				notes = append(notes, leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" are missing: there were too many.")
+				notes = append(notes,
+					leftOut(gap)+" between "+gap.Since.In(v.Zone).Format(time.DateTime)+" and "+at+" are missing: there were too many.")
 			}
 		case gap.Until.IsZero():
 			notes = append(notes, "The audit log is empty.")

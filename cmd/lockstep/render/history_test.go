@@ -17,13 +17,18 @@ var (
 		Records: []client.HistoryRecord{
 			{
 				Time: noon, Action: "broken", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make", Session: 7,
-				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, By: "alice", ByClient: "alice@laptop[12] release", Reason: "it is stuck \x1b[2J", Relay: "n3", Epoch: 1, Index: 99, N: 1,
+				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, By: "alice", ByClient: "alice@laptop[12] release",
+				Reason: "it is stuck \x1b[2J", Relay: "n3", Epoch: 1, Index: 99, N: 1,
 			},
 			{
-				Time: noon.Add(-90 * time.Minute), Action: "granted", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make",
+				Time: noon.Add(-90 * time.Minute), Action: "granted", Path: "/deploy",
+				Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make",
 				Session: 7, Mode: "exclusive", Token: 42, Epoch: 1, Index: 90, N: 1,
 			},
-			{Time: noon.Add(-2 * time.Hour), Action: "connection-refused", Host: "192.0.2.7:5000", Reason: "unknown authority", Lost: 3, Epoch: 1, Index: 80, N: 1, Node: "n2"},
+			{
+				Time: noon.Add(-2 * time.Hour), Action: "connection-refused", Host: "192.0.2.7:5000",
+				Reason: "unknown authority", Lost: 3, Epoch: 1, Index: 80, N: 1, Node: "n2",
+			},
 		},
 		More: true,
 		Missing: []client.HistoryGap{
@@ -42,7 +47,8 @@ func TestExplainNamesOperators(t *testing.T) {
 		taken(&past.Records[0], noon.Add(2*time.Minute)))
 	asked := past.Records[0]
 	asked.Action, asked.Reason = "revoking", ""
-	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release /deploy", taken(&asked, noon.Add(2*time.Minute)))
+	assert.Equal(t, "2m ago, alice (alice@laptop[12] release) asked ci@build-7[4711] make to release /deploy",
+		taken(&asked, noon.Add(2*time.Minute)))
 }
 
 // Whoever asks whether somebody took a lock away must not read "no" if a node has not been asked.
@@ -71,7 +77,8 @@ func TestHistoryNamesLocksBelowThePrefix(t *testing.T) {
 
 func TestHistoryMarksRestores(t *testing.T) {
 	before, after := client.HistoryRecord{Action: "granted", Epoch: 1}, client.HistoryRecord{Action: "released", Epoch: 7}
-	assert.Regexp(t, "WHY\n.*released.*\n.*new epoch.*\n.*granted.*\n.*granted.*\n$", historyTable(t, HistoryView{Epoch: 7}, after, before, before))
+	assert.Regexp(t, "WHY\n.*released.*\n.*new epoch.*\n.*granted.*\n.*granted.*\n$",
+		historyTable(t, HistoryView{Epoch: 7}, after, before, before))
 	assert.Regexp(t, "WHY\n.*new epoch.*\n.*granted", historyTable(t, HistoryView{Epoch: 7}, before), "nothing has happened since")
 	before.Node = "n2"
 	assert.NotContains(t, historyTable(t, HistoryView{Epoch: 7}, after, before), "new epoch")

@@ -42,7 +42,8 @@ var writers = map[string]any{
 	"WriteDeadlocks": WriteDeadlocks, "WriteStatus": WriteStatus, "WriteTop": WriteTop,
 }
 
-// fill sets every string in v to the hostile name, and every number to n, and every slice to n%3 elements, so that many branches are reached.
+// fill sets every string in v to the hostile name, and every number to n, and every slice to n%3 elements,
+// so that many branches are reached.
 func fill(v reflect.Value, n, depth int) {
 	if !v.CanSet() || depth > 12 {
 		return

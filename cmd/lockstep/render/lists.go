@@ -72,7 +72,8 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Locks) == 0 {
-		return noneIn(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n", below(prefix), quote.Arg(example(prefix)))
+		return noneIn(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
+			below(prefix), quote.Arg(example(prefix)))
 	}
 	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "VALUE")
 	who := labelsOf(l.Sessions)

@@ -151,7 +151,8 @@ func (t *teller) because(w *client.ExplainedWaiter, o *client.Blocker) string {
 	}
 	s += onlyIf(o.WaitsFor != "", "; its holder is itself waiting for "+o.WaitsFor)
 	if o.TakeoverWait != 0 {
-		s += fmt.Sprintf("; another process has taken over the session, and its locks stay held until the old process is certain to have stopped, %s", until(o.TakeoverWait, t.Lock.Now))
+		s += fmt.Sprintf("; another process has taken over the session, "+
+			"and its locks stay held until the old process is certain to have stopped, %s", until(o.TakeoverWait, t.Lock.Now))
 	}
 	return s
 }
@@ -173,7 +174,8 @@ func (t *teller) where(o *client.Blocker) string {
 // holding describes a grant: its holder, its age, its end, and what delays that end.
 func (t *teller) holding(g *client.GrantInfo) string {
 	if g.Session == 0 {
-		return fmt.Sprintf("held (%s) for %s by a persistent grant whose session has ended: an operator must clear it", way(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
+		return fmt.Sprintf("held (%s) for %s by a persistent grant whose session has ended: an operator must clear it",
+			way(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
 	}
 	s := fmt.Sprintf("held (%s) by %s for %s, token %v", way(g.Mode, g.Permits, 0), t.who(g.Session), t.ago(g.SinceTime), g.Token)
 	s += onlyIf(g.Until != 0, ", until its hold ends "+until(g.Until, t.Lock.Now))
@@ -181,7 +183,8 @@ func (t *teller) holding(g *client.GrantInfo) string {
 	holder := t.sessions[g.Session]
 	switch {
 	case holder.Left:
-		s += fmt.Sprintf("; it is kept for the next step of a pipeline, and is freed %s unless it is renewed", "in "+span(holder.TTL-max(holder.Heard, holder.Silence)))
+		s += fmt.Sprintf("; it is kept for the next step of a pipeline, and is freed %s unless it is renewed",
+			"in "+span(holder.TTL-max(holder.Heard, holder.Silence)))
 	case holder.State == client.StateJeopardy:
 		s += fmt.Sprintf("; the session has been silent for at least %s, and expires after %s of silence", span(holder.Silence), span(holder.TTL))
 	case holder.State == client.StateExpired:
@@ -191,7 +194,8 @@ func (t *teller) holding(g *client.GrantInfo) string {
 }
 
 func (t *teller) closed(c *client.LockDelayInfo) string {
-	return fmt.Sprintf("closed (%s) by a lock delay that ends %s: the holder of token %v was lost before it released the lock", way(c.Mode, c.Permits, 0), until(c.Until, t.Lock.Now), c.Token)
+	return fmt.Sprintf("closed (%s) by a lock delay that ends %s: the holder of token %v was lost before it released the lock",
+		way(c.Mode, c.Permits, 0), until(c.Until, t.Lock.Now), c.Token)
 }
 
 // behind explains why another request is served first.
@@ -201,7 +205,8 @@ func (t *teller) behind(w *client.ExplainedWaiter, o *client.Blocker) string {
 	switch {
 	case a.Converts != 0:
 		why = "it already has a grant, and conversions are served before new requests"
-	case t.Rules.Policy == client.PolicyPriority && a.Priority != w.Priority, t.Rules.Policy == client.PolicyHybrid && a.Priority != w.Priority:
+	case t.Rules.Policy == client.PolicyPriority && a.Priority != w.Priority,
+		t.Rules.Policy == client.PolicyHybrid && a.Priority != w.Priority:
 		why = fmt.Sprintf("its priority is %d, that of this request %d", a.Priority, w.Priority)
 	case t.Rules.Policy == client.PolicyDeadline && a.Deadline != 0 && (w.Deadline == 0 || a.Deadline < w.Deadline):
 		why = "its deadline is earlier"
@@ -294,13 +299,15 @@ func Blocked(x *client.Explanation, w *client.ExplainedWaiter) string {
 
 // leftLocked says since when a persistent lock has had no holder, and how to free it.
 func leftLocked(x *client.Explanation, g *client.GrantInfo) string {
-	return fmt.Sprintf("has been locked for %s by a command that failed; when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), quote.Arg(g.Path))
+	return fmt.Sprintf("has been locked for %s by a command that failed; "+
+		"when you have checked what it left behind: lockstep release %s --force", ago(x, g.SinceTime), quote.Arg(g.Path))
 }
 
 // Held says who holds a lock or what keeps it closed, or returns "" if it is free.
 func Held(x *client.Explanation) string {
 	if len(x.Lock.Holders) == 0 && len(x.Lock.LockDelays) > 0 {
-		return fmt.Sprintf("%s has no holder, but stays closed until its lock delay ends %s", x.Lock.Path, until(x.Lock.LockDelays[0].Until, x.Lock.Now))
+		return fmt.Sprintf("%s has no holder, but stays closed until its lock delay ends %s",
+			x.Lock.Path, until(x.Lock.LockDelays[0].Until, x.Lock.Now))
 	}
 	if len(x.Lock.Holders) == 0 {
 		return ""

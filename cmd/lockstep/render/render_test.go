@@ -55,7 +55,9 @@ var (
 			locks.Locks[1],
 			{
 				Path: "/unfinished", State: client.LockHeld, LastToken: 8, Now: 100 * second,
-				Holders: []client.GrantInfo{{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, Count: 1, SinceTime: 10 * second, Persistent: true}},
+				Holders: []client.GrantInfo{
+					{Path: "/unfinished", Mode: client.ModeExclusive, Token: 8, Count: 1, SinceTime: 10 * second, Persistent: true},
+				},
 			},
 			{Path: "/z", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte(strings.Repeat("long ", 9)), Version: 10}},
 			{Path: "/zz", State: client.LockFree, LastToken: 9, Value: &client.Value{Data: []byte{0xff}, Version: 11, Grant: 3}},
@@ -69,7 +71,9 @@ var (
 				{Principal: "team-a", Path: "/team-a", Rights: client.RightAdmin},
 				{Principal: "team-a", Path: "/team-a/builds", Rights: client.RightAcquire | client.RightValue},
 			},
-			Quotas:  []client.Quota{{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000}},
+			Quotas: []client.Quota{
+				{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000},
+			},
 			Revoked: []client.RevokedCertificate{{Principal: "ann", Before: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"}},
 		},
 		Version: 7, Principal: "ops", Operator: true, Read: client.ReadInfo{Linearizable: true},
@@ -80,8 +84,14 @@ var (
 	}
 	sessions = Sessions{
 		Sessions: []client.SessionInfo{
-			{Session: 7, Incarnation: 1, State: client.StateAlive, Principal: "operator", Label: "build@host:1234", TTL: 10 * time.Second, Grace: 4 * time.Second, Grants: 1},
-			{Session: 8, Incarnation: 2, State: client.StateJeopardy, Principal: "operator", TTL: time.Hour, Grace: 24 * time.Minute, Silence: 15 * time.Minute, Waiters: 1},
+			{
+				Session: 7, Incarnation: 1, State: client.StateAlive, Principal: "operator",
+				Label: "build@host:1234", TTL: 10 * time.Second, Grace: 4 * time.Second, Grants: 1,
+			},
+			{
+				Session: 8, Incarnation: 2, State: client.StateJeopardy, Principal: "operator",
+				TTL: time.Hour, Grace: 24 * time.Minute, Silence: 15 * time.Minute, Waiters: 1,
+			},
 			{Session: 9, Incarnation: 1, State: client.StateExpired, Ended: true, Principal: "operator", TTL: 36 * time.Hour, Grace: time.Hour},
 		},
 		Read: client.ReadInfo{Node: "n2", Position: position(118, 0), Age: 300 * time.Millisecond},
@@ -109,8 +119,14 @@ var (
 			Certificate: Certificate{Principal: "backup", ValidUntil: &expiry},
 		},
 		Clusters: []ConfiguredCluster{
-			{Name: "billing", Endpoints: []string{"10.1.0.1:7411"}, Certificate: Certificate{Problem: "no such file"}, From: "/home/eva/.config/lockstep/client.yaml:2"},
-			{Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"}, Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, From: "/etc/lockstep/client.yaml:3"},
+			{
+				Name: "billing", Endpoints: []string{"10.1.0.1:7411"},
+				Certificate: Certificate{Problem: "no such file"}, From: "/home/eva/.config/lockstep/client.yaml:2",
+			},
+			{
+				Name: "orders", Default: true, Endpoints: []string{"10.0.0.1:7411", "10.0.0.2:7411"},
+				Certificate: Certificate{Principal: "backup", ValidUntil: &expiry}, From: "/etc/lockstep/client.yaml:3",
+			},
 		},
 	}
 )
@@ -144,7 +160,9 @@ func TestGolden(t *testing.T) {
 		{"deadlocks", func(w io.Writer, f Format) error {
 			return WriteDeadlocks(w, f, Deadlocks{
 				Deadlocks: []client.Deadlock{
-					{Position: position(40, 1), Length: 2, Links: []client.DeadlockLink{{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"}}},
+					{Position: position(40, 1), Length: 2, Links: []client.DeadlockLink{
+						{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"},
+					}},
 					{Position: position(42, 1), Length: 1, Links: []client.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
 				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, Read: client.ReadInfo{Linearizable: true},
@@ -180,7 +198,9 @@ func TestGolden(t *testing.T) {
 			return WriteStatus(w, f, NewCluster([]Node{first, down("n2"), replica}))
 		}},
 		{"members", func(w io.Writer, f Format) error {
-			n1 := client.MemberInfo{Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, Disk: "6b1f"}
+			n1 := client.MemberInfo{
+				Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, Disk: "6b1f",
+			}
 			n2 := client.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
 			n3 := client.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
 			n4 := client.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
@@ -212,18 +232,24 @@ func TestGolden(t *testing.T) {
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
 				Removed: rights.Rules[1:2], Added: []client.AccessRule{},
-				Losses: []access.Loss{{Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"}, Waiting: []string{"/team-a/5"}, Everything: true}},
+				Losses: []access.Loss{{
+					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
+					Waiting: []string{"/team-a/5"}, Everything: true,
+				}},
 			})
 		}},
 		{"acl_change_bounds", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
 				Changed: true, Added: []client.AccessRule{}, Removed: []client.AccessRule{},
-				RemovedQuotas: []client.Quota{{Principal: "ci", Locks: 5}}, AddedQuotas: []client.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked: []client.RevokedCertificate{{Principal: "ann", Before: noon}}, Readmitted: []client.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
+				RemovedQuotas: []client.Quota{{Principal: "ci", Locks: 5}},
+				AddedQuotas:   []client.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
+				Revoked:       []client.RevokedCertificate{{Principal: "ann", Before: noon}},
+				Readmitted:    []client.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
-			return WriteAccessTest(w, f, AccessTest{Principal: "team-a", Right: client.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
+			return WriteAccessTest(w, f,
+				AccessTest{Principal: "team-a", Right: client.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
 			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Right: client.RightValue, Path: "/team-a/1"})
@@ -375,15 +401,20 @@ func TestPrintedRightsCanBeLoaded(t *testing.T) {
 // Log times mean nothing in other logs.
 func TestLogTimesHaveATimeOfDay(t *testing.T) {
 	noon := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	text := string(addTimes([]byte("{\n  \"since_ns\": 25000000000,\n  \"time_ns\": 0,\n  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"since_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
-	assert.JSONEq(t, `{"since_time":"2026-03-01T12:00:05Z","since_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,"ttl_ns":5,"label":"\n  \"since_ns\": 1"}`, text)
+	text := string(addTimes([]byte("{\n  \"since_ns\": 25000000000,\n  \"time_ns\": 0,\n"+
+		"  \"ttl_ns\": 5,\n  \"label\": \"\\n  \\\"since_ns\\\": 1\"\n}"), clockOf(20*second, noon)))
+	assert.JSONEq(t, `{"since_time":"2026-03-01T12:00:05Z","since_ns":25000000000,"time":"2026-03-01T11:59:40Z","time_ns":0,`+
+		`"ttl_ns":5,"label":"\n  \"since_ns\": 1"}`, text)
 	var b bytes.Buffer
 	require.NoError(t, WriteEvent(&b, Table, client.Event{Kind: client.EventGranted, Path: "/a", Clock: noon}))
 	assert.Contains(t, b.String(), noon.Local().Format("2006-01-02T15:04:05.000"))
 }
 
 func TestSessionsAreSummedForEachPrincipal(t *testing.T) {
-	l := Sessions{Sessions: []client.SessionInfo{{Principal: "a", Requests: 2, Grants: 1}, {Principal: "b", Requests: 40}, {Principal: "a", Requests: 1, Grants: 2}}}
+	l := Sessions{Sessions: []client.SessionInfo{
+		{Principal: "a", Requests: 2, Grants: 1}, {Principal: "b", Requests: 40}, {Principal: "a", Requests: 1, Grants: 2},
+	}}
 	l.Sum()
-	assert.Equal(t, []PrincipalSum{{Principal: "b", Sessions: 1, Requests: 40}, {Principal: "a", Sessions: 2, Requests: 3, Grants: 3}}, l.Principals)
+	assert.Equal(t,
+		[]PrincipalSum{{Principal: "b", Sessions: 1, Requests: 40}, {Principal: "a", Sessions: 2, Requests: 3, Grants: 3}}, l.Principals)
 }

@@ -22,7 +22,8 @@ func WriteRules(w io.Writer, f Format, l Rules) error {
 		return dated(w, f, l, l.Read.At)
 	}
 	if len(l.Rules) == 0 {
-		return noneIn(l.Read, "No namespace has its own rules. To see the rules that apply to one, or to change them:\n  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
+		return noneIn(l.Read, "No namespace has its own rules. To see the rules that apply to one, or to change them:\n"+
+			"  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
 	for _, r := range l.Rules {

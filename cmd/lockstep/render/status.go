@@ -127,7 +127,8 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		case n.Replica:
 			role = "replica"
 		}
-		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.Lag), number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
+		t.add(n.Node, n.Address, role, number(s.Term), s.Position.String(), number(n.Lag),
+			number(s.SnapshotIndex), span(s.Uptime), validity(s.Certificates), s.Version)
 	}
 	var p page
 	p.table(t)

@@ -172,7 +172,8 @@ func (t *Top) Sort(by TopOrder) {
 	}
 	slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(requests(b.Requests), requests(a.Requests)) })
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
-		return cmp.Or(cmp.Compare(requests(b.Requests), requests(a.Requests)), cmp.Compare(b.Grants+b.Waiters, a.Grants+a.Waiters), cmp.Compare(a.Session, b.Session))
+		return cmp.Or(cmp.Compare(requests(b.Requests), requests(a.Requests)),
+			cmp.Compare(b.Grants+b.Waiters, a.Grants+a.Waiters), cmp.Compare(a.Session, b.Session))
 	})
 }
 

@@ -35,7 +35,8 @@ func (c *Cluster) Troubles() []string {
 			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; "+then, n.Node, Size(int64(free)), Size(minFree)))
 		}
 		if lost := n.Status.AuditLost; lost > 0 {
-			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or its disk did not take them; its own log says which", n.Node, counted(lost, "record")))
+			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or its disk did not take them; "+
+				"its own log says which", n.Node, counted(lost, "record")))
 		}
 	}
 	if far := c.tooFar(); far != "" {
@@ -72,5 +73,6 @@ func (c *Cluster) tooFar() string {
 	slices.SortFunc(pairs, func(a, b pair) int { return cmp.Or(cmp.Compare(b.trip, a.trip), cmp.Compare(a.names, b.names)) })
 	need := (reserve*pairs[0].trip + time.Second - 1).Truncate(time.Second)
 	return fmt.Sprintf("%s are too far apart for their timeouts: a message and its answer take %s, and raft.heartbeat-timeout is %s; "+
-		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other", pairs[0].names, span(pairs[0].trip), span(timeout), need)
+		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other",
+		pairs[0].names, span(pairs[0].trip), span(timeout), need)
 }

@@ -12,7 +12,9 @@ import (
 
 func TestStatusWarnsInTime(t *testing.T) {
 	node := func(name string, change func(*client.Status)) Node {
-		s := &client.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: 5e9, Distances: []client.Distance{{Node: "n9", RoundTrip: 300 * time.Millisecond}}}
+		s := &client.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: 5e9, Distances: []client.Distance{
+			{Node: "n9", RoundTrip: 300 * time.Millisecond},
+		}}
 		change(s)
 		return Node{Node: name, Status: s}
 	}
@@ -22,13 +24,16 @@ func TestStatusWarnsInTime(t *testing.T) {
 		change func(*client.Status)
 		want   string
 	}{
-		"disk":              {func(s *client.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
-		"disk at the limit": {func(s *client.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)"},
-		"disk below it":     {func(s *client.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
-		"audit":             {func(s *client.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
+		"disk": {func(s *client.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
+		"disk at the limit": {
+			func(s *client.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)",
+		},
+		"disk below it": {func(s *client.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
+		"audit":         {func(s *client.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
 			func(s *client.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
-			"n2 and n9 are too far apart for their timeouts: a message and its answer take 800ms, and raft.heartbeat-timeout is 750ms; set raft.heartbeat-timeout and raft.election-timeout to 4s",
+			"n2 and n9 are too far apart for their timeouts: a message and its answer take 800ms, and raft.heartbeat-timeout is 750ms; " +
+				"set raft.heartbeat-timeout and raft.election-timeout to 4s",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -66,7 +66,8 @@ func TestConvertTellsWhatIsHeldThen(t *testing.T) {
 }
 
 func TestSeveralLocksAreToldApart(t *testing.T) {
-	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}}, &grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
+	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
+		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
 	serve(t, b, a)
 	answer, err := socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)

@@ -195,7 +195,9 @@ func (s *Server) held() Answer {
 }
 
 func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
-	return HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, Numbers: s.numbers[g.Path()]}
+	return HeldLock{
+		Path: g.Path(), Token: now.Token, Floor: now.Floor, Mode: now.Mode.String(), Permits: now.Permits, Numbers: s.numbers[g.Path()],
+	}
 }
 
 // above returns the locks that this process still holds, and those of the ones that it runs under itself.
@@ -208,7 +210,8 @@ func (s *Server) above(ctx context.Context, q Request) Answer {
 	}
 	now := s.held()
 	now.Above = []Level{level}
-	if outer, err := Ask(ctx, Request{Do: Above, Stays: q.Stays && q.Outers > 0, Outers: q.Outers - 1}); err == nil { // otherwise it runs under none
+	// If nobody answers, this command runs under no other.
+	if outer, err := Ask(ctx, Request{Do: Above, Stays: q.Stays && q.Outers > 0, Outers: q.Outers - 1}); err == nil {
 		now.Above = append(now.Above, outer.Above...)
 	}
 	return now

@@ -74,9 +74,12 @@ func press(s tea.Model, messages ...tea.Msg) (next tea.Model, cmd tea.Cmd) {
 func key(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(r)} }
 
 func TestScreen(t *testing.T) {
-	busy := render.Top{Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(client.Status)}}}}
+	busy := render.Top{
+		Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(client.Status)}}},
+	}
 	for i := range 100 {
-		busy.Locks = append(busy.Locks, render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), Held: time.Duration(100 - i), Holders: 1})
+		busy.Locks = append(busy.Locks,
+			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), Held: time.Duration(100 - i), Holders: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
 	}
 	s := tea.Model(newScreen(t.Context(), Config{Every: time.Second, Order: render.ByQueue, Explain: error.Error}))

@@ -63,7 +63,8 @@ func readToken(path string) (string, error) {
 	}
 	token := strings.TrimSpace(string(data))
 	if len(token) < minToken || len(data) > maxToken || strings.ContainsAny(token, " \t\r\n") {
-		return "", fmt.Errorf("%w: %s must hold one word of %d to %d characters: create it with `openssl rand -hex 32`", ErrToken, path, minToken, maxToken)
+		return "", fmt.Errorf("%w: %s must hold one word of %d to %d characters: create it with `openssl rand -hex 32`",
+			ErrToken, path, minToken, maxToken)
 	}
 	return token, nil
 }
@@ -93,7 +94,8 @@ func (a Access) protect(next http.Handler, open []string) http.Handler {
 var (
 	errNobody = errors.New("not permitted: this node serves only " +
 		"/healthz and /readyz here until admin.token or admin.principals is configured")
-	errUnknown    = errors.New("not permitted: send the token of admin.token as `Authorization: Bearer TOKEN`, or show a client certificate of a principal that admin.principals lists")
+	errUnknown = errors.New("not permitted: send the token of admin.token as `Authorization: Bearer TOKEN`, " +
+		"or show a client certificate of a principal that admin.principals lists")
 	errWrongToken = errors.New("not permitted: this is not the token in the file that admin.token names")
 )
 

@@ -12,7 +12,8 @@ import (
 	"lockstep/engine/rights"
 )
 
-var errOtherSite = errors.New("refused: a web page of another site has caused this request; enter the address yourself, or use a program that is no browser")
+var errOtherSite = errors.New("refused: a web page of another site has caused this request; " +
+	"enter the address yourself, or use a program that is no browser")
 
 // checkSite returns why a request is refused that a browser sends for the page of another site, or nil. Such pages
 // reach the servers of everybody who looks at them, also those on loopback.
@@ -43,5 +44,6 @@ func (a Access) checkHost(r *http.Request) error {
 	if known {
 		return nil
 	}
-	return fmt.Errorf("refused: %q is not known as a name of this server; use an IP address or localhost, or add the name to admin.hosts", host)
+	return fmt.Errorf("refused: %q is not known as a name of this server; "+
+		"use an IP address or localhost, or add the name to admin.hosts", host)
 }

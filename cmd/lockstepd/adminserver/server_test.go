@@ -31,7 +31,8 @@ func start(t *testing.T, cfg Config) string {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	cfg.Open = []string{"/healthz"}
-	s := New(cfg, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "secret") }), slog.New(slog.DiscardHandler))
+	s := New(cfg, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "secret") }),
+		slog.New(slog.DiscardHandler))
 	go s.Serve(listener)
 	t.Cleanup(func() { _ = s.Close() })
 	return listener.Addr().String()
@@ -122,18 +123,20 @@ func TestAccess(t *testing.T) {
 		status                  int
 		says                    string
 	}{
-		"probe":                                {both, "/healthz", "", "", 200, "secret"},
-		"nothing shown":                        {both, "/metrics", "", "", 401, "send the token"},
-		"token":                                {both, "/metrics", token, "", 200, "secret"},
-		"wrong token":                          {both, "/metrics", token + "0", "", 401, "this is not the token"},
-		"empty token":                          {both, "/metrics", " ", "", 401, "not permitted"},
-		"certificate":                          {both, "/metrics", "", "prometheus", 200, "secret"},
-		"certificate that matches a pattern":   {Access{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
-		"revoked certificate":                  {revoked, "/metrics", "", "prometheus", 401, "it is revoked"},
-		"certificate of somebody else":         {both, "/metrics", "", "backup", 401, "admin.principals"},
-		"somebody else with the token":         {both, "/metrics", token, "backup", 200, "secret"},
-		"probe with another certificate":       {both, "/healthz", "", "backup", 200, "secret"},
-		"nobody has access":                    {Access{}, "/metrics", token, "prometheus", 401, "until admin.token or admin.principals is configured"},
+		"probe":                              {both, "/healthz", "", "", 200, "secret"},
+		"nothing shown":                      {both, "/metrics", "", "", 401, "send the token"},
+		"token":                              {both, "/metrics", token, "", 200, "secret"},
+		"wrong token":                        {both, "/metrics", token + "0", "", 401, "this is not the token"},
+		"empty token":                        {both, "/metrics", " ", "", 401, "not permitted"},
+		"certificate":                        {both, "/metrics", "", "prometheus", 200, "secret"},
+		"certificate that matches a pattern": {Access{Principals: []string{"prom*"}}, "/metrics", "", "prometheus", 200, "secret"},
+		"revoked certificate":                {revoked, "/metrics", "", "prometheus", 401, "it is revoked"},
+		"certificate of somebody else":       {both, "/metrics", "", "backup", 401, "admin.principals"},
+		"somebody else with the token":       {both, "/metrics", token, "backup", 200, "secret"},
+		"probe with another certificate":     {both, "/healthz", "", "backup", 200, "secret"},
+		"nobody has access": {
+			Access{}, "/metrics", token, "prometheus", 401, "until admin.token or admin.principals is configured",
+		},
 		"token without a file":                 {Access{Principals: []string{"x"}}, "/metrics", token, "", 401, "not permitted"},
 		"the token's file has become unusable": {Access{Token: write(t, token, 0o644)}, "/metrics", token, "", 401, "lockstepd serve --check"},
 	} {
@@ -171,16 +174,18 @@ func TestRequestsOfWebPages(t *testing.T) {
 		path, host, header string
 		status             int
 	}{
-		"its address":                             {everybody, false, "/metrics", "", "", 200},
-		"localhost, through a forwarded port":     {everybody, false, "/metrics", "LocalHost:9000", "", 200},
-		"a name that always means this machine":   {everybody, false, "/metrics", "n1.localhost.:9000", "", 200},
-		"the address of a load balancer":          {everybody, false, "/healthz", "[2001:db8::1]:80", "", 200},
-		"a foreign name":                          {everybody, false, "/metrics", "evil.example:7421", "", 403},
-		"a foreign name for an open path":         {withToken, false, "/healthz", "evil.example", "", 403},
-		"a name that ends like a known one":       {everybody, false, "/metrics", "evil-localhost", "", 403},
-		"a configured name":                       {behindProxy, false, "/metrics", "metrics.example", "", 200},
-		"a pattern of configured names":           {behindProxy, false, "/metrics", "locks-1:80", "", 200},
-		"any name with the token":                 {withToken, false, "/metrics", "lockstep-0.lockstep.svc:7421", "Authorization: Bearer " + token, 200},
+		"its address":                           {everybody, false, "/metrics", "", "", 200},
+		"localhost, through a forwarded port":   {everybody, false, "/metrics", "LocalHost:9000", "", 200},
+		"a name that always means this machine": {everybody, false, "/metrics", "n1.localhost.:9000", "", 200},
+		"the address of a load balancer":        {everybody, false, "/healthz", "[2001:db8::1]:80", "", 200},
+		"a foreign name":                        {everybody, false, "/metrics", "evil.example:7421", "", 403},
+		"a foreign name for an open path":       {withToken, false, "/healthz", "evil.example", "", 403},
+		"a name that ends like a known one":     {everybody, false, "/metrics", "evil-localhost", "", 403},
+		"a configured name":                     {behindProxy, false, "/metrics", "metrics.example", "", 200},
+		"a pattern of configured names":         {behindProxy, false, "/metrics", "locks-1:80", "", 200},
+		"any name with the token": {
+			withToken, false, "/metrics", "lockstep-0.lockstep.svc:7421", "Authorization: Bearer " + token, 200,
+		},
 		"any name with TLS":                       {withToken, true, "/healthz", "lockstep-0.lockstep.svc:7421", "", 200},
 		"a link on another page":                  {everybody, false, "/metrics", "", "Sec-Fetch-Site: cross-site", 403},
 		"a script of another page":                {withToken, true, "/healthz", "", "Origin: https://evil.example", 403},

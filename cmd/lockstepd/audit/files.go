@@ -144,7 +144,8 @@ func positionIn(file io.ReaderAt) audit.Position {
 // note saves how far the node has got.
 func (f *files) note(through audit.Position) {
 	if through != f.noted {
-		_, _ = f.position.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0) // a wrong position only reports a gap that is none
+		// A wrong position only reports a gap that is none.
+		_, _ = f.position.WriteAt(fmt.Appendf(nil, "%20d %20d\n", through.Epoch, through.Index), 0)
 		f.noted = through
 	}
 }

@@ -75,7 +75,8 @@ func TestBlocksHideNothing(t *testing.T) {
 		hits := 0
 		for range 100 {
 			q := audit.Query{
-				Prefix: pick("/", "/a", "/a/b", `/"ä`, "/load/w7", "/nowhere"), Exact: random.IntN(2) == 0, Principal: pick("", "", "ci", `"`, "alice", "loader"),
+				Prefix: pick("/", "/a", "/a/b", `/"ä`, "/load/w7", "/nowhere"),
+				Exact:  random.IntN(2) == 0, Principal: pick("", "", "ci", `"`, "alice", "loader"),
 				Limit: audit.MaxPage,
 			}
 			if random.IntN(2) == 0 {

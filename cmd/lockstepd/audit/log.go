@@ -168,7 +168,9 @@ func (l *Log) flush() {
 	err := l.files.ready()
 	if err == nil && l.lost > 0 {
 		after := l.last
-		gap := audit.Record{Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "the disk did not take them", Position: l.lostThrough}
+		gap := audit.Record{
+			Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "the disk did not take them", Position: l.lostThrough,
+		}
 		gap.Node, gap.N = l.cfg.Node, gap.N+1
 		if err = l.files.write(audit.AppendLine(nil, &gap)); err == nil {
 			l.lost = 0

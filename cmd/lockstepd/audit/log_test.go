@@ -175,7 +175,8 @@ func TestFilesOfTheLastVersionArePackedOneAtATime(t *testing.T) {
 	for n := range 5 {
 		var old bytes.Buffer
 		z := gzip.NewWriter(&old)
-		_, err := z.Write(audit.AppendLine(nil, &audit.Record{Time: time.Now(), Action: audit.Granted, Path: "/a", Position: audit.Position{Epoch: 1, Index: uint64(n + 1)}}))
+		_, err := z.Write(audit.AppendLine(nil,
+			&audit.Record{Time: time.Now(), Action: audit.Granted, Path: "/a", Position: audit.Position{Epoch: 1, Index: uint64(n + 1)}}))
 		require.NoError(t, errors.Join(err, z.Close()))
 		require.NoError(t, os.WriteFile(join(cfg.Directory, fmt.Sprintf("audit.%06d.log.gz", n+1)), old.Bytes(), 0o600))
 	}
@@ -193,7 +194,9 @@ func TestReplacedFilesDoNotCount(t *testing.T) {
 	cfg := config(t)
 	l := opened(t, cfg)
 	defer l.Close()
-	for _, name := range []string{"audit.000001-000003.log.gz", "audit.000001.log.gz", "audit.000003.log.gz", "audit.000004.log", "audit.000004.log.gz"} {
+	for _, name := range []string{
+		"audit.000001-000003.log.gz", "audit.000001.log.gz", "audit.000003.log.gz", "audit.000004.log", "audit.000004.log.gz",
+	} {
 		require.NoError(t, os.WriteFile(join(cfg.Directory, name), nil, 0o600))
 	}
 	old, err := l.files.old()

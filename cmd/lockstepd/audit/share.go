@@ -184,7 +184,9 @@ func (x *excerpt) leaveOut(id accountID, account audit.Account, line []byte) {
 		missing.Lost += r.Lost
 		return
 	}
-	missing = &audit.Record{Action: audit.Gap, Of: account.Of, Lost: r.Lost, After: r.After, Since: r.Since, Reason: "they took more than their share of the log"}
+	missing = &audit.Record{
+		Action: audit.Gap, Of: account.Of, Lost: r.Lost, After: r.After, Since: r.Since, Reason: "they took more than their share of the log",
+	}
 	if account.Principal != "" {
 		missing.Principal = r.Account().Principal // not as the line spells it
 	}

@@ -232,7 +232,8 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	if found, err := locate.Find(locate.Request{}); filepath.Clean(c.layout.Root) != "data" || err != nil || found.DataDir != "data" {
 		where = " --data " + c.layout.Root
 	}
-	fmt.Fprintf(&b, "Try, in another terminal:\n  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\nCtrl-C stops the cluster.\n",
+	fmt.Fprintf(&b, "Try, in another terminal:\n"+
+		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\nCtrl-C stops the cluster.\n",
 		lockstep, where, lockstep, where)
 	return b.String()
 }

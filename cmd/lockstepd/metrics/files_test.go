@@ -27,7 +27,9 @@ func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
 		known[d.Name] = true
 	}
 	suffix := regexp.MustCompile(`_(bucket|sum|count)$`)
-	for _, file := range []string{"packaging/prometheus/alerts.yaml", "packaging/prometheus/alerts_test.yaml", "packaging/grafana/dashboard.json"} {
+	for _, file := range []string{
+		"packaging/prometheus/alerts.yaml", "packaging/prometheus/alerts_test.yaml", "packaging/grafana/dashboard.json",
+	} {
 		text, err := os.ReadFile(root + file)
 		require.NoError(t, err)
 		names := regexp.MustCompile(`lockstep_\w+`).FindAllString(string(text), -1)

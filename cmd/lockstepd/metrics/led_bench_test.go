@@ -33,7 +33,8 @@ func BenchmarkLed(b *testing.B) {
 func BenchmarkScrape(b *testing.B) {
 	m := New()
 	for i := range 2 * MaxNamespaces {
-		m.Led(nil, &replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
+		m.Led(nil,
+			&replica.Applied{Outcome: engine.Outcome{Events: []engine.Event{{Kind: engine.EventGranted, Path: "/" + string(rune('A'+i))}}}}, 0)
 	}
 	handler := m.Handler(Deps{
 		Stats: func() nodes.Stats { return nodes.Stats{} }, Ready: func() error { return nil },

@@ -36,23 +36,58 @@ func newSnapshot(m *Metrics) *snapshot {
 		read func(s *nodes.Stats) float64
 	}{
 		{"lockstep_leader", Gauge, "1 while this node serves as leader, else 0", func(s *nodes.Stats) float64 { return number(s.Serving) }},
-		{"lockstep_ready", Gauge, "1 while this node can serve clients, else 0; like `/readyz`", func(*nodes.Stats) float64 { return number(m.deps.Ready() == nil) }},
-		{"lockstep_raft_term", Gauge, "current Raft term; it rises with each election", func(s *nodes.Stats) float64 { return float64(s.Raft.Term) }},
-		{"lockstep_raft_commit_index", Gauge, "index of the last log entry that this node knows to be committed", func(s *nodes.Stats) float64 { return float64(s.Raft.CommitIndex) }},
-		{"lockstep_raft_applied_index", Gauge, "index of the last log entry that this node has applied", func(s *nodes.Stats) float64 { return float64(s.Index) }},
-		{"lockstep_raft_snapshot_index", Gauge, "index of the last log entry in the newest snapshot", func(s *nodes.Stats) float64 { return float64(s.Raft.SnapshotIndex) }},
+		{"lockstep_ready", Gauge, "1 while this node can serve clients, else 0; like `/readyz`", func(*nodes.Stats) float64 {
+			return number(m.deps.Ready() == nil)
+		}},
+		{"lockstep_raft_term", Gauge, "current Raft term; it rises with each election", func(s *nodes.Stats) float64 {
+			return float64(s.Raft.Term)
+		}},
+		{"lockstep_raft_commit_index", Gauge, "index of the last log entry that this node knows to be committed", func(s *nodes.Stats) float64 {
+			return float64(s.Raft.CommitIndex)
+		}},
+		{"lockstep_raft_applied_index", Gauge, "index of the last log entry that this node has applied", func(s *nodes.Stats) float64 {
+			return float64(s.Index)
+		}},
+		{"lockstep_raft_snapshot_index", Gauge, "index of the last log entry in the newest snapshot", func(s *nodes.Stats) float64 {
+			return float64(s.Raft.SnapshotIndex)
+		}},
 		{"lockstep_sessions", Gauge, "open sessions; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Sessions) }},
-		{"lockstep_locks", Gauge, "locks with a holder, waiter, lock delay or value; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Locks) }},
+		{"lockstep_locks", Gauge, "locks with a holder, waiter, lock delay or value; the same on all nodes", func(s *nodes.Stats) float64 {
+			return float64(s.Counts.Locks)
+		}},
 		{"lockstep_grants", Gauge, "current grants; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Grants) }},
-		{"lockstep_waiters", Gauge, "requests that wait for a lock; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Waiters) }},
-		{"lockstep_client_requests_total", Counter, "requests from clients that are connected to this node, without heartbeats", func(s *nodes.Stats) float64 { return float64(s.Requests) }},
-		{"lockstep_bugs_total", Counter, "requests that this node could not answer because of a bug; its log has the details", func(s *nodes.Stats) float64 { return float64(s.Bugs) }},
-		{"lockstep_failed_validations_total", Counter, "times that a client asked the leader whether its grant still exists, and it did not", func(s *nodes.Stats) float64 { return float64(s.FailedValidations) }},
-		{"lockstep_audit_lost_total", Counter, "records that the audit log of this node lacks, because they came too fast or the disk did not take them", func(s *nodes.Stats) float64 { return float64(s.AuditLost) }},
+		{"lockstep_waiters", Gauge, "requests that wait for a lock; the same on all nodes", func(s *nodes.Stats) float64 {
+			return float64(s.Counts.Waiters)
+		}},
+		{
+			"lockstep_client_requests_total", Counter, "requests from clients that are connected to this node, without heartbeats",
+			func(s *nodes.Stats) float64 { return float64(s.Requests) },
+		},
+		{
+			"lockstep_bugs_total", Counter, "requests that this node could not answer because of a bug; its log has the details",
+			func(s *nodes.Stats) float64 { return float64(s.Bugs) },
+		},
+		{
+			"lockstep_failed_validations_total", Counter, "times that a client asked the leader whether its grant still exists, and it did not",
+			func(s *nodes.Stats) float64 { return float64(s.FailedValidations) },
+		},
+		{
+			"lockstep_audit_lost_total", Counter,
+			"records that the audit log of this node lacks, because they came too fast or the disk did not take them",
+			func(s *nodes.Stats) float64 { return float64(s.AuditLost) },
+		},
 		{"lockstep_watches", Gauge, "open watches on this node", func(s *nodes.Stats) float64 { return float64(s.Watches.Watches) }},
-		{"lockstep_watches_dropped_total", Counter, "watches that this node ended because their clients read too slowly", func(s *nodes.Stats) float64 { return float64(s.Watches.TooSlow) }},
-		{"lockstep_log_written_bytes_total", Counter, "bytes of entries written to the log on disk", func(s *nodes.Stats) float64 { return float64(s.Raft.LogBytes) }},
-		{"lockstep_snapshots_received_total", Counter, "snapshots that this node received because it was far behind", func(s *nodes.Stats) float64 { return float64(s.Raft.Installs) }},
+		{
+			"lockstep_watches_dropped_total", Counter, "watches that this node ended because their clients read too slowly",
+			func(s *nodes.Stats) float64 { return float64(s.Watches.TooSlow) },
+		},
+		{"lockstep_log_written_bytes_total", Counter, "bytes of entries written to the log on disk", func(s *nodes.Stats) float64 {
+			return float64(s.Raft.LogBytes)
+		}},
+		{
+			"lockstep_snapshots_received_total", Counter, "snapshots that this node received because it was far behind",
+			func(s *nodes.Stats) float64 { return float64(s.Raft.Installs) },
+		},
 	} {
 		kind := prometheus.GaugeValue
 		if p.kind == Counter {
@@ -60,16 +95,22 @@ func newSnapshot(m *Metrics) *snapshot {
 		}
 		s.plain = append(s.plain, plain{s.desc(p.name, p.kind, p.help), kind, p.read})
 	}
-	s.plain = append(s.plain, plain{s.desc("lockstep_disk_free_bytes", Gauge, "bytes that can still be written to the file system of the data directory"), prometheus.GaugeValue, nil})
+	s.plain = append(s.plain, plain{
+		s.desc("lockstep_disk_free_bytes", Gauge, "bytes that can still be written to the file system of the data directory"),
+		prometheus.GaugeValue, nil,
+	})
 	s.build = s.desc("lockstep_build_info", Gauge, "always 1; the version of this program", "version", "go_version")
 	s.node = s.desc("lockstep_node_info", Gauge, "always 1; the ID of this node and the name of its cluster", "node", "cluster")
-	s.connections = s.desc("lockstep_client_connections", Gauge, "client connections: `direct` ones to this node, and those that other nodes have `relayed` to it as leader", "route")
+	s.connections = s.desc("lockstep_client_connections", Gauge,
+		"client connections: `direct` ones to this node, and those that other nodes have `relayed` to it as leader", "route")
 	s.peers = s.desc("lockstep_peer_connected", Gauge, "1 while this node is connected to the other node, else 0", "peer")
 	s.refused = s.desc("lockstep_streams_refused_total", Counter, "streams of clients and nodes that this node refused", "reason")
 	s.used = s.desc("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
 	s.limited = s.desc("lockstep_client_limited_total", Counter, "times that a client wanted more than its principal's share", "kind")
-	s.certificates = s.desc("lockstep_certificate_expiry_timestamp_seconds", Gauge, "when the certificate expires, in seconds since 1970", "certificate")
-	s.lastBackup = s.desc("lockstep_last_backup_timestamp_seconds", Gauge, "when this node wrote its last scheduled backup, in seconds since 1970; 0 if there is none")
+	s.certificates = s.desc("lockstep_certificate_expiry_timestamp_seconds", Gauge,
+		"when the certificate expires, in seconds since 1970", "certificate")
+	s.lastBackup = s.desc("lockstep_last_backup_timestamp_seconds", Gauge,
+		"when this node wrote its last scheduled backup, in seconds since 1970; 0 if there is none")
 	s.backupInterval = s.desc("lockstep_backup_interval_seconds", Gauge, "time between two scheduled backups (`backup.every`)")
 	s.backupFailures = s.desc("lockstep_backup_failures_total", Counter, "scheduled backups that failed")
 	return s
@@ -87,7 +128,9 @@ func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
 	for _, p := range s.plain {
 		to <- p.desc
 	}
-	for _, d := range []*prometheus.Desc{s.build, s.node, s.connections, s.peers, s.refused, s.used, s.limited, s.certificates, s.lastBackup, s.backupInterval, s.backupFailures} {
+	for _, d := range []*prometheus.Desc{
+		s.build, s.node, s.connections, s.peers, s.refused, s.used, s.limited, s.certificates, s.lastBackup, s.backupInterval, s.backupFailures,
+	} {
 		to <- d
 	}
 }

@@ -126,7 +126,9 @@ func (l *Loaded) entry(prefix string, name, value *yaml.Node) error {
 		return l.problem(value, key, "needs a single value")
 	case value.Tag == "!!null":
 		return l.problem(value, key, "has no value: remove the line to use the default")
-	case slices.Contains([]string{"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token"}, key) && written != "" && !filepath.IsAbs(written):
+	case slices.Contains([]string{
+		"data", "audit.directory", "backup.directory", "tls.ca", "tls.certificate", "tls.key", "admin.certificate", "admin.key", "admin.token",
+	}, key) && written != "" && !filepath.IsAbs(written):
 		written = filepath.Join(filepath.Dir(l.File), written)
 	}
 	given := option.Value.String()

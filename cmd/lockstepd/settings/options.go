@@ -17,38 +17,56 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.Listen, "listen", s.Listen, "UDP address for nodes and clients")
 	f.StringVar(&s.Advertise, "advertise", s.Advertise, "address at which others reach this node; empty: same as listen")
 	f.StringVar(&s.Data, "data", s.Data, "directory for the log, the snapshots and the node's identity")
-	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; used only while the data directory is empty; leave it empty to join an existing cluster")
-	f.Var((*principals)(&s.Operators), "operators", "clients that may change members, policies and rights while the cluster has no rights, such as ops-*; empty: everybody; see \"lockstep acl\"")
+	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
+		"used only while the data directory is empty; leave it empty to join an existing cluster")
+	f.Var((*principals)(&s.Operators), "operators", "clients that may change members, "+
+		"policies and rights while the cluster has no rights, such as ops-*; empty: everybody; see \"lockstep acl\"")
 	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's authorities")
 	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate, "PEM file of this node's certificate")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
-	f.StringVar(&s.Admin.Listen, "admin-listen", s.Admin.Listen, "TCP address of the admin HTTP server for probes and metrics; uses TLS unless it is a loopback address; empty: disabled")
-	f.StringVar(&s.Admin.Certificate, "admin-certificate", s.Admin.Certificate, "PEM file of the admin HTTP server's certificate; empty: the node's certificate")
+	f.StringVar(&s.Admin.Listen, "admin-listen", s.Admin.Listen,
+		"TCP address of the admin HTTP server for probes and metrics; uses TLS unless it is a loopback address; empty: disabled")
+	f.StringVar(&s.Admin.Certificate, "admin-certificate", s.Admin.Certificate,
+		"PEM file of the admin HTTP server's certificate; empty: the node's certificate")
 	f.StringVar(&s.Admin.Key, "admin-key", s.Admin.Key, "PEM file of the private key of admin.certificate")
-	f.StringVar(&s.Admin.Token, "admin-token", s.Admin.Token, "file with a token of at least 16 characters; requests that send it as bearer token have access to the admin HTTP server")
-	f.Var((*principals)(&s.Admin.Principals), "admin-principals", "principals whose client certificates give access to the admin HTTP server, such as prometheus or mon-*")
-	f.Var((*principals)(&s.Admin.Hosts), "admin-hosts", "names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it refuses requests for others")
-	f.VarPF((*boolean)(&s.Admin.Pprof), "admin-pprof", "", "serve profiles under /debug/pprof/ and timings of log entries under /traces on the admin HTTP server").NoOptDefVal = "true"
+	f.StringVar(&s.Admin.Token, "admin-token", s.Admin.Token,
+		"file with a token of at least 16 characters; requests that send it as bearer token have access to the admin HTTP server")
+	f.Var((*principals)(&s.Admin.Principals), "admin-principals",
+		"principals whose client certificates give access to the admin HTTP server, such as prometheus or mon-*")
+	f.Var((*principals)(&s.Admin.Hosts), "admin-hosts",
+		"names of the admin HTTP server besides localhost, such as those of a proxy; without TLS it refuses requests for others")
+	f.VarPF((*boolean)(&s.Admin.Pprof), "admin-pprof", "",
+		"serve profiles under /debug/pprof/ and timings of log entries under /traces on the admin HTTP server").NoOptDefVal = "true"
 	f.Var((*level)(&s.Log.Level), "log-level", "debug, info, warn or error")
 	f.Var(&choice{&s.Log.Format, []string{FormatText, FormatJSON}}, "log-format", "text or json")
-	f.StringVar(&s.Audit.Directory, "audit-directory", s.Audit.Directory, "directory for the audit log, which lockstep history reads; empty: audit in the data directory")
-	f.Var(&s.Audit.Size, "audit-size", "disk space for the audit log; when it is full, whoever wrote most loses the oldest records; 0B: no audit log")
+	f.StringVar(&s.Audit.Directory, "audit-directory", s.Audit.Directory,
+		"directory for the audit log, which lockstep history reads; empty: audit in the data directory")
+	f.Var(&s.Audit.Size, "audit-size",
+		"disk space for the audit log; when it is full, whoever wrote most loses the oldest records; 0B: no audit log")
 	f.Var((*duration)(&s.Audit.Keep), "audit-keep", "how long to keep the audit log, if it has enough space")
-	f.Var((*duration)(&s.Raft.HeartbeatTimeout), "raft-heartbeat-timeout", "time without contact to a leader after which a follower starts an election")
-	f.Var((*duration)(&s.Raft.ElectionTimeout), "raft-election-timeout", "time that a candidate waits for votes; at least the heartbeat timeout")
-	f.Var((*duration)(&s.Raft.LeaderLease), "raft-leader-lease", "time after which a leader without a quorum steps down; at most the heartbeat timeout")
+	f.Var((*duration)(&s.Raft.HeartbeatTimeout), "raft-heartbeat-timeout",
+		"time without contact to a leader after which a follower starts an election")
+	f.Var((*duration)(&s.Raft.ElectionTimeout), "raft-election-timeout",
+		"time that a candidate waits for votes; at least the heartbeat timeout")
+	f.Var((*duration)(&s.Raft.LeaderLease), "raft-leader-lease",
+		"time after which a leader without a quorum steps down; at most the heartbeat timeout")
 	f.Var((*duration)(&s.Raft.CommitTimeout), "raft-commit-timeout", "maximum delay before followers learn of a commit")
-	f.Var((*count)(&s.Raft.SnapshotThreshold), "raft-snapshot-threshold", "number of log entries since the last snapshot that trigger a new one")
+	f.Var((*count)(&s.Raft.SnapshotThreshold), "raft-snapshot-threshold",
+		"number of log entries since the last snapshot that trigger a new one")
 	f.Var((*duration)(&s.Raft.SnapshotInterval), "raft-snapshot-interval", "how often to check the snapshot threshold")
 	f.Var((*count)(&s.Raft.TrailingLogs), "raft-trailing-logs", "log entries kept before a snapshot for followers that are slightly behind")
-	f.Var((*duration)(&s.Raft.WriteDeadline), "raft-write-deadline", "maximum duration of a write to the disk; the node halts if one takes longer")
+	f.Var((*duration)(&s.Raft.WriteDeadline), "raft-write-deadline",
+		"maximum duration of a write to the disk; the node halts if one takes longer")
 	f.Var(&s.Disk.MinFree, "disk-min-free", "free disk space required to start the node")
 	f.Var(&s.Disk.SegmentSize, "disk-segment-size", "size of a log segment")
-	f.StringVar(&s.Backup.Directory, "backup-directory", s.Backup.Directory, "existing directory to which this node writes backups of the cluster, preferably on another machine; empty: none")
+	f.StringVar(&s.Backup.Directory, "backup-directory", s.Backup.Directory,
+		"existing directory to which this node writes backups of the cluster, preferably on another machine; empty: none")
 	f.Var((*duration)(&s.Backup.Every), "backup-every", "time between two backups")
 	f.Var((*count)(&s.Backup.Keep), "backup-keep", "number of this node's backups to keep; older ones are removed")
-	f.Var((*count)(&s.Sessions.Lengthening), "sessions-lengthening", "factor by which this node, as leader, may lengthen TTLs while it is behind with heartbeats; 1: never")
-	f.Var((*duration)(&s.Form.After), "form-after", "before forming a new cluster, how long to look for nodes that have data of a cluster with this name")
+	f.Var((*count)(&s.Sessions.Lengthening), "sessions-lengthening",
+		"factor by which this node, as leader, may lengthen TTLs while it is behind with heartbeats; 1: never")
+	f.Var((*duration)(&s.Form.After), "form-after",
+		"before forming a new cluster, how long to look for nodes that have data of a cluster with this name")
 	f.Var((*duration)(&s.Stop.Timeout), "stop-timeout", "maximum duration of a clean shutdown, including the leadership transfer")
 	return f
 }

@@ -80,7 +80,10 @@ func TestReadsListsOfNames(t *testing.T) {
 func TestRefusesBadFiles(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"typo", "nodee: n1\n", `node.yaml:1: nodee: no such option (did you mean "node"?)`},
-		{"typo in a group", "raft:\n  heartbeat-timeot: 1s\n", `node.yaml:2: raft.heartbeat-timeot: no such option (did you mean "raft.heartbeat-timeout"?)`},
+		{
+			"typo in a group", "raft:\n  heartbeat-timeot: 1s\n",
+			`node.yaml:2: raft.heartbeat-timeot: no such option (did you mean "raft.heartbeat-timeout"?)`,
+		},
 		{"underscores", "raft:\n  heartbeat_timeout: 1s\n", `did you mean "raft.heartbeat-timeout"?`},
 		{"typo in the group's name", "rafft:\n  leader-lease: 1s\n", `node.yaml:1: rafft: no such option (did you mean "raft"?)`},
 		{"group forgotten", "certificate: x.pem\n", `did you mean "tls.certificate"?`},
@@ -130,7 +133,10 @@ func TestValidate(t *testing.T) {
 		{"other address", "  n1: 127.0.0.1:7411", "  n1: 127.0.0.1:7419", "its address is 127.0.0.1:7411"},
 		{"mark in an address", "n2: 127.0.0.1:7412", "n2: n2+:7412", `"n2+:7412" is not an address`},
 		{"one address twice", "127.0.0.1:7412", "127.0.0.1:7411", "n1 and n2 have the same address"},
-		{"lease beyond heartbeat", "heartbeat-timeout: 1s", "leader-lease: 1m", "raft.leader-lease: 1m0s is longer than raft.heartbeat-timeout, 750ms"},
+		{
+			"lease beyond heartbeat", "heartbeat-timeout: 1s", "leader-lease: 1m",
+			"raft.leader-lease: 1m0s is longer than raft.heartbeat-timeout, 750ms",
+		},
 		{"election below heartbeat", "election-timeout: 2s", "election-timeout: 100ms", "raft.election-timeout: 100ms is shorter"},
 		{"zero timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: 0s", "is not within 50ms to 1m0s"},
 		{"negative timeout", "heartbeat-timeout: 1s", "heartbeat-timeout: -1s", "is not within 50ms to 1m0s"},

@@ -69,13 +69,15 @@ func (l *Loaded) Validate() error {
 	c.addresses()
 	c.files()
 	c.raft()
-	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30, "%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
+	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
+		"%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
 	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,
 		"%v is too little: want at least %v, or 0B for no audit log", &l.Audit.Size, new(MinAudit))
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
-	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= lease.MaxLengthening, "%d is not within 1 to %d", l.Sessions.Lengthening, lease.MaxLengthening)
+	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= lease.MaxLengthening,
+		"%d is not within 1 to %d", l.Sessions.Lengthening, lease.MaxLengthening)
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is not within 0 to %v", l.Form.After, MaxFormAfter)
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout, "%v is not within 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)
@@ -178,13 +180,17 @@ func (c *checker) raft() {
 	timeout("raft.heartbeat-timeout", r.HeartbeatTimeout)
 	timeout("raft.election-timeout", r.ElectionTimeout)
 	timeout("raft.leader-lease", r.LeaderLease)
-	c.check("raft.election-timeout", r.ElectionTimeout >= r.HeartbeatTimeout, "%v is shorter than raft.heartbeat-timeout, %v", r.ElectionTimeout, r.HeartbeatTimeout)
-	c.check("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout, "%v is longer than raft.heartbeat-timeout, %v", r.LeaderLease, r.HeartbeatTimeout)
-	c.check("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout, "%v is not within 1ms to raft.heartbeat-timeout", r.CommitTimeout)
+	c.check("raft.election-timeout", r.ElectionTimeout >= r.HeartbeatTimeout,
+		"%v is shorter than raft.heartbeat-timeout, %v", r.ElectionTimeout, r.HeartbeatTimeout)
+	c.check("raft.leader-lease", r.LeaderLease <= r.HeartbeatTimeout,
+		"%v is longer than raft.heartbeat-timeout, %v", r.LeaderLease, r.HeartbeatTimeout)
+	c.check("raft.commit-timeout", r.CommitTimeout >= time.Millisecond && r.CommitTimeout <= r.HeartbeatTimeout,
+		"%v is not within 1ms to raft.heartbeat-timeout", r.CommitTimeout)
 	c.check("raft.snapshot-threshold", r.SnapshotThreshold >= 1, "must be at least 1")
 	c.check("raft.snapshot-interval", r.SnapshotInterval >= time.Second, "%v is shorter than 1s", r.SnapshotInterval)
 	c.check("raft.trailing-logs", r.TrailingLogs >= 1, "must be at least 1")
-	c.check("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute, "%v is not within 1s to 10m", r.WriteDeadline)
+	c.check("raft.write-deadline", r.WriteDeadline >= time.Second && r.WriteDeadline <= 10*time.Minute,
+		"%v is not within 1s to 10m", r.WriteDeadline)
 }
 
 // Explain returns the effective configuration, one option per line, with the origin of each value.

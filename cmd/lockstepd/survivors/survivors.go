@@ -32,7 +32,9 @@ type Node struct {
 // Find asks the nodes at the given addresses, by name, and returns those that run with data of the cluster. A node that
 // refuses to answer counts, too: only silence can mean that it is lost. The command names itself in the nodes' logs.
 // Without addresses, it needs no credentials.
-func Find(ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), addresses map[string]string) (map[string]Node, error) {
+func Find(
+	ctx context.Context, command, cluster string, credentials func() (*certs.Credentials, error), addresses map[string]string,
+) (map[string]Node, error) {
 	if len(addresses) == 0 {
 		return make(map[string]Node), nil
 	}

@@ -42,7 +42,8 @@ func used(t require.TestingT, epoch uint64, tokens uint64, saved time.Time) Stat
 	}}})
 	for i := range tokens {
 		e.Apply(engine.Entry{Index: e.Index() + 1, Term: 1, Batch: engine.Batch{Commands: []engine.Command{&engine.Acquire{
-			Request: engine.Request{Session: 1, Incarnation: 1, Sequence: i + 1, AckedThrough: i}, Owner: engine.OwnerID(i + 1), Path: "/a", Mode: engine.Shared,
+			Request: engine.Request{Session: 1, Incarnation: 1, Sequence: i + 1, AckedThrough: i},
+			Owner:   engine.OwnerID(i + 1), Path: "/a", Mode: engine.Shared,
 		}}}})
 	}
 	return State{Engine: e, Index: e.Index(), Term: 1, Saved: saved}

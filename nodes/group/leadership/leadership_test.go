@@ -130,9 +130,10 @@ func playOn(t *testing.T, with clocks.Clocks, f func(t *testing.T, s *fakeRaft))
 		var err error
 		s.replica, err = replica.New(engine.DefaultConfig(1), logger, func(reason string) { panic(reason) })
 		require.NoError(t, err)
-		s.tracker = leadership.New("n1", leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig(), Lengthening: 4}, leadership.Deps{
-			Voters: s, Clocks: with, Logger: logger, Changed: func() {}, Operator: func(string) bool { return false },
-		})
+		s.tracker = leadership.New("n1",
+			leadership.Config{Propose: propose.DefaultConfig(), Confirm: quorum.DefaultConfig(), Lengthening: 4}, leadership.Deps{
+				Voters: s, Clocks: with, Logger: logger, Changed: func() {}, Operator: func(string) bool { return false },
+			})
 		s.replica.Subscribe(s.tracker)
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan struct{})
@@ -417,7 +418,8 @@ func TestTicksComeWhenSomethingIsDue(t *testing.T) {
 		id := s.open(1)
 		w := make(waiter, 1)
 		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Acquire{
-			Request: engine.Request{Session: id, Incarnation: 1, Sequence: 1}, Owner: 1, Path: "/a", Mode: engine.Exclusive, Hold: 1500 * time.Millisecond,
+			Request: engine.Request{Session: id, Incarnation: 1, Sequence: 1},
+			Owner:   1, Path: "/a", Mode: engine.Exclusive, Hold: 1500 * time.Millisecond,
 		}, w))
 		require.IsType(t, &engine.Granted{}, (<-w).result)
 		before := s.replica.Index()
@@ -476,7 +478,8 @@ func TestStampOfAnEarlierLeadershipDoesNotMoveLogTime(t *testing.T) {
 		s.pass(time.Hour)
 		s.hold(true)
 		w := make(waiter, 1)
-		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.OpenSession{SecretHash: [32]byte{2}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p"}, w))
+		require.NoError(t, s.tracker.Current().Submit(t.Context(), propose.Caller{Principal: "p"},
+			&engine.OpenSession{SecretHash: [32]byte{2}, TTL: ttl, Grace: ttl * 2 / 5, Principal: "p"}, w))
 		synctest.Wait()
 		flight := s.hold(false)
 		var before engine.LogTime

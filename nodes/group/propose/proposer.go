@@ -171,7 +171,8 @@ func (p *Proposer) submit(w pending, most int64) error {
 		p.mu.Unlock()
 		return ErrOver
 	}
-	if !share.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)), most, func() bool { return p.tracker.Operator(w.Principal) }) {
+	if !share.FitsOperator(int64(p.waiting[w.Principal]), 1, int64(len(p.queue)),
+		most, func() bool { return p.tracker.Operator(w.Principal) }) {
 		p.mu.Unlock()
 		probe.Reached(probe.ProposeQueueFull)
 		return ErrFull

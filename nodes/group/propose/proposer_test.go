@@ -211,7 +211,8 @@ func TestHeavyCommandsShareNoEntryWithMany(t *testing.T) {
 	submit(t, p, 1)
 	inFlight := <-l.entries
 	for range 1000 {
-		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Acquire{Path: strings.Repeat("/deep", engine.MaxPathSegments)}, make(waiter, 1)))
+		require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"},
+			&engine.Acquire{Path: strings.Repeat("/deep", engine.MaxPathSegments)}, make(waiter, 1)))
 	}
 	for seen := 0; seen < 1000; seen += len(inFlight.Commands) {
 		l.commit(inFlight, term)

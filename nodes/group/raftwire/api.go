@@ -53,7 +53,9 @@ type Stores struct {
 
 // Peers opens and accepts streams between nodes. *peers.Manager implements it.
 type Peers interface {
-	Open(ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello) (*peers.Outbound, error)
+	Open(
+		ctx context.Context, node string, kind lockstepv1.Hello_Kind, purpose transport.Purpose, hello *lockstepv1.Hello,
+	) (*peers.Outbound, error)
 	Await(ctx context.Context, node string) error
 	Handle(kind lockstepv1.Hello_Kind, purpose transport.Purpose, h peers.Handler)
 }

@@ -159,7 +159,9 @@ type brokenSnapshots struct {
 	create, write, finish, list, open func() error
 }
 
-func (b *brokenSnapshots) Create(version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, trans raft.Transport) (raft.SnapshotSink, error) {
+func (b *brokenSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, ci uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
 	if err := try(b.create); err != nil {
 		return nil, err
 	}

@@ -139,7 +139,9 @@ func (g *gate) trim(a *raft.AppendEntriesRequest) {
 
 // install hands a snapshot installation to Raft. If the node already has everything in the
 // snapshot, install discards the data and responds with success.
-func (g *gate) install(ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader) (answer raft.RPCResponse, drained bool, err error) {
+func (g *gate) install(
+	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
+) (answer raft.RPCResponse, drained bool, err error) {
 	until := g.clock.Now().Add(g.patience.install)
 	g.passing.Lock()
 	defer g.passing.Unlock()

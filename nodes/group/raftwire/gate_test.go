@@ -177,17 +177,25 @@ func TestU4_EntriesThatASnapshotCoversAreTakenOff(t *testing.T) {
 		wantFirst  uint64
 		wantNumber int
 	}{
-		"previous entry is the snapshot's last":  {prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2},
-		"the same, log goes on after it":         {first: 9, terms: []uint64{4}, prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2},
-		"Raft can look it up":                    {first: 7, terms: []uint64{2, 2}, prev: newest, entries: entries(9, 3), wantPrev: newest, wantFirst: 9, wantNumber: 1},
-		"behind the snapshot":                    {prev: position{9, 3}, entries: entries(10, 3), wantPrev: position{9, 3}, wantFirst: 10, wantNumber: 1},
-		"partly covered":                         {prev: position{6, 2}, entries: entries(7, 2, 2, 3), wantFirst: 9, wantNumber: 1},
-		"from the beginning":                     {prev: position{}, entries: entries(1, 1, 1, 1, 1, 1, 1, 1, 2, 3), wantFirst: 9, wantNumber: 1},
-		"all covered":                            {prev: position{4, 1}, entries: entries(5, 1, 1), wantNumber: 0},
-		"no entries, covered":                    {prev: position{4, 1}, wantNumber: 0},
-		"another entry at the snapshot's end":    {prev: position{6, 2}, entries: entries(7, 1, 1, 1), wantPrev: position{6, 2}, wantFirst: 7, wantNumber: 3},
-		"another previous at the snapshot's end": {prev: position{8, 1}, entries: entries(9, 3), wantPrev: position{8, 1}, wantFirst: 9, wantNumber: 1},
-		"heartbeat":                              {wantNumber: 0},
+		"previous entry is the snapshot's last": {prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2},
+		"the same, log goes on after it": {
+			first: 9, terms: []uint64{4}, prev: newest, entries: entries(9, 3, 3), wantFirst: 9, wantNumber: 2,
+		},
+		"Raft can look it up": {
+			first: 7, terms: []uint64{2, 2}, prev: newest, entries: entries(9, 3), wantPrev: newest, wantFirst: 9, wantNumber: 1,
+		},
+		"behind the snapshot": {prev: position{9, 3}, entries: entries(10, 3), wantPrev: position{9, 3}, wantFirst: 10, wantNumber: 1},
+		"partly covered":      {prev: position{6, 2}, entries: entries(7, 2, 2, 3), wantFirst: 9, wantNumber: 1},
+		"from the beginning":  {prev: position{}, entries: entries(1, 1, 1, 1, 1, 1, 1, 1, 2, 3), wantFirst: 9, wantNumber: 1},
+		"all covered":         {prev: position{4, 1}, entries: entries(5, 1, 1), wantNumber: 0},
+		"no entries, covered": {prev: position{4, 1}, wantNumber: 0},
+		"another entry at the snapshot's end": {
+			prev: position{6, 2}, entries: entries(7, 1, 1, 1), wantPrev: position{6, 2}, wantFirst: 7, wantNumber: 3,
+		},
+		"another previous at the snapshot's end": {
+			prev: position{8, 1}, entries: entries(9, 3), wantPrev: position{8, 1}, wantFirst: 9, wantNumber: 1,
+		},
+		"heartbeat": {wantNumber: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := gateOf(t, newHalts(), c.first, c.terms, newest)

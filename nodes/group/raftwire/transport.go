@@ -47,7 +47,10 @@ type Transport struct {
 }
 
 func newTransport(cfg Config, deps Deps, g *gate) *Transport {
-	t := &Transport{cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger, tracing: deps.Tracing, acknowledged: deps.Acknowledged, gate: g}
+	t := &Transport{
+		cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger,
+		tracing: deps.Tracing, acknowledged: deps.Acknowledged, gate: g,
+	}
 	t.life, t.end = context.WithCancel(context.Background())
 	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
@@ -73,7 +76,9 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntries sends a request and waits for the response. Heartbeats use separate streams, so
 // that they do not wait behind large appends.
-func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+func (t *Transport) AppendEntries(
+	id raft.ServerID, _ raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) error {
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
 		return t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
@@ -104,7 +109,9 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 }
 
 // RequestVote asks a node for its vote.
-func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
+func (t *Transport) RequestVote(
+	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
+) error {
 	if answer, abstains := t.gate.abstains(request).(*raft.RequestVoteResponse); abstains {
 		*response = *answer
 		return nil
@@ -114,7 +121,9 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, request 
 }
 
 // RequestPreVote asks a node whether it would grant its vote.
-func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
+func (t *Transport) RequestPreVote(
+	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
+) error {
 	if answer, abstains := t.gate.abstains(request).(*raft.RequestPreVoteResponse); abstains {
 		*response = *answer
 		return nil
@@ -131,13 +140,17 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, reque
 }
 
 // TimeoutNow asks a node to start an election immediately.
-func (t *Transport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
+func (t *Transport) TimeoutNow(
+	id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
+) error {
 	return t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) }, response)
 }
 
 // InstallSnapshot sends a snapshot and waits until the node has restored it.
-func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID, _ raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
+) error {
 	out, err := t.open(string(id), transport.PurposeBulk, t.cfg.CallTimeout)
 	if err != nil {
 		return err

@@ -18,7 +18,9 @@ func TestClocksKnowOutages(t *testing.T) {
 	c.Note(100*second, noon)
 	c.Note(160*second, noon.Add(time.Minute))
 	c.Note(161*second, noon.Add(time.Hour)) // there was no leader
-	for log, want := range map[engine.LogTime]time.Duration{90: -10 * time.Second, 130: 30 * time.Second, 161: time.Hour, 171: time.Hour + 10*time.Second} {
+	for log, want := range map[engine.LogTime]time.Duration{
+		90: -10 * time.Second, 130: 30 * time.Second, 161: time.Hour, 171: time.Hour + 10*time.Second,
+	} {
 		assert.Equal(t, noon.Add(want), c.At(log*second))
 	}
 	for from, want := range map[engine.LogTime]time.Duration{130: time.Hour - 29*time.Second, 161: time.Hour - 60*time.Second, 162: 0} {

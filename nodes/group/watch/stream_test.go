@@ -120,7 +120,10 @@ func newState(hub *watch.Hub) *state {
 
 func connect(t *testing.T, hub *watch.Hub, source watch.Source, clock clockwork.Clock) *client {
 	t.Helper()
-	return connectAs(t, hub, watch.Deps{Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: source, Clock: clock, Node: "n1", ACL: func() *rights.List { return nil }})
+	return connectAs(t, hub, watch.Deps{
+		Operator: func() bool { return false }, Recovered: func() bool { return true },
+		Source: source, Clock: clock, Node: "n1", ACL: func() *rights.List { return nil },
+	})
 }
 
 func connectAs(t *testing.T, hub *watch.Hub, deps watch.Deps) *client {
@@ -256,14 +259,17 @@ func TestEventsAfterALostRightStayHidden(t *testing.T) {
 	var now atomic.Pointer[rights.List]
 	var armed atomic.Bool
 	now.Store(before)
-	c := connectAs(t, hub, watch.Deps{Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s, Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *rights.List {
-		known := now.Load()
-		if armed.CompareAndSwap(true, false) {
-			now.Store(after)
-			set(2, "/secret")
-		}
-		return known
-	}})
+	c := connectAs(t, hub, watch.Deps{
+		Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
+		Clock: clockwork.NewRealClock(), Node: "n1", Principal: "w", ACL: func() *rights.List {
+			known := now.Load()
+			if armed.CompareAndSwap(true, false) {
+				now.Store(after)
+				set(2, "/secret")
+			}
+			return known
+		},
+	})
 	c.start(&lockstepv1.StartWatch{Watch: 1, Prefix: "/"})
 	c.started(1)
 	armed.Store(true)
@@ -363,8 +369,10 @@ func TestListingOfALockWithManyHolders(t *testing.T) {
 			held++
 			sequence++
 			batch = append(batch, &engine.Acquire{
-				Request: engine.Request{Session: s.last(), Incarnation: 1, Sequence: sequence, AckedThrough: (sequence - 1) / engine.ReplyWindow * engine.ReplyWindow},
-				Owner:   engine.OwnerID(held), Path: path, Mode: engine.Shared,
+				Request: engine.Request{
+					Session: s.last(), Incarnation: 1, Sequence: sequence, AckedThrough: (sequence - 1) / engine.ReplyWindow * engine.ReplyWindow,
+				},
+				Owner: engine.OwnerID(held), Path: path, Mode: engine.Shared,
 			})
 		}
 		require.IsType(t, &engine.Granted{}, s.apply(batch...).Results[0])
@@ -512,7 +520,10 @@ func TestWatchesOfOnePrincipalPause(t *testing.T) {
 		hub := newHub(t, watch.DefaultConfig())
 		s := newState(hub)
 		connected := func(principal string, watches uint64) *client {
-			c := connectAs(t, hub, watch.Deps{Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s, Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *rights.List { return nil }})
+			c := connectAs(t, hub, watch.Deps{
+				Operator: func() bool { return false }, Recovered: func() bool { return true }, Source: s,
+				Clock: clockwork.NewRealClock(), Node: "n1", Principal: principal, ACL: func() *rights.List { return nil },
+			})
 			c.quiet.Store(true)
 			for id := range watches {
 				c.start(&lockstepv1.StartWatch{Watch: id + 1, Prefix: "/"})

@@ -36,8 +36,9 @@ func TestWeavePutsTheChangedBodyBehindASwitch(t *testing.T) {
 	root, out := t.TempDir(), t.TempDir()
 	source := "package a\n\nfunc (c *counter) add(n int) {\n\tc.sum += n\n\tc.calls++\n}\n\nfunc one() int {\n\treturn 1\n}\n"
 	require.NoError(t, os.WriteFile(filepath.Join(root, "a.go"), []byte(source), 0o600))
-	m, err := parse("too-few", head+"--- a.go counter.add\n-\tc.sum += n\n+\tc.sum += n - 1\n\n--- a.go one\n-\treturn 1\n+\treturn zero()\n\n"+
-		"+++ b.go\n+package a\n+\n+func zero() int { return 0 }\n")
+	m, err := parse("too-few",
+		head+"--- a.go counter.add\n-\tc.sum += n\n+\tc.sum += n - 1\n\n--- a.go one\n-\treturn 1\n+\treturn zero()\n\n"+
+			"+++ b.go\n+package a\n+\n+func zero() int { return 0 }\n")
 	require.NoError(t, err)
 	overlay, err := Weave(root, out, []Mutant{m})
 	require.NoError(t, err)

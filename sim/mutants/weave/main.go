@@ -14,7 +14,8 @@ import (
 
 func main() {
 	out := flag.String("out", "bin/mutants", "folder for the changed files and overlay.json")
-	runtime := flag.String("runtime", "", "also let waiting for a mutex count as idle in the runtime below this GOROOT, for the native simulator")
+	runtime := flag.String("runtime", "",
+		"also let waiting for a mutex count as idle in the runtime below this GOROOT, for the native simulator")
 	test := flag.Bool("test", false, "then run the tests that must catch what random runs hardly ever bring about")
 	flag.Parse()
 	err := run(*out, *runtime)

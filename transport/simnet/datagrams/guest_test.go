@@ -29,7 +29,8 @@ func TestGuestReplays(t *testing.T) {
 func buildGuest(tb testing.TB) *host.Host {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "guest.wasm")
-	build := exec.CommandContext(tb.Context(), "go", "build", "-trimpath", "-o", path, "./testdata/guest") // the same flags as for the simulated world, which shares packages
+	// The same flags as for the simulated world, which shares packages.
+	build := exec.CommandContext(tb.Context(), "go", "build", "-trimpath", "-o", path, "./testdata/guest")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	out, err := build.CombinedOutput()
 	require.NoError(tb, err, "%s", out)
