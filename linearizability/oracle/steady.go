@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -14,6 +15,9 @@ var Steady = Oracle{"STEADY", "A leadership ends only after a fault of a node or
 // aftermath is how long after its end a disturbance may still end a leadership.
 const aftermath = 5 * time.Second
 
+// takingOver bounds the time from when a new leader commits what its predecessor has left until its own leadership begins.
+const takingOver = time.Second
+
 // checkSteady looks for a disturbance between a leadership's last entry, or shortly before it, and the next leadership.
 func checkSteady(log *history.Log) (v Judgement) {
 	h := log.Header()
@@ -22,10 +26,11 @@ func checkSteady(log *history.Log) (v Judgement) {
 	}
 	isClient := func(name string) bool { return slices.Contains(h.Clients, name) }
 	faults := map[uint64]bool{}
-	var disturbed time.Duration
+	// resumed is when the first entry after the last disturbance was applied, or 0.
+	var disturbed, resumed time.Duration
 	// calm is the last entry if nothing has disturbed the cluster since shortly before it, otherwise 0.
 	var calm uint64
-	disturb := func(l history.Line) { disturbed, calm = l.At, 0 }
+	disturb := func(l history.Line) { disturbed, resumed, calm = l.At, 0, 0 }
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Fault:
@@ -47,7 +52,8 @@ func checkSteady(log *history.Log) (v Judgement) {
 			if calm != 0 {
 				v.keepsLeader(calm, l, e)
 			}
-			if len(faults) == 0 && l.At >= disturbed+aftermath {
+			// After a long election, the first entries may be old ones, whose leadership has ended already.
+			if resumed = cmp.Or(resumed, l.At); len(faults) == 0 && l.At >= max(disturbed+aftermath, resumed+takingOver) {
 				calm = l.Seq
 			}
 		}

@@ -28,6 +28,7 @@ func TestSteadyCatches(t *testing.T) {
 		"a fault a moment ago":       {[]history.Event{begins("n1"), heals, entry}, 0},
 		"a crash":                    {[]history.Event{entry, crash("n1")}, 0},
 		"a long election":            {[]history.Event{entry, crash("n1"), history.Call{}, history.Call{}, history.Call{}}, 0},
+		"an old entry after it":      {[]history.Event{crash("n1"), history.Call{}, history.Call{}, entry}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var log history.Log
