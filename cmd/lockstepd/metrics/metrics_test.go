@@ -68,9 +68,11 @@ func TestMetricsOfALeader(t *testing.T) {
 		require.NoError(t, err)
 		_, err = waiter.Lock("/jobs/a", client.WithWait(2*time.Second)).Acquire(ctx)
 		require.ErrorIs(t, err, client.ErrTimeout)
-		time.AfterFunc(10*time.Second, func() { assert.NoError(t, grant.Release(ctx)) })
+		released := make(chan error, 1)
+		time.AfterFunc(10*time.Second, func() { released <- grant.Release(ctx) })
 		_, err = waiter.Lock("/jobs/a").Acquire(ctx)
 		require.NoError(t, err)
+		require.NoError(t, <-released)
 
 		s := scrape(t, m, c.Node("n1"))
 		for series, want := range map[string]float64{
