@@ -61,6 +61,10 @@ func (w *worker) lockRequest(session *client.Session, a *plan.Acquire) lockReque
 	return v
 }
 
+// timed reports whether the service is certain to end the grant by itself. An owner that workers share may hold the lock already,
+// and its grant then keeps the hold that it has, or none.
+func (v lockRequest) timed() bool { return v.Hold > 0 && v.Owner == 0 }
+
 // of returns the number of permits of a counting lock, or 0 if the lock has modes.
 func (v lockRequest) of() uint32 { return uint32(max(v.Of, v.Permits)) }
 
@@ -183,7 +187,7 @@ func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.
 // granted records a grant and follows it.
 func (w *worker) granted(op uint64, v lockRequest, g *client.Grant) *holding {
 	w.got(op, g, v.mode)
-	return w.validities.follow(g, w.name, v.Hold > 0)
+	return w.validities.follow(g, w.name, v.timed())
 }
 
 // got records the result of an operation, unless a conversion by another acquisition of the same

@@ -76,7 +76,7 @@ func (w *worker) allAtOnce(ctx context.Context, v lockRequest, requests []lockRe
 	all := &gathered{grants: grants}
 	w.gotAll(op, grants, requests)
 	for _, g := range grants.All() {
-		all.holdings = append(all.holdings, w.validities.follow(g, w.name, v.Hold > 0))
+		all.holdings = append(all.holdings, w.validities.follow(g, w.name, v.timed()))
 	}
 	return all
 }
