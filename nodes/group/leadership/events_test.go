@@ -1,0 +1,29 @@
+package leadership_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+)
+
+// An event that moves a session's deadline must reach the lease table, or the session may expire early.
+func TestEveryEventIsFollowedOrMovesNoDeadline(t *testing.T) {
+	followed := []engine.EventKind{
+		engine.EventSessionOpened, engine.EventSessionTakenOver, engine.EventTTLChanged,
+		engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone,
+	}
+	others := []engine.EventKind{
+		0, engine.EventLeadershipBegan, engine.EventSessionAlive, engine.EventSessionJeopardy, engine.EventSessionLeft,
+		engine.EventQueued, engine.EventWaitEnded, engine.EventGranted, engine.EventReentered, engine.EventLeftOnce,
+		engine.EventConverted, engine.EventExtended, engine.EventRevoking, engine.EventGrantEnded, engine.EventLeftBehind,
+		engine.EventClosed, engine.EventReopened, engine.EventValueSet, engine.EventValueCleared, engine.EventRulesSet, engine.EventACLSet,
+	}
+	for number, name := range lockstepv1.EventKind_name {
+		kind := engine.EventKind(number)
+		assert.NotEqual(t, slices.Contains(followed, kind), slices.Contains(others, kind), "decide whether Leadership.follow needs %s", name)
+	}
+}
