@@ -29,10 +29,10 @@ const Last = 6
 //   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
 //     for seven modes.
 //   - package engine: the names in mode.go, and snapshotVersion, because the record of a lock has a
-//     token for each mode
+//     token for each mode. The versions up to 11 are taken.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
-//   - the client: the constants, modeNames, rights and ParseMode in client/values.go, intent and excludes in
-//     client/nested.go, and the modes in the help of `lockstep lock` and `convert`
+//   - the client: the constants, modeNames, rights, common and ParseMode in client/values.go, intent and excludes in
+//     client/nested.go, and the modes in the help and the errors of `lockstep lock` and `convert`
 //   - the oracles: linearizability/history/mode.go, which must not import this package
 //   - the simulated workload: Mode in chaos/plan, with the same number, and the workload that it draws
 //   - the specification: Modes, With, Covered and Intent in tla/LockEngine.tla, and modes in
