@@ -94,9 +94,9 @@ type witness struct {
 
 	// Operations by number, and the acquires that have not returned.
 	calls map[uint64]*operation
-	open  map[ownerName]*operation
+	open  map[ownerName][]*operation
 	// changing holds the conversions and changes of rules that have not returned.
-	changing map[ownerName]*operation
+	changing map[ownerName][]*operation
 	// slowest is the rate of the slowest clock.
 	slowest float64
 }
@@ -164,8 +164,8 @@ func newWitness(log *history.Log) *witness {
 		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()),
 		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{},
 		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
-		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName]*operation{},
-		changing: map[ownerName]*operation{}, grants: map[uint64]*stand{},
+		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
+		changing: map[ownerName][]*operation{}, grants: map[uint64]*stand{},
 	}
 	w.collectReads(log)
 	return w

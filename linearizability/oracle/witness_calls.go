@@ -91,15 +91,15 @@ func (w *witness) call(l history.Line, e history.Call) {
 		return
 	}
 	n := whoCalls(&e)
-	if other := under[n]; other != nil {
+	for _, other := range under[n] {
 		other.overlaps, op.overlaps = true, true
 	}
-	under[n] = op
+	under[n] = append(under[n], op)
 }
 
 // underWay returns the unfinished operations of the same kind, or nil if the kind does not need
 // them.
-func (w *witness) underWay(o history.Operation) map[ownerName]*operation {
+func (w *witness) underWay(o history.Operation) map[ownerName][]*operation {
 	switch o { //nolint:exhaustive // the other requests need not be told apart
 	case history.OpAcquire, history.OpTry:
 		return w.open
@@ -123,7 +123,8 @@ func (w *witness) attach(a *asked, e history.Request) {
 	default:
 		return
 	}
-	if op := w.underWay(operation)[whoAsks(e.Client, c)]; op != nil {
+	if ops := w.underWay(operation)[whoAsks(e.Client, c)]; len(ops) > 0 {
+		op := ops[len(ops)-1]
 		op.requests = append(op.requests, a)
 		a.op = op
 	}
@@ -138,8 +139,8 @@ func (w *witness) returned(l history.Line, e history.Return) {
 	}
 	op.ended, op.result = l.Seq, e
 	n := whoCalls(&op.call)
-	if under := w.underWay(op.call.Operation); under[n] == op {
-		delete(under, n)
+	if under := w.underWay(op.call.Operation); under != nil {
+		under[n] = slices.DeleteFunc(under[n], func(other *operation) bool { return other == op })
 	}
 	switch op.call.Operation { //nolint:exhaustive // the answers to the others are checked
 	case history.OpAcquire, history.OpTry, history.OpConvert:

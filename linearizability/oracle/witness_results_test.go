@@ -98,6 +98,22 @@ func TestWitnessAllowsATimeoutAfterTheGrantWasGivenBack(t *testing.T) {
 	r.keeps(oracle.Witness)
 }
 
+// The first call of an owner sends its request late, when the second has returned and a third has begun.
+func TestWitnessRemembersEveryCallOfAnOwnerThatIsUnderWay(t *testing.T) {
+	r := newRun(t)
+	a, b := r.join("c1"), r.join("c2")
+	a.acquire(1, "/p", history.Exclusive)
+	first, third := b.request(briefly()), b.request(briefly())
+	b.call(callOf(first))
+	b.acquireTold(1, "/p", history.Exclusive, refused("ErrUnavailable"))
+	op := b.call(callOf(third))
+	for _, c := range []history.Command{first, third} {
+		b.told(b.ask(c), b.commit(c)[0])
+	}
+	b.returned(op, refused("ErrAlreadyWaiting"))
+	r.keeps(oracle.Witness)
+}
+
 func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
 	r := newRun(t)
 	a := r.join("c1")
