@@ -50,7 +50,7 @@ var hints = map[string]hint{
 	"release-ends-validity-late":     {limits: kinds("slow-client", "slow-way"), adjust: hot},
 	"hold-from-answer":               {limits: kinds("slow-client", "client-cut-off"), adjust: all(hot, held)},
 	"validity-without-suspend":       {limits: kinds("client-suspend"), adjust: hot},
-	"answers-acknowledged-unseen":    {limits: kinds("reset-streams"), adjust: all(shared, flapping)},
+	"answers-acknowledged-unseen":    {limits: kinds("reset-streams"), adjust: all(shared, overtaking)},
 	"sequence-reused":                {limits: kinds("client-flap", "drop-connections", "slow-client"), adjust: all(hot, impatient)},
 	"guard-accepts-floor":            {limits: kinds("zombie", "client-pause"), adjust: hot},
 	"watch-not-resumed":              {limits: plan.Limits{Habits: []string{"watcher"}, Kinds: []string{"client-flap", "drop-connections"}}},
