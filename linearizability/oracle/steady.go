@@ -25,7 +25,8 @@ func checkSteady(log *history.Log) (v Judgement) {
 		return v // a busy machine stalls real processes without a fault
 	}
 	isClient := func(name string) bool { return slices.Contains(h.Clients, name) }
-	faults := map[uint64]bool{}
+	// faults are those that last and hit a node, and ofClients the others that last.
+	faults, ofClients := map[uint64]bool{}, map[uint64]bool{}
 	// resumed is when the first entry after the last disturbance was applied, or 0.
 	var disturbed, resumed time.Duration
 	// calm is the last entry if nothing has disturbed the cluster since shortly before it, otherwise 0.
@@ -38,11 +39,20 @@ func checkSteady(log *history.Log) (v Judgement) {
 			if e.Edge == history.FaultBegins && !spares {
 				faults[e.ID] = true
 			}
+			if e.Edge == history.FaultBegins && spares {
+				ofClients[e.ID] = true
+			}
 			if faults[e.ID] {
 				disturb(l)
 			}
 			if e.Edge == history.FaultHeals {
 				delete(faults, e.ID)
+				delete(ofClients, e.ID)
+			}
+		case history.Phase:
+			// The healing cuts off a node outside of the core if one of its links stays slow, also one to a client.
+			if e.Name == history.PhaseHealed && len(ofClients) > 0 {
+				disturb(l)
 			}
 		case history.Process:
 			if !isClient(e.Name) {

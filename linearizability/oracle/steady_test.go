@@ -14,7 +14,7 @@ func TestSteadyCatches(t *testing.T) {
 	begins := func(on ...string) history.Event { return history.Fault{ID: 1, Edge: history.FaultBegins, Injected: on} }
 	heals := history.Fault{ID: 1, Edge: history.FaultHeals}
 	crash := func(name string) history.Event { return history.Process{Name: name, Fate: history.ProcessCrashed} }
-	entry := history.Entry{}
+	entry, healed := history.Entry{}, history.Phase{Name: history.PhaseHealed}
 	// The events are three seconds apart, and a new leadership follows them.
 	for name, c := range map[string]struct {
 		events []history.Event
@@ -26,6 +26,8 @@ func TestSteadyCatches(t *testing.T) {
 		"a fault of a node":          {[]history.Event{entry, begins("c1", "n1")}, 0},
 		"a long fault of everything": {[]history.Event{begins(), entry, entry, entry}, 0},
 		"a fault a moment ago":       {[]history.Event{begins("n1"), heals, entry}, 0},
+		"a healing without faults":   {[]history.Event{begins("c1"), heals, entry, healed}, 1},
+		"a healing that cuts off":    {[]history.Event{begins("c1"), entry, healed}, 0},
 		"a crash":                    {[]history.Event{entry, crash("n1")}, 0},
 		"a long election":            {[]history.Event{entry, crash("n1"), history.Call{}, history.Call{}, history.Call{}}, 0},
 		"an old entry after it":      {[]history.Event{crash("n1"), history.Call{}, history.Call{}, entry}, 0},
