@@ -216,7 +216,7 @@ func overtaking(p *plan.Plan) {
 		}
 	}
 	acquires(p, func(n int, a *plan.Acquire) {
-		*a = plan.Acquire{Path: fmt.Sprintf("/own/%d", n), Mode: plan.Exclusive, Wait: plan.Forever, Keep: 3 * time.Millisecond}
+		a.Path, a.Keep, a.Act, a.End = fmt.Sprintf("/own/%d", n), 3*time.Millisecond, 0, plan.EndRelease
 	})
 	with("at=1s for=1m transfers every=500ms")(p)
 }
