@@ -207,20 +207,6 @@ func shared(p *plan.Plan) {
 	}
 }
 
-// overtaking keeps many requests under way while the leadership moves. A request that is turned away waits before it is sent
-// again, and later ones pass it.
-func overtaking(p *plan.Plan) {
-	for _, w := range p.Workers {
-		for i := range w.Steps {
-			w.Steps[i].Think = min(w.Steps[i].Think, 5*time.Millisecond)
-		}
-	}
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path, a.Keep, a.Act, a.End = fmt.Sprintf("/own/%d", n), 3*time.Millisecond, 0, plan.EndRelease
-	})
-	with("at=1s for=1m transfers every=500ms")(p)
-}
-
 // flapping breaks the clients' connections again and again.
 var flapping = with(
 	"at=1s for=1m client-flap every=600ms", "at=1s for=1m client-flap every=750ms", "at=1s for=1m drop-connections every=300ms",

@@ -1,6 +1,9 @@
 package mutants
 
 import (
+	_ "embed" // for the plans below
+	"fmt"
+
 	"lockstep/chaos/plan"
 )
 
@@ -27,6 +30,8 @@ var directedHints = map[string]hint{
 	"read-index-too-early":           {adjust: all(directed("arrivals"), usualLatency)},
 	"stamp-of-old-term":              {adjust: directed("belated")},
 	"lock-delay-not-inherited":       {adjust: directed("closed")},
+	"answers-acknowledged-unseen":    {adjust: replaced(overtaking)},
+	"validity-from-answer":           {adjust: replaced(lateAnswers)},
 }
 
 func usualLatency(p *plan.Plan) { p.Settings.Latency = plan.DefaultSettings().Latency }
@@ -37,5 +42,25 @@ func directed(name string) func(*plan.Plan) {
 		seed := p.Seed
 		*p = plan.Directed(name)
 		p.Seed = seed
+	}
+}
+
+// These plans serve one mutant each. Random runs never draw them.
+var (
+	//go:embed plans/overtaking.plan
+	overtaking string
+	//go:embed plans/late-answers.plan
+	lateAnswers string
+)
+
+// replaced replaces the drawn plan by the one in a text, except for the seed.
+func replaced(text string) func(*plan.Plan) {
+	return func(p *plan.Plan) {
+		own, err := plan.Parse(text)
+		if err != nil {
+			panic(fmt.Sprintf("mutants: a hint is no plan: %v", err))
+		}
+		own.Seed = p.Seed
+		*p = own
 	}
 }
