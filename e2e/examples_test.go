@@ -42,6 +42,7 @@ var clientExamples = []struct {
 holding /jobs/report shared
 holding /jobs/report exclusive for 1m0s`,
 	},
+	{name: "Extend"},
 	{name: "Open", prints: `connected to \[.*n1.*n2.*n3.*\]`},
 	{name: "fence"},
 	{name: "election", prints: `this process leads`, last: "this process leads"},
