@@ -430,7 +430,7 @@ ci: ## the gate: the same verdict for the same commit, every time
 	  for part in $$1; do \
 	    [ ! -e "$$logs/failed" ] || break; \
 	    echo "##### $$part begins after $$SECONDS s"; TIMEFORMAT="$$part %R %U %S"; \
-	    { time "$${@:2}" $$part > "$$logs/$$part.log" 2>&1; } 2>> "$$logs/times" || echo $$part >> "$$logs/failed"; \
+	    { time "$${@:2}" $$part > "$$logs/$$part.log" 2>&1 3>&-; } 2>> "$$logs/times" || echo $$part >> "$$logs/failed"; \
 	    echo "##### $$part ends after $$SECONDS s" | cat "$$logs/$$part.log" -; \
 	  done; \
 	}; \
