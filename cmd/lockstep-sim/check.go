@@ -107,8 +107,11 @@ func (c *checking) run() error {
 		}
 	}
 	result := checked{File: c.file, Report: j.Report(), Page: c.page}
-	if err := c.app.show(c.format, result, func(w io.Writer) error { return result.text(w, c.name()) }); err != nil {
+	if err := c.app.show(c.format, result, func(w io.Writer) error { return result.WriteText(w, c.name()) }); err != nil {
 		return err
+	}
+	if c.page != "" && *c.format == render.Table {
+		fmt.Fprintf(c.app.stdout, "drawn in %s\n", c.page)
 	}
 	fmt.Fprintf(c.app.told(c.format), "verdict=%v\n", j.Verdict)
 	return came(j.Verdict)
@@ -137,13 +140,4 @@ func (c *checking) read() (*history.Log, error) {
 		return nil, fmt.Errorf("%s: %w", c.name(), err)
 	}
 	return log, nil
-}
-
-// text prints the result for people. name is that of the history.
-func (c checked) text(w io.Writer, name string) error {
-	err := c.WriteText(w, name)
-	if c.Page != "" {
-		fmt.Fprintf(w, "drawn in %s\n", c.Page)
-	}
-	return err
 }

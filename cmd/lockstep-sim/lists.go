@@ -10,7 +10,6 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/version"
 	"lockstep/internal/probe"
 	"lockstep/sim/mutants/catalog"
 )
@@ -96,17 +95,4 @@ which of them no run reached.`,
 			}
 			return all
 		})
-}
-
-func (a *app) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this program",
-		Long:  "Prints the version of this program and of the Go release that compiled it.",
-		Args:  noArguments,
-		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(a.stdout, version.Line("lockstep-sim"))
-			return err
-		},
-	}
 }

@@ -105,14 +105,19 @@ func (m hunting) hunt(cmd *cobra.Command, cfg mutants.Config, before mutants.Kno
 		}
 	}
 	if err == nil && slices.Contains(m.only, catalog.Canary) && m.run == "" {
-		r.Canary, err = m.canary(cmd, cfg, play, out)
+		fmt.Fprintln(out, "swarm with the canary:")
+		var canary mutants.Trial
+		if canary, err = mutants.Canary(cmd.Context(), cfg, m.app.deps(play, out)); err == nil {
+			r.Canary = &canary
+			fmt.Fprintln(out, canary.Line())
+		}
 	}
 	if err == nil && slices.Contains(m.only, "oracles") && m.run == "" {
 		began := time.Now()
 		r.Oracles, err = mutants.Needs(cmd.Context(), cfg, r.Mutants, play, func(n mutants.Need) { fmt.Fprintln(out, n.Line()) })
 		fmt.Fprintf(out, "oracles: %.0f s\n", time.Since(began).Seconds())
 	}
-	if written := m.writeReport(r); written != nil {
+	if written := m.app.show(m.format, r, r.WriteTable); written != nil {
 		return written
 	}
 	if err != nil {
@@ -122,23 +127,6 @@ func (m hunting) hunt(cmd *cobra.Command, cfg mutants.Config, before mutants.Kno
 		return err
 	}
 	return verdictOf(r)
-}
-
-func (m hunting) canary(cmd *cobra.Command, cfg mutants.Config, play swarm.Play, out io.Writer) (*mutants.Trial, error) {
-	fmt.Fprintln(out, "swarm with the canary:")
-	result, err := mutants.Canary(cmd.Context(), cfg, m.app.deps(play, out))
-	if err != nil {
-		return nil, err
-	}
-	fmt.Fprintln(out, result.Line())
-	return &result, nil
-}
-
-func (m hunting) writeReport(r mutants.Report) error {
-	if *m.format != render.Table {
-		return render.Document(m.app.stdout, *m.format, r)
-	}
-	return r.WriteTable(m.app.stdout)
 }
 
 // learn writes the new seeds to knownFile, or prints what should change there.

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
 	"lockstep/sim/judge"
 	"lockstep/sim/regression"
@@ -60,33 +60,22 @@ coverage marks that must be reached.`,
 }
 
 func (a *app) playPlans(cmd *cobra.Command, plans []regression.Plan, play swarm.Play, opts judge.Options) error {
-	playing, ctx := errgroup.WithContext(cmd.Context())
-	playing.SetLimit(a.workers)
-	var mu sync.Mutex
-	wrong := 0
-	for _, p := range plans {
-		playing.Go(func() error {
-			j, err := p.Play(ctx, play, opts)
-			if err != nil {
-				return fmt.Errorf("%s: %w", p.Name, err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if problem := p.Wrong(j); problem != "" {
-				wrong++
-				fmt.Fprintf(a.stdout, "%s: %s, though the plan expects %s\n%s",
-					p.Name, problem, p.Expects(), swarm.Told(swarm.RunOf(p.Plan.Seed, j), ""))
-				return nil
-			}
-			fmt.Fprintf(a.stdout, "%s: %s, as expected, in %.1fs\n", p.Name, p.Expects(), j.Wall.Seconds())
-			return nil
-		})
+	var wrong atomic.Int64
+	tell := func(says string) { fmt.Fprint(a.stdout, says) }
+	_, err := swarm.Each(cmd.Context(), a.workers, plans, tell, func(ctx context.Context, p regression.Plan) (string, error) {
+		j, err := p.Play(ctx, play, opts)
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", p.Name, err)
+		}
+		if problem := p.Wrong(j); problem != "" {
+			wrong.Add(1)
+			told := swarm.Told(swarm.RunOf(p.Plan.Seed, j), "")
+			return fmt.Sprintf("%s: %s, though the plan expects %s\n%s", p.Name, problem, p.Expects(), told), nil
+		}
+		return fmt.Sprintf("%s: %s, as expected, in %.1fs\n", p.Name, p.Expects(), j.Wall.Seconds()), nil
+	})
+	if err == nil && wrong.Load() > 0 {
+		return fmt.Errorf("%w: %d of %d plans did not have the expected result", errLives, wrong.Load(), len(plans))
 	}
-	if err := playing.Wait(); err != nil {
-		return err
-	}
-	if wrong > 0 {
-		return fmt.Errorf("%w: %d of %d plans did not have the expected result", errLives, wrong, len(plans))
-	}
-	return nil
+	return err
 }

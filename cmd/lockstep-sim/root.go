@@ -67,11 +67,9 @@ interrupted before a problem was found; 1 any other error.`,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Version:       version.String(),
 	}
 	root.SetOut(a.stdout)
 	root.SetErr(a.stderr)
-	root.SetVersionTemplate(version.Line("lockstep-sim") + "\n")
 	root.SetFlagErrorFunc(suggest.FlagError)
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.guest, "guest", "", "the guest, the program to simulate (default $LOCKSTEP_GUEST, else guest.wasm beside this program)")
@@ -81,8 +79,9 @@ interrupted before a problem was found; 1 any other error.`,
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
 	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.seedsCommand(), a.runCommand(),
 		a.drawCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
-		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand(), a.versionCommand())
+		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
 	root.AddCommand(a.chaosCommands()...)
+	version.AddTo(root, "Prints the version of this program and of the Go release that compiled it.", noArguments)
 	return root
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -86,7 +85,7 @@ func readPlan(file string) (plan.Plan, error) {
 
 // failure returns the case of a failed run of the plan.
 func (o one) failure(run swarm.Run, opts judge.Options) swarm.Case {
-	opts.Log = nil
+	opts.Log, opts.Keep = nil, nil
 	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Finds), Replay: o.replay, Options: opts}
 }
 
@@ -132,7 +131,12 @@ logs of nodes and clients.`,
 			if log {
 				opts.Log = a.stderr
 			}
-			j, run, err := playOne(cmd.Context(), play, o, opts, history, !once)
+			var kept bytes.Buffer
+			opts.Keep = &kept
+			j, run, err := swarm.PlayOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
+			if err == nil && history != "" {
+				err = os.WriteFile(history, kept.Bytes(), 0o644)
+			}
 			if err != nil {
 				return err
 			}
@@ -150,19 +154,6 @@ logs of nodes and clients.`,
 		})
 	}
 	return cmd
-}
-
-// playOne runs a plan once or twice, and stores its history in the file keep unless keep is empty.
-func playOne(ctx context.Context, play swarm.Play, o one, opts judge.Options, keep string, twice bool) (*judge.Judged, swarm.Run, error) {
-	var history bytes.Buffer
-	if keep != "" {
-		opts.Keep = &history
-	}
-	j, run, err := swarm.PlayOne(ctx, play, o.seed, o.plan, opts, twice)
-	if err == nil && keep != "" {
-		err = os.WriteFile(keep, history.Bytes(), 0o644)
-	}
-	return j, run, err
 }
 
 // ran is the JSON or YAML output for one run.

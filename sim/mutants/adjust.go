@@ -1,8 +1,8 @@
 package mutants
 
 import (
+	_ "embed" // for the plans of replaced
 	"fmt"
-	"strings"
 	"time"
 
 	"lockstep/chaos/plan"
@@ -22,14 +22,8 @@ func all(adjust ...func(*plan.Plan)) func(*plan.Plan) {
 
 // acquires calls do for each acquire of the plan. n counts them.
 func acquires(p *plan.Plan, do func(n int, a *plan.Acquire)) {
-	n := 0
-	for i := range p.Workers {
-		for j := range p.Workers[i].Steps {
-			if a, is := p.Workers[i].Steps[j].Do.(*plan.Acquire); is {
-				do(n, a)
-				n++
-			}
-		}
+	for n, a := range plan.Actions[*plan.Acquire](*p) {
+		do(n, a)
 	}
 }
 
@@ -100,22 +94,22 @@ func trying(p *plan.Plan) {
 // validating makes holders check whether their grants are still valid.
 func validating(p *plan.Plan) { acquires(p, func(_ int, a *plan.Acquire) { a.Validate = true }) }
 
-// reading makes every worker list the locks after each of its other steps. bound is the staleness
-// that the list may have.
-func reading(bound time.Duration) func(*plan.Plan) {
-	return func(p *plan.Plan) {
-		for i := range p.Workers {
-			var steps []plan.Step
-			for _, s := range p.Workers[i].Steps {
-				steps = append(steps, s, plan.Step{Do: &plan.List{What: plan.Locks, Prefix: "/", Stale: bound}})
-			}
-			p.Workers[i].Steps = steps
+// listing makes every worker ask for a list after each of its other steps.
+func listing(p *plan.Plan, list plan.List) {
+	for i := range p.Workers {
+		var steps []plan.Step
+		for _, s := range p.Workers[i].Steps {
+			steps = append(steps, s, plan.Step{Do: new(list)})
 		}
+		p.Workers[i].Steps = steps
 	}
 }
 
-// smallestGrace reduces the grace period to the minimum that the bound on clock rates requires.
-func smallestGrace(p *plan.Plan) { p.Settings.Grace = plan.GraceSmallest }
+// reading makes every worker list the locks after each of its other steps. bound is the staleness
+// that the list may have.
+func reading(bound time.Duration) func(*plan.Plan) {
+	return func(p *plan.Plan) { listing(p, plan.List{What: plan.Locks, Prefix: "/", Stale: bound}) }
+}
 
 // littleWork limits each log entry to one expired deadline and one freed object.
 func littleWork(p *plan.Plan) { p.Settings.DuePerEntry, p.Settings.FreedPerEntry = 1, 1 }
@@ -130,19 +124,23 @@ func twoVersions(p *plan.Plan) {
 	p.Settings.Voters, p.Settings.OldVoters, p.Settings.UpgradeAt = 3, 1, time.Hour
 }
 
+// addLines adds decisions, written as in a plan.
+func addLines(p *plan.Plan, lines string) {
+	more, err := plan.Parse(p.String() + lines)
+	if err != nil {
+		panic(fmt.Sprintf("mutants: a hint is no line of a plan: %v", err))
+	}
+	*p = more
+}
+
 // with adds faults, written as in a plan but without their numbers.
 func with(faults ...string) func(*plan.Plan) {
 	return func(p *plan.Plan) {
-		text := strings.Builder{}
-		text.WriteString(p.String())
+		lines := ""
 		for i, f := range faults {
-			fmt.Fprintf(&text, "fault %d %s\n", 1000+i, f)
+			lines += fmt.Sprintf("fault %d %s\n", 1000+i, f)
 		}
-		more, err := plan.Parse(text.String())
-		if err != nil {
-			panic(fmt.Sprintf("mutants: a hint is no fault: %v", err))
-		}
-		*p = more
+		addLines(p, lines)
 	}
 }
 
@@ -219,3 +217,45 @@ var setBackWhenCutOff = with(
 	"at=12s for=7s client-cut-off", "at=12200ms for=7s client-wall-back by=1m", "at=12300ms for=7s client-wall-back by=1m",
 	"at=21s for=7s client-cut-off", "at=21200ms for=7s client-wall-back by=1m", "at=21300ms for=7s client-wall-back by=1m",
 )
+
+// rereading makes every worker write one value and read it, twice, before its other steps.
+func rereading(p *plan.Plan) {
+	const path = "/values/1"
+	for i := range p.Workers {
+		w := &p.Workers[i]
+		for range 2 {
+			w.Steps = append([]plan.Step{{Do: &plan.Write{Path: path}}, {Do: &plan.Read{Path: path}}}, w.Steps...)
+		}
+	}
+}
+
+func usualLatency(p *plan.Plan) { p.Settings.Latency = plan.DefaultSettings().Latency }
+
+// directed replaces the drawn plan by a directed plan, except for the seed.
+func directed(name string) func(*plan.Plan) {
+	return func(p *plan.Plan) {
+		seed := p.Seed
+		*p = plan.Directed(name)
+		p.Seed = seed
+	}
+}
+
+// These plans serve one mutant each. Random runs never draw them.
+var (
+	//go:embed plans/overtaking.plan
+	overtaking string
+	//go:embed plans/late-answers.plan
+	lateAnswers string
+)
+
+// replaced replaces the drawn plan by the one in a text, except for the seed.
+func replaced(text string) func(*plan.Plan) {
+	return func(p *plan.Plan) {
+		own, err := plan.Parse(text)
+		if err != nil {
+			panic(fmt.Sprintf("mutants: a hint is no plan: %v", err))
+		}
+		own.Seed = p.Seed
+		*p = own
+	}
+}

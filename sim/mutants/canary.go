@@ -2,6 +2,7 @@ package mutants
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"lockstep/sim/judge"
@@ -32,10 +33,7 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		batches = append(batches, swarm.SeedsFrom(known.Seed-min(known.Seed, canaryNeighbours), 2*canaryNeighbours+1))
 	}
 	const batch = 20
-	for fresh := cfg.Fresh; len(fresh) > 0; fresh = fresh[min(batch, len(fresh)):] {
-		batches = append(batches, fresh[:min(batch, len(fresh))])
-	}
-	for i, seeds := range batches {
+	for i, seeds := range slices.AppendSeq(batches, slices.Chunk(cfg.Fresh, batch)) {
 		report, err := sing(ctx, cfg, deps, seeds)
 		if err != nil {
 			return r, err

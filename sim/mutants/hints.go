@@ -1,7 +1,12 @@
 package mutants
 
 import (
+	"fmt"
+	"slices"
+	"time"
+
 	"lockstep/chaos/plan"
+	"lockstep/sim/swarm"
 )
 
 // hint restricts the plans for a mutant to those in which it can take effect.
@@ -13,6 +18,9 @@ type hint struct {
 
 // kinds restricts the draw to the faults that a mutant needs.
 func kinds(names ...string) plan.Limits { return plan.Limits{Kinds: names} }
+
+// habits restricts the draw to the usage patterns that a mutant needs.
+func habits(names ...string) plan.Limits { return plan.Limits{Habits: names} }
 
 // hints lists the mutants that seldom take effect in unrestricted runs.
 var hints = map[string]hint{
@@ -68,4 +76,107 @@ var hints = map[string]hint{
 		"at=3s for=500ms crash who=follower unsynced=lost", "at=6s for=500ms crash who=follower unsynced=lost",
 		"at=9s for=500ms crash who=follower unsynced=lost", "at=12s for=500ms crash who=follower unsynced=lost",
 	)},
+
+	// Modes and conversions.
+	"upgraders-wait":         {limits: habits("converter"), adjust: upgraders},
+	"conversion-keeps-token": {limits: habits("converter")},
+	"conversion-queues-last": {limits: habits("converter"), adjust: upgraders},
+
+	// Values of locks.
+	"value-written-after-grant":   {limits: habits("writer")},
+	"value-version-ignored":       {limits: habits("writer")},
+	"value-survives-expiry":       {limits: habits("writer")},
+	"value-lost-with-last-holder": {limits: habits("writer")},
+	"value-read-from-memory":      {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: rereading},
+
+	// Revocation and changes of the TTL.
+	"revoked-dropped-at-once": {limits: habits("revoker"), adjust: revoked(300 * time.Millisecond)},
+	"revoked-is-free":         {limits: habits("revoker"), adjust: revoked(300 * time.Millisecond)},
+	"revoked-reacquired":      {limits: habits("revoker"), adjust: all(revoked(300*time.Millisecond), shared, oneOwner)},
+	"revoked-valid-too-long": {
+		limits: plan.Limits{Habits: []string{"revoker"}, Kinds: []string{"slow-client", "slow-way"}}, adjust: revoked(0),
+	},
+
+	// Permits, hierarchies and policies.
+	"expiry-keeps-permits":        {limits: kinds("client-crash", "clients-crash"), adjust: counted},
+	"random-tie-break":            {limits: plan.Limits{Calm: true}, adjust: all(hot, obeying("queue=priority"))},
+	"deadlock-search-stops-early": {limits: plan.Limits{Calm: true}, adjust: all(opposed, obeying("deadlocks=detect"))},
+	"no-intent-above":             {adjust: nested},
+	"prefix-is-ancestor":          {adjust: nested},
+	"older-waits-for-younger":     {limits: plan.Limits{Calm: true}, adjust: all(opposed, obeying("deadlocks=wound-wait"))},
+	"one-permit-too-many":         {adjust: counted},
+	"new-policy-for-new-waiters":  {limits: plan.Limits{Calm: true}, adjust: all(hot, ranked, obeying("queue=fifo"), changing)},
+	"wait-die-reversed":           {limits: plan.Limits{Calm: true}, adjust: all(opposed, obeying("deadlocks=wait-die"))},
+	"oldest-is-victim":            {limits: plan.Limits{Calm: true}, adjust: all(opposed, obeying("deadlocks=detect"))},
+	"floor-without-descendants":   {adjust: nested},
+
+	// Requests for several locks.
+	"one-free-lock-is-enough":       {limits: habits("several"), adjust: overlapping(0)},
+	"single-request-passes-several": {limits: habits("several", "worker"), adjust: overlapping(0)},
+
+	// Rights and quotas.
+	"acquire-without-right":   {limits: kinds("rights")},
+	"further-locks-unchecked": {limits: kinds("rights")},
+	"value-without-right":     {limits: plan.Limits{Habits: []string{"writer"}, Kinds: []string{"rights"}}},
+	"revocation-without-right": {limits: habits("revoker"), adjust: all(revoked(300*time.Millisecond), with(
+		"at=3s for=10s rights who=client* may=acquire at=/hot all=read",
+	))},
+	"rules-without-right":        {limits: kinds("rights")},
+	"lost-right-keeps-place":     {limits: kinds("rights"), adjust: hot},
+	"waiters-not-reviewed":       {limits: kinds("rights"), adjust: hot},
+	"quota-without-waiters":      {limits: kinds("rights"), adjust: hot},
+	"namespace-quota-off-by-one": {limits: kinds("rights")},
+	"listing-shows-hidden":       {limits: kinds("rights"), adjust: reading(0)},
+	"refusal-names-hidden-holder": {limits: plan.Limits{Calm: true}, adjust: all(tryingBelow, with(
+		"at=3s for=2s rights who=client* may=acquire at=/hot/1 all=nothing", "at=7s for=2s rights who=client* may=acquire at=/hot/1 all=nothing",
+		"at=11s for=2s rights who=client* may=acquire at=/hot/1 all=nothing",
+	))},
+	"sessions-show-hidden": {limits: plan.Limits{Calm: true}, adjust: all(hot, countingSessions, with(
+		"at=3s for=8s rights who=client may=acquire at=/a/b all=nothing",
+	))},
+	"watch-shows-hidden": {limits: plan.Limits{Habits: []string{"watcher"}, Kinds: []string{"rights"}}},
+
+	// These show only in a small directed plan, which replaces the drawn one.
+	"grant-renews-session":           {adjust: directed("unheard")},
+	"wiped-node-rejoins":             {adjust: directed("wiped")},
+	"foreign-node-accepted":          {adjust: directed("restored")},
+	"old-disk-accepted":              {adjust: directed("wiped")},
+	"epoch-reuses-tokens":            {adjust: directed("restored")},
+	"epoch-frees-locks":              {adjust: directed("restored")},
+	"quorum-check-joined-late":       {adjust: directed("answers")},
+	"old-snapshot-installed":         {adjust: directed("overtaken")},
+	"decision-of-old-term":           {adjust: directed("silences")},
+	"last-read-index-reused":         {adjust: directed("returns")},
+	"relay-skips-secret":             {adjust: directed("thefts")},
+	"cancellation-names-other-grant": {adjust: directed("withdrawn")},
+	"longer-ttl-ignored":             {adjust: directed("lengthened")},
+	"listing-before-snapshot":        {adjust: directed("quiet")},
+	"shorter-ttl-too-late":           {adjust: directed("shortened")},
+	"later-term-is-yes":              {adjust: directed("overdue")},
+	"non-voters-counted":             {adjust: directed("nonvoters")},
+	"read-index-too-early":           {adjust: all(directed("arrivals"), usualLatency)},
+	"stamp-of-old-term":              {adjust: directed("belated")},
+	"lock-delay-not-inherited":       {adjust: directed("closed")},
+	"answers-acknowledged-unseen":    {adjust: replaced(overtaking)},
+	"validity-from-answer":           {adjust: replaced(lateAnswers)},
+}
+
+// RecipeOf returns a recipe whose runs often contain what a mutant needs to take effect. Their safety phase is cut off after
+// the virtual time until, unless that is 0.
+func RecipeOf(bug string, until time.Duration) swarm.Recipe {
+	h := hints[bug]
+	r := swarm.Recipe{Limits: h.limits, Mutants: []string{bug}, Flags: " --mutant " + bug}
+	r.Limits.NoDirected = true // mutants choose their own directed plans
+	r.Adjust = h.adjust
+	if until > 0 {
+		r.Flags += fmt.Sprintf(" --time %v", until)
+		r.Adjust = func(p *plan.Plan) {
+			if h.adjust != nil {
+				h.adjust(p)
+			}
+			p.Settings.Duration = min(p.Settings.Duration, until)
+			p.Faults = slices.DeleteFunc(p.Faults, func(f plan.Fault) bool { return f.At >= until })
+		}
+	}
+	return r
 }

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"lockstep/chaos/plan"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"
@@ -72,26 +71,10 @@ type Trial struct {
 // means that a run could not be played at all, or that ctx ended; the results so far are returned
 // with it.
 func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([]Trial, error) {
-	results := make([]Trial, len(cfg.Bugs))
-	var telling sync.Mutex
-	hunting, ctx := errgroup.WithContext(ctx)
-	hunting.SetLimit(max(cfg.Workers, 1))
-	without := newPlain(play)
-	for i, d := range cfg.Bugs {
-		hunting.Go(func() error {
-			r, err := hunt(ctx, cfg, d, without)
-			if err != nil {
-				return err
-			}
-			telling.Lock()
-			defer telling.Unlock()
-			results[i] = r
-			tell(r)
-			return nil
-		})
-	}
-	err := hunting.Wait()
-	return slices.DeleteFunc(results, func(r Trial) bool { return r.Mutant == "" }), err
+	without := &plain{play: play}
+	return swarm.Each(ctx, cfg.Workers, cfg.Bugs, tell, func(ctx context.Context, d catalog.Mutant) (Trial, error) {
+		return hunt(ctx, cfg, d, without)
+	})
 }
 
 // cuts are the lengths of the runs that Config.Best compares, in the order in which it tries them.
@@ -198,4 +181,24 @@ func (r *Trial) caught(w Reproducer, j *judge.Judged) {
 // mutant.
 func (r *Trial) isExpected(by []string) bool {
 	return slices.ContainsFunc(by, func(o string) bool { return slices.Contains(r.Expected, o) })
+}
+
+// plain caches the results of plans without mutants. Many mutants are caught with the same seed,
+// whose plan is then played without them only once.
+type plain struct {
+	play swarm.Play
+	// runs maps the text of a plan to the function that plays it once.
+	runs sync.Map
+}
+
+// findings returns the findings of the plan's run.
+func (p *plain) findings(ctx context.Context, drawn plan.Plan, opts judge.Options) ([]judge.Finding, error) {
+	run, _ := p.runs.LoadOrStore(drawn.String(), sync.OnceValues(func() ([]judge.Finding, error) {
+		j, err := p.play(ctx, drawn, opts)
+		if err != nil {
+			return nil, err
+		}
+		return j.Findings, nil
+	}))
+	return run.(func() ([]judge.Finding, error))()
 }

@@ -4,9 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
-
-	"golang.org/x/sync/errgroup"
 
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
@@ -30,26 +27,9 @@ type Need struct {
 // come from a hunt. Needs first tries the known reproducers, then the mutants that only this oracle
 // caught. It calls tell as Hunt does.
 func Needs(ctx context.Context, cfg Config, results []Trial, play swarm.Play, tell func(Need)) ([]Need, error) {
-	oracles := catalog.Oracles()
-	needs := make([]Need, len(oracles))
-	var telling sync.Mutex
-	seeking, ctx := errgroup.WithContext(ctx)
-	seeking.SetLimit(max(cfg.Workers, 1))
-	for i, oracle := range oracles {
-		seeking.Go(func() error {
-			n, err := need(ctx, cfg, oracle, candidates(cfg, oracle, results), play)
-			if err != nil {
-				return err
-			}
-			telling.Lock()
-			defer telling.Unlock()
-			needs[i] = n
-			tell(n)
-			return nil
-		})
-	}
-	err := seeking.Wait()
-	return slices.DeleteFunc(needs, func(n Need) bool { return n.Oracle == "" }), err
+	return swarm.Each(ctx, cfg.Workers, catalog.Oracles(), tell, func(ctx context.Context, oracle string) (Need, error) {
+		return need(ctx, cfg, oracle, candidates(cfg, oracle, results), play)
+	})
 }
 
 // candidates returns runs in which the oracle may be the only one with a finding, the most likely

@@ -40,11 +40,10 @@ const Ending = ".plan"
 
 // Read reads all plans in a folder, sorted by name.
 func Read(folder fs.FS) ([]Plan, error) {
-	names, err := fs.Glob(folder, "*"+Ending)
+	names, err := fs.Glob(folder, "*"+Ending) // sorted
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(names)
 	plans := make([]Plan, 0, len(names))
 	for _, name := range names {
 		text, err := fs.ReadFile(folder, name)
@@ -101,9 +100,9 @@ func Parse(name, text string) (Plan, error) {
 }
 
 func (p *Plan) read(words []string) error {
-	planting := false
+	planting, verdicts := false, judge.Verdicts()
 	for _, w := range words {
-		verdict, isVerdict := verdicts[w]
+		i := slices.IndexFunc(verdicts, func(v judge.Verdict) bool { return v.String() == w })
 		switch {
 		case w == "mutant":
 			planting = true
@@ -114,10 +113,10 @@ func (p *Plan) read(words []string) error {
 				return fmt.Errorf("%w: %w", ErrExpectation, err)
 			}
 			p.Mutants = append(p.Mutants, w)
-		case isVerdict && p.Verdict != 0:
-			return fmt.Errorf("%w: both %v and %v", ErrExpectation, p.Verdict, verdict)
-		case isVerdict:
-			p.Verdict = verdict
+		case i >= 0 && p.Verdict != 0:
+			return fmt.Errorf("%w: both %v and %v", ErrExpectation, p.Verdict, verdicts[i])
+		case i >= 0:
+			p.Verdict = verdicts[i]
 		case slices.Contains(catalog.Oracles(), w):
 			p.Oracles = append(p.Oracles, w)
 		default:
@@ -134,14 +133,6 @@ func (p *Plan) reaches(name string) error {
 	p.Marks = append(p.Marks, name)
 	return nil
 }
-
-var verdicts = func() map[string]judge.Verdict {
-	all := map[string]judge.Verdict{}
-	for _, v := range judge.Verdicts() {
-		all[v.String()] = v
-	}
-	return all
-}()
 
 // Expects describes the expected result.
 func (p Plan) Expects() string {

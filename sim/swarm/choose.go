@@ -9,10 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"lockstep/chaos/fault"
 	"lockstep/internal/probe"
@@ -96,28 +93,17 @@ type Covered struct {
 // Cover plays each seed and returns what its run covers, in the order of the seeds. It calls tell after each seed, never
 // concurrently.
 func Cover(ctx context.Context, cfg Config, play Play, tell func(Covered)) ([]Covered, error) {
-	covered := make([]Covered, len(cfg.Seeds))
-	var telling sync.Mutex
-	playing, ctx := errgroup.WithContext(ctx)
-	playing.SetLimit(cfg.Workers)
-	for i, seed := range cfg.Seeds {
-		playing.Go(func() error {
-			j, err := play(ctx, cfg.Draw(seed), judge.Options{Patience: cfg.Patience})
-			if err != nil {
-				return fmt.Errorf("swarm: seed %d: %w", seed, err)
-			}
-			c := Covered{Seed: seed, Full: cfg.Full != nil && cfg.Full(seed), Wall: j.Wall, Features: features(j)}
-			if j.Verdict != judge.OK {
-				c.Features, c.Failed = nil, new(RunOf(seed, j))
-			}
-			telling.Lock()
-			defer telling.Unlock()
-			covered[i] = c
-			tell(c)
-			return nil
-		})
-	}
-	return covered, playing.Wait()
+	return Each(ctx, cfg.Workers, cfg.Seeds, tell, func(ctx context.Context, seed uint64) (Covered, error) {
+		j, err := play(ctx, cfg.Draw(seed), judge.Options{Patience: cfg.Patience})
+		if err != nil {
+			return Covered{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
+		}
+		c := Covered{Seed: seed, Full: cfg.Full != nil && cfg.Full(seed), Wall: j.Wall, Features: features(j)}
+		if j.Verdict != judge.OK {
+			c.Features, c.Failed = nil, new(RunOf(seed, j))
+		}
+		return c, nil
+	})
 }
 
 // Confirm plays the best candidates with exact, because a native run only suggests what its seed covers in the guest. It adds

@@ -56,11 +56,7 @@ func words(text string) string {
 		}
 		return r
 	}, first)
-	const most = 60
-	if runes := []rune(first); len(runes) > most {
-		first = string(runes[:most])
-	}
-	return first
+	return fmt.Sprintf("%.60s", first)
 }
 
 // has reports whether a run failed with this class.

@@ -172,25 +172,19 @@ func (f Failure) String() string {
 	}
 	fmt.Fprintf(&b, "\n    replay it:     %s\n", f.Replay)
 	if f.Dir != "" {
+		smallest := DrawnFile
 		if f.shrunk() {
+			smallest = ShrunkFile
 			fmt.Fprintf(&b, "    what is left:  %s\n", f.Small)
 		}
 		fmt.Fprintf(&b, "    look at it:    %s\n", filepath.Join(f.Dir, PictureFile))
-		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", f.smallest())
+		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
 	}
 	return b.String()
 }
 
 // shrunk reports whether the plan could be reduced.
 func (f Failure) shrunk() bool { return f.Left < f.Decisions }
-
-// smallest returns the file of the smallest failing plan.
-func (f Failure) smallest() string {
-	if f.shrunk() {
-		return filepath.Join(f.Dir, ShrunkFile)
-	}
-	return filepath.Join(f.Dir, DrawnFile)
-}
 
 // write writes the files of a failure.
 func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *judge.Judged) error {

@@ -20,16 +20,14 @@ func (s *Swarm) tell(run Run) {
 		if now := s.deps.Now(); now.Sub(s.told) >= tellEvery {
 			s.told = now
 			fmt.Fprintf(s.deps.Out, "%6s  %s runs, %s operations, %d failed\n",
-				span(now.Sub(s.began).Round(time.Second)), number(s.done), number(s.report.Counts.Operations), len(s.report.Failed()))
+				span(now.Sub(s.began).Round(time.Second)), number(len(s.report.Runs)), number(s.report.Counts.Operations), len(s.report.Failed()))
 		}
 		return
 	}
-	if s.cfg.Brief {
-		fmt.Fprint(s.deps.Out, Told(run, s.cfg.Command(run.Seed)))
-		return
+	if total := len(s.cfg.Seeds); !s.cfg.Brief {
+		fmt.Fprintf(s.deps.Out, "[%*d/%d] ", len(fmt.Sprint(total)), len(s.report.Runs), total)
 	}
-	total := len(s.cfg.Seeds)
-	fmt.Fprintf(s.deps.Out, "[%*d/%d] %s", len(fmt.Sprint(total)), s.done, total, Told(run, s.cfg.Command(run.Seed)))
+	fmt.Fprint(s.deps.Out, Told(run, s.cfg.Command(run.Seed)))
 }
 
 // Told describes a run on one line. If the run failed, the first findings and the command that

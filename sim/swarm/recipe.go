@@ -51,18 +51,14 @@ func (r Recipe) Command(seed uint64) string {
 	r.Limits = r.limits(seed)
 	plain := r.Limits
 	plain.Duration = 0
-	target := ""
-	switch {
-	case len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil:
-	case same(plain, plan.Limits{}):
-		target = "sim"
-	case same(plain, plan.Limits{Network: plan.Datagrams}):
-		target = "sim-full"
-	}
-	if target == "" {
+	full := same(plain, plan.Limits{Network: plan.Datagrams})
+	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !full && !same(plain, plan.Limits{}) {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
 	}
-	command := fmt.Sprintf("make %s SEED=%d", target, seed)
+	command := fmt.Sprintf("make sim SEED=%d", seed)
+	if full {
+		command = fmt.Sprintf("make sim-full SEED=%d", seed)
+	}
 	if r.Limits.Duration != 0 {
 		command += fmt.Sprintf(" TIME=%v", r.Limits.Duration)
 	}

@@ -112,7 +112,7 @@ func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
 		}
 	}
 	for name, found := range j.Oracles {
-		o := r.oracle(name)
+		o := tallyOf(r.checks, name, OracleTally{Oracle: name})
 		o.Checks += found.Checks
 		o.Took += found.Took
 		if found.Took > o.Slowest {
@@ -120,12 +120,8 @@ func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
 		}
 	}
 	for _, f := range j.Findings {
-		r.oracle(f.Oracle).Findings++
+		tallyOf(r.checks, f.Oracle, OracleTally{Oracle: f.Oracle}).Findings++
 	}
-}
-
-func (r *Report) oracle(name string) *OracleTally {
-	return tallyOf(r.checks, name, OracleTally{Oracle: name})
 }
 
 func (r *Report) addKinds(j *judge.Judged, cfg Config) {

@@ -2,12 +2,15 @@ package swarm
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +29,6 @@ type Swarm struct {
 	began  time.Time
 	told   time.Time // time of the last progress line of a brief swarm
 	mu     sync.Mutex
-	done   int
 	report *Report
 }
 
@@ -35,9 +37,7 @@ func New(cfg Config, deps Deps) (*Swarm, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if deps.Out == nil {
-		deps.Out = io.Discard
-	}
+	deps.Out = cmp.Or(deps.Out, io.Discard)
 	return &Swarm{cfg: cfg, deps: deps, report: newReport(cfg)}, nil
 }
 
@@ -92,7 +92,6 @@ func (s *Swarm) seed(ctx context.Context, i int) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.done++
 	s.report.add(i, run, j, s.cfg)
 	s.tell(run)
 	if run.once() {
@@ -157,4 +156,31 @@ func playTwice(ctx context.Context, play Play, p plan.Plan, opts judge.Options, 
 		j.Findings = append([]judge.Finding{{Oracle: judge.Program, Says: says}}, j.Findings...)
 	}
 	return j, true, nil
+}
+
+// Each calls work for all items, for at most workers of them at a time, and returns the results in the order of the items. It calls tell
+// with each result, never concurrently. The first error ends the context of all work, and is returned with the results so far.
+func Each[T, R any](ctx context.Context, workers int, items []T, tell func(R), work func(context.Context, T) (R, error)) ([]R, error) {
+	done := map[int]R{}
+	var telling sync.Mutex
+	working, ctx := errgroup.WithContext(ctx)
+	working.SetLimit(max(workers, 1))
+	for i, item := range items {
+		working.Go(func() error {
+			r, err := work(ctx, item)
+			if err == nil {
+				telling.Lock()
+				defer telling.Unlock()
+				done[i] = r
+				tell(r)
+			}
+			return err
+		})
+	}
+	err := working.Wait()
+	results := make([]R, 0, len(done))
+	for _, i := range slices.Sorted(maps.Keys(done)) {
+		results = append(results, done[i])
+	}
+	return results, err
 }
