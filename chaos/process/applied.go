@@ -124,9 +124,9 @@ func (t *testimony) entry(index uint64, e seenEntry) {
 	first, known := t.entries[index]
 	if known {
 		t.checks++
-		if first.sum != e.sum {
-			t.disagree("at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s",
-				index, e.node, first.node, e.line, first.line)
+		if first.sum != e.sum && len(t.disagreements) < mostDisagreements {
+			const says = "at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s"
+			t.disagreements = append(t.disagreements, fmt.Sprintf(says, index, e.node, first.node, e.line, first.line))
 		}
 	}
 	if !known || e.at < first.at {
@@ -149,12 +149,6 @@ func (t *testimony) applied(at time.Duration, e history.Applied) {
 
 // mostDisagreements bounds the reported disagreements.
 const mostDisagreements = 10
-
-func (t *testimony) disagree(format string, args ...any) {
-	if len(t.disagreements) < mostDisagreements {
-		t.disagreements = append(t.disagreements, fmt.Sprintf(format, args...))
-	}
-}
 
 // finish parses the entries in order of their index.
 func (t *testimony) finish() error {

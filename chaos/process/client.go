@@ -29,7 +29,6 @@ type clientProcess struct {
 // session is the connection between the run and one incarnation of a client process.
 type session struct {
 	client *clientProcess
-	child  *procgroup.Process
 	book   *book
 	// tell sends the process a line.
 	tell func([]byte)
@@ -61,11 +60,6 @@ func (w *Cluster) StartClient(name string, resume bool) error {
 // start starts a process; world.mu is held.
 func (c *clientProcess) start(resume bool) error {
 	w := c.world
-	log, err := c.openLog()
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	c.incarnation++
 	c.done, c.undelivered = false, nil
 	s := &session{client: c, book: &book{now: w.Now}, acts: map[uint64]*act{}}
@@ -77,58 +71,37 @@ func (c *clientProcess) start(resume bool) error {
 	if err != nil {
 		return err
 	}
-	w.tell(c.name, history.ProcessStarted, "")
 	ready := make(chan struct{})
-	s.child, err = procgroup.Run(procgroup.Program{
-		Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Errors: log,
-		Line: func(line []byte) {
-			<-ready
-			if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {
-				s.line(line) // a killed process's incomplete line does not count
-			}
-		},
-	})
-	if err != nil {
-		return fmt.Errorf("process: start %s: %w", c.name, err)
+	defer close(ready)
+	err = c.run(procgroup.Program{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
+		<-ready
+		if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {
+			s.line(line) // a killed process's incomplete line does not count
+		}
+	}}, s.ended)
+	if err == nil {
+		s.tell = c.child.Send
+		s.tell(append(begin, '\n'))
 	}
-	s.tell = s.child.Send
-	close(ready)
-	c.child = s.child
-	s.tell(append(begin, '\n'))
-	w.beside.Go(func() {
-		<-s.child.Ended()
-		c.ended(s)
-	})
-	return nil
+	return err
 }
 
 // bySignal: exit codes above this belong to processes that a signal ended.
 const bySignal = 128
 
-// ended handles the end of a process that was not killed.
-func (c *clientProcess) ended(s *session) {
-	w := c.world
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if c.child != s.child {
-		return
-	}
-	stopping := c.stopping
-	c.gone()
+// ended handles the end of a process that was not killed; world.mu is held.
+func (s *session) ended(code int, stopping bool) {
+	c := s.client
 	s.mu.Lock()
 	c.done = s.done
 	s.mu.Unlock()
 	switch {
-	case s.child.Code() == 0:
-		w.tell(c.name, history.ProcessStopped, "")
-	case s.child.Code() > bySignal: // by its own hand: a step says so
-		w.tell(c.name, history.ProcessCrashed, "")
+	case code == 0:
+		c.world.tell(c.name, history.ProcessStopped, "")
+	case code > bySignal: // by its own hand: a step says so
+		c.world.tell(c.name, history.ProcessCrashed, "")
 	default:
-		why := c.lastWords(s.child.Code())
-		w.tell(c.name, history.ProcessHalted, why)
-		if !stopping {
-			w.unexpected = append(w.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", c.name, s.child.Code(), why))
-		}
+		c.halted(code, stopping)
 	}
 }
 

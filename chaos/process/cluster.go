@@ -3,6 +3,7 @@
 package process
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -63,8 +65,7 @@ type Cluster struct {
 	unexpected []string
 
 	// broken is the first error that means that the run itself is broken.
-	brokenMu sync.Mutex
-	broken   error
+	broken atomic.Pointer[error]
 }
 
 // appliedBy is the file to which one incarnation of a node appended the entries it applied.
@@ -74,8 +75,8 @@ var _ fault.Target = (*Cluster)(nil)
 
 // New creates the machines of a plan, which must come from Fit. It starts only the relay.
 func New(p plan.Plan, cfg Config) (*Cluster, error) {
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if cfg.Lockstepd == "" || len(cfg.Agent) == 0 || cfg.Dir == "" || cfg.Progress == nil {
+		return nil, ErrConfig
 	}
 	w := &Cluster{
 		cfg: cfg, plan: p, planText: p.String(), began: system.Common(), clock: clockwork.NewRealClock(),
@@ -163,10 +164,8 @@ func (w *Cluster) Wait(ctx context.Context, until time.Duration) error {
 	if left <= 0 || ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	timer := w.clock.NewTimer(left)
-	defer timer.Stop()
 	select {
-	case <-timer.Chan():
+	case <-w.clock.After(left):
 		return w.isBroken()
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -174,19 +173,9 @@ func (w *Cluster) Wait(ctx context.Context, until time.Duration) error {
 }
 
 // broke records that the run itself is broken.
-func (w *Cluster) broke(err error) {
-	w.brokenMu.Lock()
-	defer w.brokenMu.Unlock()
-	if w.broken == nil {
-		w.broken = err
-	}
-}
+func (w *Cluster) broke(err error) { w.broken.CompareAndSwap(nil, &err) }
 
-func (w *Cluster) isBroken() error {
-	w.brokenMu.Lock()
-	defer w.brokenMu.Unlock()
-	return w.broken
-}
+func (w *Cluster) isBroken() error { return *cmp.Or(w.broken.Load(), new(error)) }
 
 func (w *Cluster) node(name string) (*node, error) {
 	for _, n := range slices.Concat(w.nodes, w.strangers) {
@@ -195,6 +184,17 @@ func (w *Cluster) node(name string) (*node, error) {
 		}
 	}
 	return nil, fmt.Errorf("%w: %s", fault.ErrUnknownName, name)
+}
+
+// onNode calls do with a node, while mu is held.
+func (w *Cluster) onNode(name string, do func(n *node) error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n, err := w.node(name)
+	if err != nil {
+		return err
+	}
+	return do(n)
 }
 
 func (w *Cluster) client(name string) (*clientProcess, error) {

@@ -31,13 +31,6 @@ type Config struct {
 // ErrConfig is returned by New if a required field is missing.
 var ErrConfig = errors.New("process: something is missing")
 
-func (c Config) validate() error {
-	if c.Lockstepd == "" || len(c.Agent) == 0 || c.Dir == "" || c.Progress == nil {
-		return ErrConfig
-	}
-	return nil
-}
-
 // Can lists the capabilities of this target. Clocks and disks are those of the machine, so only the
 // simulator makes them go wrong. The only supported membership change is a replacement. Transfers
 // and snapshots cannot be requested, QUIC connections cannot be reset from outside, and the processor

@@ -24,13 +24,7 @@ func (n *node) data() string { return n.world.layout.Data(n.name) }
 
 // CopyDisk implements fault.Exchanges.
 func (w *Cluster) CopyDisk(name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.node(name)
-	if err != nil {
-		return err
-	}
-	return n.copyTo(n.data() + copySuffix)
+	return w.onNode(name, func(n *node) error { return n.copyTo(n.data() + copySuffix) })
 }
 
 // copyTo copies the node's data as of one moment; world.mu is held.

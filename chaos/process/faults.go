@@ -57,20 +57,15 @@ func (w *Cluster) Crash(name string, _ fault.Unsynced) error {
 
 // Start implements fault.Processes.
 func (w *Cluster) Start(name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.node(name)
-	switch {
-	case err != nil:
-		return err
-	case n.child == nil:
+	return w.onNode(name, func(n *node) error {
+		if n.stopping {
+			n.kill("was stopping")
+		}
+		if n.child != nil {
+			return nil
+		}
 		return n.start()
-	case n.stopping:
-		n.kill("was stopping")
-		return n.start()
-	default:
-		return nil
-	}
+	})
 }
 
 // Stop implements fault.Processes.

@@ -3,6 +3,12 @@
 package process
 
 import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -83,4 +89,59 @@ func (m *machine) end() {
 	if m.child != nil {
 		m.gone().Kill()
 	}
+}
+
+// run starts a process of the machine; world.mu is held. If the process ends without being killed, ended is called with world.mu held.
+// stopping says whether the process had been asked to stop.
+func (m *machine) run(p procgroup.Program, ended func(code int, stopping bool)) error {
+	w := m.world
+	log, err := os.OpenFile(w.path("logs", m.name), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return fmt.Errorf("process: %w", err)
+	}
+	defer log.Close()
+	if m.logged, err = log.Seek(0, io.SeekEnd); err != nil {
+		return fmt.Errorf("process: %w", err)
+	}
+	w.tell(m.name, history.ProcessStarted, "")
+	p.Errors = log
+	child, err := procgroup.Run(p)
+	if err != nil {
+		return fmt.Errorf("process: start %s: %w", m.name, err)
+	}
+	m.child = child
+	w.beside.Go(func() {
+		<-child.Ended()
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if stopping := m.stopping; m.child == child {
+			ended(m.gone().Code(), stopping)
+		}
+	})
+	return nil
+}
+
+// halted records that the process has ended with an exit code; world.mu is held.
+func (m *machine) halted(code int, expected bool) {
+	why := m.lastWords(code)
+	m.world.tell(m.name, history.ProcessHalted, why)
+	if !expected {
+		m.world.unexpected = append(m.world.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", m.name, code, why))
+	}
+}
+
+// lastWords returns the end of the last process's log; world.mu is held.
+func (m *machine) lastWords(code int) string {
+	text, err := os.ReadFile(m.world.path("logs", m.name))
+	if err != nil {
+		return err.Error()
+	}
+	text = text[min(m.logged, int64(len(text))):]
+	lines := strings.Split(strings.TrimSpace(string(bytes.ToValidUTF8(text, nil))), "\n")
+	for _, l := range slices.Backward(lines) {
+		if strings.Contains(l, "has halted: ") || strings.HasPrefix(l, "panic: ") || strings.HasPrefix(l, "fatal error: ") {
+			return l
+		}
+	}
+	return fmt.Sprintf("exit code %d: %s", code, lines[len(lines)-1])
 }

@@ -25,22 +25,14 @@ func merge(header history.Header, sources ...[]placed) *history.Log {
 	return log
 }
 
-// edge is the position of an event among others of the same time.
-type edge uint8
-
-const (
-	opens   edge = 1
-	between edge = 2
-	closes  edge = 3
-)
-
-func edgeOf(e history.Event) edge {
+// edgeOf returns the position of an event among others of the same time.
+func edgeOf(e history.Event) int {
 	switch e.(type) {
 	case history.Call, history.Request:
-		return opens
+		return -1
 	case history.Return, history.Answer:
-		return closes
+		return 1
 	default:
-		return between
+		return 0
 	}
 }

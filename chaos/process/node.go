@@ -3,7 +3,6 @@
 package process
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -38,30 +37,15 @@ const appliedVariable = "LOCKSTEP_APPLIED"
 // start starts a process with the contents of the disk; world.mu is held.
 func (n *node) start() error {
 	w := n.world
-	log, err := n.openLog()
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	n.incarnation++
-	n.asked, n.told = asked{}, false
+	n.asked, n.told, n.last.TakesPart = asked{}, false, false
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
-	w.tell(n.name, history.ProcessStarted, "")
-	c, err := procgroup.Run(procgroup.Program{
-		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Errors: log, Line: func([]byte) {},
-		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
-	})
-	if err != nil {
-		return fmt.Errorf("process: start %s: %w", n.name, err)
-	}
-	n.child, n.last.TakesPart = c, false
 	w.applied = append(w.applied, appliedBy{n.name, applied})
-	w.beside.Go(func() {
-		<-c.Ended()
-		n.ended(c)
-	})
-	return nil
+	return n.run(procgroup.Program{
+		Path: w.cfg.Lockstepd, Args: w.serveArgs(n), Line: func([]byte) {},
+		Env: []string{appliedVariable + "=" + applied, probe.Variable + "=" + strings.Join(w.cfg.Mutants, ",")},
+	}, n.ended)
 }
 
 func (w *Cluster) serveArgs(n *node) []string {
@@ -89,25 +73,13 @@ func (w *Cluster) serveArgs(n *node) []string {
 // segmentSize is small, so that a short run fills and deletes segments; minFree is close to nothing.
 const segmentSize, minFree = "64KiB", "1MiB"
 
-// ended handles the end of a process that was not killed.
-func (n *node) ended(c *procgroup.Process) {
-	w := n.world
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if n.child != c {
+// ended handles the end of a process that was not killed; world.mu is held.
+func (n *node) ended(code int, stopping bool) {
+	if code == 0 && stopping {
+		n.world.tell(n.name, history.ProcessStopped, "")
 		return
 	}
-	stopping := n.stopping
-	n.gone()
-	if c.Code() == 0 && stopping {
-		w.tell(n.name, history.ProcessStopped, "")
-		return
-	}
-	why := n.lastWords(c.Code())
-	w.tell(n.name, history.ProcessHalted, why)
-	if !haltCode(c.Code()) {
-		w.unexpected = append(w.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", n.name, c.Code(), why))
-	}
+	n.halted(code, haltCode(code))
 }
 
 // haltCode reports whether a node with this exit code ended itself to keep its promises; see

@@ -21,20 +21,14 @@ const operator = "operator"
 
 // Replace lets a node's new disk replace the lost one, and returns when the node has its vote back.
 func (w *Cluster) Replace(ctx context.Context, name string) error {
-	w.mu.Lock()
-	n, err := w.node(name)
-	if err == nil {
-		err = n.loseOwn()
+	if err := w.onNode(name, (*node).loseOwn); err != nil {
+		return err
 	}
-	w.mu.Unlock()
+	c, err := w.operate(ctx)
 	if err != nil {
 		return err
 	}
-	c, leave, err := w.operate(ctx)
-	if err != nil {
-		return err
-	}
-	defer leave()
+	defer c.Close()
 	for members, err := c.Admin().ReplaceMember(ctx, name); ; members, err = c.Admin().ListMembers(ctx) {
 		if err != nil {
 			return err
@@ -58,12 +52,12 @@ func (n *node) loseOwn() error {
 	return os.RemoveAll(n.data() + ownSuffix)
 }
 
-// operate connects the operator to the cluster. The returned function disconnects it.
-func (w *Cluster) operate(ctx context.Context) (*client.Client, func(), error) {
+// operate connects the operator to the cluster. The caller must close the client.
+func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
 	network, err := w.layout.Network(w.block.ip(kindOperator, 1).String()+":0", logger)
 	if err != nil {
-		return nil, nil, fmt.Errorf("process: %w", err)
+		return nil, fmt.Errorf("process: %w", err)
 	}
 	var endpoints []string
 	for _, n := range w.nodes {
@@ -73,12 +67,10 @@ func (w *Cluster) operate(ctx context.Context) (*client.Client, func(), error) {
 	settings.Cluster, settings.Agent = clusterName, operator
 	c, err := client.New(ctx, settings, client.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, 0), Logger: logger,
+		Closed: func() { network.Close() },
 	})
 	if err != nil {
-		return nil, nil, errors.Join(err, network.Close())
+		return nil, errors.Join(err, network.Close())
 	}
-	return c, func() {
-		c.Close()
-		network.Close()
-	}, nil
+	return c, nil
 }

@@ -183,12 +183,11 @@ func (w *Cluster) stopAll() {
 		}
 	}
 	w.mu.Unlock()
-	timer := w.clock.NewTimer(stopWithin)
-	defer timer.Stop()
+	late := w.clock.After(stopWithin)
 	for _, c := range stopping {
 		select {
 		case <-c.Ended():
-		case <-timer.Chan():
+		case <-late:
 			return
 		}
 	}

@@ -266,13 +266,7 @@ func (c *Cluster) WaitServing(t testing.TB, nodes ...*Node) {
 
 // Followers returns the running nodes except the leader.
 func (c *Cluster) Followers(leader *Node) []*Node {
-	var others []*Node
-	for _, n := range c.Nodes {
-		if n != leader && !n.Process.Ended() {
-			others = append(others, n)
-		}
-	}
-	return others
+	return slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n == leader || n.Process.Ended() })
 }
 
 // CLI starts a lockstep command on the cluster and returns its process.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/creack/pty"
@@ -21,7 +22,7 @@ type Terminal struct {
 
 	mu     sync.Mutex
 	screen strings.Builder
-	ended  chan struct{}
+	ended  atomic.Bool
 }
 
 // Prompt is what interactive shells print when they are ready.
@@ -35,7 +36,7 @@ func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Termin
 		"PATH="+filepath.Dir(Binary(t, "lockstep"))+":"+os.Getenv("PATH"), "TERM=xterm", "PS1="+Prompt)
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 200})
 	require.NoError(t, err)
-	term := &Terminal{file: file, cmd: cmd, ended: make(chan struct{})}
+	term := &Terminal{file: file, cmd: cmd}
 	go term.read()
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -47,7 +48,7 @@ func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Termin
 }
 
 func (t *Terminal) read() {
-	defer close(t.ended)
+	defer t.ended.Store(true)
 	buf := make([]byte, 4096)
 	for {
 		n, err := t.file.Read(buf)
@@ -83,14 +84,7 @@ func (t *Terminal) Shows(tb testing.TB, text string) {
 // Ends waits until no process has the terminal open.
 func (t *Terminal) Ends(tb testing.TB) {
 	tb.Helper()
-	Eventually(tb, "the end of the terminal's programs", func() bool {
-		select {
-		case <-t.ended:
-			return true
-		default:
-			return false
-		}
-	})
+	Eventually(tb, "the end of the terminal's programs", t.ended.Load)
 }
 
 // Close closes the terminal, as when its window is closed.

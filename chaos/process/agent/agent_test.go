@@ -22,7 +22,7 @@ import (
 )
 
 // clock returns a clock that shows each moment twice.
-func clock() trueTime {
+func clock() func() time.Duration {
 	reading := time.Duration(0)
 	return func() time.Duration {
 		reading++

@@ -94,7 +94,5 @@ func (b Begin) FirstOp() uint64 {
 	return (b.Number+1)<<bitsOfNumber | uint64(b.Incarnation)<<bitsOfIncarnation
 }
 
-// trueTime returns the true time since the run began.
-type trueTime func() time.Duration
-
+// now returns the true time since the run began.
 func (b Begin) now() time.Duration { return system.Common() - b.Began }

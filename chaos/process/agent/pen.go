@@ -17,7 +17,7 @@ import (
 // carry the true time of their recording, or an earlier one. No two events recorded as they happen
 // have the same time.
 type pen struct {
-	now trueTime
+	now func() time.Duration
 	// broken is called when the output cannot be written, and does not return.
 	broken func(error)
 
@@ -30,7 +30,7 @@ type pen struct {
 
 var _ workload.Backdating = (*pen)(nil)
 
-func newPen(out io.Writer, now trueTime, broken func(error)) *pen {
+func newPen(out io.Writer, now func() time.Duration, broken func(error)) *pen {
 	p := &pen{now: now, broken: broken, out: out}
 	p.lines = history.NewWriter(&p.line)
 	return p

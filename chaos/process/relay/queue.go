@@ -50,18 +50,13 @@ func (q *queue) put(due time.Time, deliver func()) {
 
 // run delivers until the queue is closed.
 func (q *queue) run() {
-	const long = time.Hour
 	for {
-		wait := q.deliverDue(long)
-		timer := q.clock.NewTimer(wait)
 		select {
-		case <-timer.Chan():
+		case <-q.clock.After(q.deliverDue(time.Hour)):
 		case <-q.poke:
 		case <-q.stop:
-			timer.Stop()
 			return
 		}
-		timer.Stop()
 	}
 }
 
