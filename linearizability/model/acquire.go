@@ -14,7 +14,7 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	}
 	w := &waiter{
 		session: x, incarnation: c.Incarnation, owner: c.Owner, sequence: c.Sequence, hold: c.Hold, delay: c.Delay,
-		persistent: c.Persistent, priority: c.Priority, index: s.index, sinceTime: s.now, deadline: s.waitEnd(c),
+		persistent: c.Persistent, priority: c.Priority, index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait),
 		requested: append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...),
 	}
 	for _, want := range w.requested {
@@ -62,10 +62,10 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	return s.enqueue(w)
 }
 
-// waitEnd returns the log time at which a request's wait will end; 0 means never.
-func (s *Service) waitEnd(c *history.Command) (end time.Duration) {
-	if c.Wait > 0 {
-		end = s.now + c.Wait
+// endOf returns the log time at which a wait or a hold ends that begins now; 0 means never.
+func (s *Service) endOf(d time.Duration) (end time.Duration) {
+	if d > 0 {
+		end = s.now + d
 	}
 	return end
 }
@@ -241,11 +241,5 @@ func (s *Service) decided(w *waiter, links history.List[history.Link]) history.R
 		}
 		return r
 	}
-	var grants []*grant
-	for _, g := range x.grants {
-		if g.waiter == w.id {
-			grants = append(grants, g)
-		}
-	}
-	return s.granted(grants...)
+	return s.granted(slices.DeleteFunc(slices.Clone(x.grants), func(g *grant) bool { return g.waiter != w.id })...)
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -107,10 +108,7 @@ func validPath(path string) bool {
 	if len(segments(path)) > maxPathSegments {
 		return false
 	}
-	for _, s := range segments(path) {
-		if s == "" || s == "." || s == ".." {
-			return false
-		}
-	}
-	return !strings.ContainsFunc(path, unicode.IsControl)
+	return !slices.ContainsFunc(segments(path), func(s string) bool {
+		return s == "" || s == "." || s == ".." || strings.ContainsFunc(s, unicode.IsControl)
+	})
 }

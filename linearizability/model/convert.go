@@ -1,6 +1,10 @@
 package model
 
-import "lockstep/linearizability/history"
+import (
+	"cmp"
+
+	"lockstep/linearizability/history"
+)
 
 // convert changes the mode and the token of the grant that the token names. It does so at once if
 // the new mode adds no rights. Otherwise the conversion waits ahead of all requests for new grants.
@@ -29,7 +33,7 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	}
 	w := &waiter{
 		session: x, incarnation: c.Incarnation, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
-		index: s.index, sinceTime: s.now, deadline: s.waitEnd(c), requested: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
+		index: s.index, sinceTime: s.now, deadline: s.endOf(c.Wait), requested: []history.LockRequest{{Path: c.Path, Mode: c.Mode}},
 	}
 	w.places = s.places(w.requested...)
 	w.key = s.keyOf(w, s.lastWaiter+1)
@@ -66,9 +70,7 @@ func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
 		Kind: history.ChangeConverted, Path: l.path, Session: x.id, Owner: g.owner, Mode: m, Token: s.lastToken,
 		Previous: g.token, Floor: s.floor(places), Count: g.count, Until: g.until,
 	}
-	if g.first == 0 {
-		g.first = g.token
-	}
+	g.first = cmp.Or(g.first, g.token)
 	g.mode, g.token, g.floor, g.waiter = m, c.Token, c.Floor, 0
 	if w != nil {
 		g.waiter, c.Waiter, c.Sequence = w.id, w.id, w.sequence

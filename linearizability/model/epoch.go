@@ -16,7 +16,7 @@ func (s *Service) Renew(e history.Epoch) {
 	for id, x := range s.sessions {
 		if len(x.grants) == 0 {
 			delete(s.sessions, id)
-			s.ending = without(s.ending, x)
+			s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
 			continue
 		}
 		x.outdate()
@@ -39,9 +39,4 @@ func (x *session) outdate() {
 	x.acked = x.lastSequence
 	clear(x.answers)
 	x.outcomes, x.waits = nil, nil
-}
-
-// without returns the list without e, which it may not contain.
-func without(list []*session, e *session) []*session {
-	return slices.DeleteFunc(list, func(o *session) bool { return o == e })
 }

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -80,20 +81,14 @@ func DefaultLimits() history.Limits {
 // withDefaults replaces zero limits by their defaults.
 func withDefaults(l history.Limits) history.Limits {
 	d := DefaultLimits()
-	for _, f := range []struct{ to, from *uint32 }{
-		{&l.Sessions, &d.Sessions},
-		{&l.Locks, &d.Locks},
-		{&l.RequestsPerLock, &d.RequestsPerLock},
-		{&l.HoldingsPerSession, &d.HoldingsPerSession},
-		{&l.WaitsPerSession, &d.WaitsPerSession},
-		{&l.DuePerEntry, &d.DuePerEntry},
-		{&l.FreedPerEntry, &d.FreedPerEntry},
-		{&l.ValueBytes, &d.ValueBytes},
-		{&l.MovesPerEntry, &d.MovesPerEntry},
-	} {
-		if *f.to == 0 {
-			*f.to = *f.from
-		}
-	}
+	l.Sessions = cmp.Or(l.Sessions, d.Sessions)
+	l.Locks = cmp.Or(l.Locks, d.Locks)
+	l.RequestsPerLock = cmp.Or(l.RequestsPerLock, d.RequestsPerLock)
+	l.HoldingsPerSession = cmp.Or(l.HoldingsPerSession, d.HoldingsPerSession)
+	l.WaitsPerSession = cmp.Or(l.WaitsPerSession, d.WaitsPerSession)
+	l.DuePerEntry = cmp.Or(l.DuePerEntry, d.DuePerEntry)
+	l.FreedPerEntry = cmp.Or(l.FreedPerEntry, d.FreedPerEntry)
+	l.ValueBytes = cmp.Or(l.ValueBytes, d.ValueBytes)
+	l.MovesPerEntry = cmp.Or(l.MovesPerEntry, d.MovesPerEntry)
 	return l
 }

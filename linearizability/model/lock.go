@@ -184,7 +184,7 @@ func (s *Service) give(w *waiter) []*grant {
 	for _, want := range w.requested {
 		grants = append(grants, &grant{
 			session: w.session, owner: w.owner, mode: want.Mode, permits: want.Permits, of: want.Of, age: w.age,
-			floor: s.floor(s.places(want)), until: holdEnd(s.now, w.hold), delay: w.delay, incarnation: w.incarnation,
+			floor: s.floor(s.places(want)), until: s.endOf(w.hold), delay: w.delay, incarnation: w.incarnation,
 			persistent: w.persistent,
 		})
 	}
@@ -351,14 +351,6 @@ func (s *Service) fit(w *waiter) bool {
 		late = late || w.converts.until != 0 && w.converts.until <= s.now
 	}
 	return !late && !w.session.over()
-}
-
-// holdEnd returns the log time at which a hold that begins now ends; 0 means no hold.
-func holdEnd(now, hold time.Duration) time.Duration {
-	if hold == 0 {
-		return 0
-	}
-	return now + hold
 }
 
 func remove[T comparable](list []T, e T) []T {

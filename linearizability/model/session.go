@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -95,11 +96,7 @@ func (x *session) holdsBehind(owner uint64, path string) bool {
 func (x *session) acknowledge(acked uint64, seen history.Position) {
 	if acked > x.acked {
 		x.acked = acked
-		for sequence := range x.answers {
-			if sequence <= acked {
-				delete(x.answers, sequence)
-			}
-		}
+		maps.DeleteFunc(x.answers, func(sequence uint64, _ answer) bool { return sequence <= acked })
 	}
 	x.outcomes = slices.DeleteFunc(x.outcomes, func(o history.WaitOutcome) bool {
 		return o.Position.Compare(seen) <= 0
@@ -171,7 +168,7 @@ func (s *Service) freeNext(x *session) {
 		s.endGrant(g, why)
 		s.settleWithout(g)
 	default:
-		s.ending = without(s.ending, x)
+		s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
 		delete(s.sessions, x.id)
 		s.change(history.Change{Kind: history.ChangeSessionGone, Session: x.id})
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 
 	"lockstep/linearizability/history"
 )
@@ -24,12 +23,7 @@ func checkFence(log *history.Log) Judgement {
 		granted: map[uint64]granting{}, last: map[string]map[history.Mode]granting{}, floors: map[string]seenFloor{},
 		writes: map[string]map[history.Mode]write{}, calls: map[uint64]history.Line{}, firsts: map[uint64]uint64{}, hierarchy: newHierarchy(),
 	}
-	for _, l := range log.Lines {
-		if e, is := l.Event.(history.Entry); is && !e.Unknown {
-			f.logged = true
-			break
-		}
-	}
+	f.logged = hasLog(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
@@ -291,5 +285,3 @@ func (f *fences) pastIsShutOut(seq uint64, a history.Act) {
 		f.writes[to][a.Mode] = write{seq, a.Token}
 	}
 }
-
-func number(n uint64) string { return strconv.FormatUint(n, 10) }

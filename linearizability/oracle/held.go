@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -209,10 +210,7 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 			k.grant(c.Token).over = l.At
 		case history.ChangeRevoking:
 			g := k.grant(c.Token)
-			if g.revoked == 0 {
-				g.revoked = l.At
-			}
-			g.revocation = c.Revocation
+			g.revoked, g.revocation = cmp.Or(g.revoked, l.At), c.Revocation
 		}
 	}
 }

@@ -49,12 +49,8 @@ func (k *keeping) got(l history.Line, c history.Call, e history.Return) {
 			s.had, s.worker = true, c.Worker
 		}
 	case history.OpAcquire, history.OpTry:
-		tokens := []uint64{e.Token}
-		for _, other := range e.And.Items() {
-			tokens = append(tokens, other.Token)
-		}
-		for _, token := range tokens {
-			g := k.grant(token)
+		for i := range 1 + len(e.And.Items()) {
+			g := k.grant(e.Part(i).Token)
 			g.had[c.Worker], g.yields[c.Worker] = l.At, c.Yield
 		}
 	}

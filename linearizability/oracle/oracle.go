@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -58,6 +59,14 @@ func (v *Judgement) undecided(steps int, operations string, args ...any) {
 // drift returns the largest deviation of the run's clock rates from true time, as a fraction: the
 // documented bound, or the run's actual deviation if that is larger.
 func drift(h history.Header) float64 { return max(h.RatePercent, h.DriftPercent) / 100 }
+
+// hasLog reports whether a history contains entries of the log with their changes.
+func hasLog(log *history.Log) bool {
+	return slices.ContainsFunc(log.Lines, func(l history.Line) bool {
+		e, is := l.Event.(history.Entry)
+		return is && !e.Unknown
+	})
+}
 
 // All returns the oracles in the order of reports.
 func All() []Oracle { return Within(0) }

@@ -108,13 +108,9 @@ func (r *rights) entry(seq uint64, e history.Entry) {
 		case history.ChangeRulesSet:
 			c.Session = r.author(e, history.CommandSetRules, c)
 			r.does(seq, c, history.Admin)
-		case history.ChangeRevoking:
-			if c.Reason == history.EndRevoked {
-				c.Session = r.author(e, history.CommandRevoke, c)
-				r.does(seq, c, history.Force)
-			}
-		case history.ChangeGrantEnded:
-			if c.Reason == history.EndBroken {
+		case history.ChangeRevoking, history.ChangeGrantEnded:
+			if c.Kind == history.ChangeRevoking && c.Reason == history.EndRevoked ||
+				c.Kind == history.ChangeGrantEnded && c.Reason == history.EndBroken {
 				c.Session = r.author(e, history.CommandRevoke, c)
 				r.does(seq, c, history.Force)
 			}

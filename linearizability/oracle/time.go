@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"time"
 
 	"lockstep/linearizability/history"
@@ -22,7 +23,7 @@ func checkTime(log *history.Log) Judgement {
 		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{},
 	}
 	d, s := newDelays(&t.Judgement), newSilences(log, &t.Judgement)
-	d.limit = int(log.Header().Limits.DuePerEntry)
+	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
 	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
 		d.limit = 1 // a single deadline can take all moves of its entry; WIT counts them
 	}

@@ -1,11 +1,11 @@
 package oracle
 
 import (
-	"container/heap"
+	"slices"
+	"sort"
 	"time"
 
 	"lockstep/linearizability/history"
-	"lockstep/linearizability/model"
 )
 
 // delays tracks lock delays and deadlines through the log. It takes the length of a lock delay from
@@ -19,8 +19,9 @@ type delays struct {
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
 	// current holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
+	// It is ordered by time.
 	current map[deadlineName]time.Duration
-	pending deadlines
+	pending []pendingDeadline
 }
 
 // deadGrant is an ended grant that keeps its lock closed until a log time.
@@ -141,11 +142,8 @@ func (d *delays) notIntoALockDelay(l history.Line, c history.Change) {
 
 // nothingIsOverdue checks that an entry first fires what is due, up to its limit.
 func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
-	if d.limit == 0 {
-		d.limit = int(model.DefaultLimits().DuePerEntry)
-	}
 	for len(d.pending) > 0 && d.current[d.pending[0].deadlineName] != d.pending[0].at {
-		heap.Pop(&d.pending)
+		d.pending = d.pending[1:]
 	}
 	if len(d.pending) == 0 {
 		return
@@ -154,14 +152,15 @@ func (d *delays) nothingIsOverdue(l history.Line, e history.Entry, fired int) {
 	if next := d.pending[0]; next.at <= d.now && fired < d.limit {
 		d.broke([]uint64{next.seq, l.Seq}, "%v %d was due at log time %v; entry %d at %v fires %d deadlines, and not that one",
 			next.what, next.id, next.at, e.Index, d.now, fired)
-		heap.Pop(&d.pending) // report it once
+		d.pending = d.pending[1:] // report it once
 	}
 }
 
 func (d *delays) expect(name deadlineName, at time.Duration, seq uint64) {
 	if at != 0 {
 		d.current[name] = at
-		heap.Push(&d.pending, pendingDeadline{name, at, seq})
+		i := sort.Search(len(d.pending), func(i int) bool { return d.pending[i].at > at })
+		d.pending = slices.Insert(d.pending, i, pendingDeadline{name, at, seq})
 	}
 }
 
@@ -183,22 +182,4 @@ type pendingDeadline struct {
 	deadlineName
 	at  time.Duration
 	seq uint64
-}
-
-// deadlines is a heap ordered by time.
-type deadlines []pendingDeadline
-
-func (q deadlines) Len() int           { return len(q) }
-func (q deadlines) Less(i, j int) bool { return q[i].at < q[j].at }
-func (q deadlines) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
-
-// Push implements heap.Interface.
-func (q *deadlines) Push(x any) { *q = append(*q, x.(pendingDeadline)) }
-
-// Pop implements heap.Interface.
-func (q *deadlines) Pop() any {
-	last := len(*q) - 1
-	p := (*q)[last]
-	*q = (*q)[:last]
-	return p
 }

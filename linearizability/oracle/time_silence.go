@@ -22,7 +22,7 @@ type silences struct {
 	// slowest is the rate of the slowest clock.
 	slowest float64
 	dead    map[string]bool
-	nodes   map[string]bool
+	nodes   []string
 	// owners holds the processes that ever used a session.
 	owners   map[uint64]map[string]bool
 	sessions map[uint64]*silent
@@ -47,15 +47,11 @@ type silent struct {
 }
 
 func newSilences(log *history.Log, v *Judgement) *silences {
-	s := &silences{
-		Judgement: v, slowest: 1 - drift(log.Header()), dead: map[string]bool{}, nodes: map[string]bool{},
+	return &silences{
+		Judgement: v, slowest: 1 - drift(log.Header()), dead: map[string]bool{}, nodes: log.Header().Nodes,
 		owners: map[uint64]map[string]bool{}, sessions: map[uint64]*silent{},
 		over: map[uint64]bool{}, grants: map[uint64]int{},
 	}
-	for _, n := range log.Header().Nodes {
-		s.nodes[n] = true
-	}
-	return s
 }
 
 func (s *silences) line(l history.Line) {
@@ -108,7 +104,7 @@ func (s *silences) speaks(client string, session uint64, ttl time.Duration) {
 func (s *silences) process(l history.Line, e history.Process) {
 	switch e.Fate {
 	case history.ProcessCrashed, history.ProcessHalted, history.ProcessStopped:
-		if !s.nodes[e.Name] {
+		if !slices.Contains(s.nodes, e.Name) {
 			s.dead[e.Name] = true
 			s.begin(e.Name, l.Seq)
 		}

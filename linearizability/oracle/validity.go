@@ -34,79 +34,61 @@ func checkValidity(log *history.Log) Judgement {
 // rates were within the bound.
 func Overlaps(log *history.Log) int { return len(overlaps(log, new(Judgement))) }
 
-// Valid is a period in which a client certainly considered a grant valid: from event First to event
-// Last, both of which say so.
-type Valid struct {
-	Client                string
-	Path                  string
-	Session, Owner, Token uint64
-	Mode                  history.Mode
-	First, Last           uint64
-}
-
-// Validities returns the periods of validity in a history, ordered by path and beginning.
-func Validities(log *history.Log) []Valid {
-	var all []Valid
-	for _, b := range validities(log) {
-		all = append(all, Valid{b.client, b.path, b.session, b.owner, b.token, b.mode, b.first, b.last})
-	}
-	return all
-}
-
 // grantID identifies a grant by its owner and token.
 type grantID struct {
-	session, owner, token uint64
-	path                  string
+	Session, Owner, Token uint64
+	Path                  string
 }
 
-// interval is a period in which a client certainly considered a grant valid in one mode, from the
+// Valid is a period in which a client certainly considered a grant valid in one mode, from the
 // first to the last event that says so. A token names one grant, so a client that considers it
 // valid at both events has committed itself for the whole time between. This also holds if the mode
 // was weaker in between, because of a conversion that had no effect.
-type interval struct {
+type Valid struct {
 	grantID
 	// origin is the grant's first token, before any conversion.
 	origin      uint64
-	client      string
-	mode        history.Mode
-	first, last uint64
+	Client      string
+	Mode        history.Mode
+	First, Last uint64
 }
 
-func (b *interval) String() string {
-	return b.client + " (" + b.mode.String() + ", token " + number(b.token) + ")"
+// String names the client and its grant.
+func (b *Valid) String() string {
+	return fmt.Sprintf("%s (%v, token %d)", b.Client, b.Mode, b.Token)
 }
 
-func (b *interval) holding() holding { return holding{b.path, b.mode} }
+func (b *Valid) holding() holding { return holding{b.Path, b.Mode} }
 
 type overlap struct {
-	a, b     *interval
+	a, b     *Valid
 	from, to uint64
 }
 
 // String names the two clients and their grants.
 func (o overlap) String() string {
-	if o.a.path == o.b.path {
-		return fmt.Sprintf("%s: %s and %s both consider it valid", o.a.path, o.a, o.b)
+	if o.a.Path == o.b.Path {
+		return fmt.Sprintf("%s: %s and %s both consider it valid", o.a.Path, o.a, o.b)
 	}
-	return fmt.Sprintf("%s considers valid in %s and %s in %s, one of which covers the other", o.a, o.a.path, o.b, o.b.path)
+	return fmt.Sprintf("%s considers valid in %s and %s in %s, one of which covers the other", o.a, o.a.Path, o.b, o.b.Path)
 }
 
 func (o overlap) seqs() []uint64 {
-	seqs := []uint64{o.a.first, o.a.last, o.b.first, o.b.last}
+	seqs := []uint64{o.a.First, o.a.Last, o.b.First, o.b.Last}
 	slices.Sort(seqs)
 	return slices.Compact(seqs)
 }
 
-// validities returns the intervals of a history, ordered by path and beginning.
-func validities(log *history.Log) []*interval {
+// Validities returns the intervals of a history, ordered by path and beginning.
+func Validities(log *history.Log) []*Valid {
 	type key struct {
 		grantID
 		client string
 		mode   history.Mode
 	}
-	known := map[key]*interval{}
+	known := map[key]*Valid{}
 	origins := map[uint64]uint64{}
-	var all []*interval
+	var all []*Valid
 	broken := map[grantID]bool{}
 	note := func(seq uint64, client string, p grantID, mode history.Mode) {
 		if broken[p] {
@@ -115,11 +97,11 @@ func validities(log *history.Log) []*interval {
 		k := key{p, client, mode}
 		b := known[k]
 		if b == nil {
-			b = &interval{grantID: p, client: client, mode: mode, first: seq}
+			b = &Valid{grantID: p, Client: client, Mode: mode, First: seq}
 			known[k] = b
 			all = append(all, b)
 		}
-		b.last = seq
+		b.Last = seq
 	}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
@@ -143,10 +125,10 @@ func validities(log *history.Log) []*interval {
 		}
 	}
 	for _, b := range all {
-		b.origin = cmp.Or(origins[b.token], b.token)
+		b.origin = cmp.Or(origins[b.Token], b.Token)
 	}
-	slices.SortStableFunc(all, func(a, b *interval) int {
-		return cmp.Or(cmp.Compare(a.path, b.path), cmp.Compare(a.first, b.first))
+	slices.SortStableFunc(all, func(a, b *Valid) int {
+		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.First, b.First))
 	})
 	return all
 }
@@ -154,29 +136,29 @@ func validities(log *history.Log) []*interval {
 // overlaps finds overlapping intervals on locks that can conflict.
 func overlaps(log *history.Log, v *Judgement) []overlap {
 	type member struct {
-		*interval
+		*Valid
 		part string
 	}
 	hierarchy := hierarchyOf(log)
 	var all []member
-	for _, b := range validities(log) {
+	for _, b := range Validities(log) {
 		// Hierarchy changes only while nothing is held, so it is constant during an interval.
-		all = append(all, member{b, hierarchy.partOf(b.path, b.first)})
+		all = append(all, member{b, hierarchy.partOf(b.Path, b.First)})
 	}
 	slices.SortStableFunc(all, func(a, b member) int {
-		return cmp.Or(cmp.Compare(a.part, b.part), cmp.Compare(a.first, b.first))
+		return cmp.Or(cmp.Compare(a.part, b.part), cmp.Compare(a.First, b.First))
 	})
 	var found []overlap
 	var open []member
 	for _, b := range all {
-		open = slices.DeleteFunc(open, func(o member) bool { return o.part != b.part || o.last < b.first })
+		open = slices.DeleteFunc(open, func(o member) bool { return o.part != b.part || o.Last < b.First })
 		v.checked()
 		for _, o := range open {
 			// An owner's grants do not conflict with each other, nor with those of a process that
 			// has taken over its session.
-			one := o.session == b.session && o.owner == b.owner && (o.origin == b.origin || o.client == b.client || o.path != b.path)
+			one := o.Session == b.Session && o.Owner == b.Owner && (o.origin == b.origin || o.Client == b.Client || o.Path != b.Path)
 			if !one && o.holding().excludes(b.holding()) {
-				found = append(found, overlap{o.interval, b.interval, b.first, min(o.last, b.last)})
+				found = append(found, overlap{o.Valid, b.Valid, b.First, min(o.Last, b.Last)})
 			}
 		}
 		open = append(open, b)
@@ -196,7 +178,7 @@ func afterTheEnd(log *history.Log, v *Judgement) {
 		v.checked()
 		if e, over := ends[p]; over && !told[p] {
 			told[p] = true
-			v.broke([]uint64{e.seq, seq}, "%s: %s considers token valid %d although the grant has ended: %v", p.path, client, p.token, e.reason)
+			v.broke([]uint64{e.seq, seq}, "%s: %s considers token valid %d although the grant has ended: %v", p.Path, client, p.Token, e.reason)
 		}
 	}
 	for _, l := range log.Lines {

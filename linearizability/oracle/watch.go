@@ -33,11 +33,9 @@ func checkWatch(log *history.Log) Judgement {
 // collect gathers the changes of the log or, without a log, everything that any watch has yielded.
 func (w *watches) collect(log *history.Log) {
 	var told []granting
-	logged := false
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
-			logged = logged || !e.Unknown
 			for _, c := range e.Changes {
 				w.changes = append(w.changes, granting{l.Seq, c})
 			}
@@ -47,7 +45,7 @@ func (w *watches) collect(log *history.Log) {
 			}
 		}
 	}
-	if logged {
+	if hasLog(log) {
 		return
 	}
 	slices.SortStableFunc(told, func(a, b granting) int { return a.change.Position.Compare(b.change.Position) })
@@ -81,26 +79,23 @@ type watcher struct {
 
 func (w *watches) step(seq uint64, e history.Watch) {
 	one := w.watchers[e.Watcher]
+	if one == nil && e.Step != history.WatchBegin {
+		return
+	}
 	switch e.Step {
 	case history.WatchBegin:
 		w.watchers[e.Watcher] = &watcher{client: e.Client, prefix: e.Prefix, exact: e.Exact, after: e.After, seq: seq, known: e.Resumed}
 	case history.WatchListing, history.WatchHistoryGone:
-		if one != nil {
-			w.checked()
-			if one.known && e.After.Compare(one.after) < 0 {
-				w.broke([]uint64{one.seq, seq}, "watch %s is given a listing of position %v after it had been told everything up to %v",
-					e.Watcher, e.After, one.after)
-			}
-			one.after, one.seq, one.known = e.After, seq, true
+		w.checked()
+		if one.known && e.After.Compare(one.after) < 0 {
+			w.broke([]uint64{one.seq, seq}, "watch %s is given a listing of position %v after it had been told everything up to %v",
+				e.Watcher, e.After, one.after)
 		}
+		one.after, one.seq, one.known = e.After, seq, true
 	case history.WatchChange:
-		if one != nil {
-			w.change(seq, e, one)
-		}
+		w.change(seq, e, one)
 	case history.WatchEnd:
-		if one != nil {
-			one.over = true
-		}
+		one.over = true
 	}
 }
 

@@ -75,7 +75,7 @@ type witness struct {
 	// Executions of the requests in the log.
 	executions map[requestName][]execution
 	entries    []entryAt
-	fates      map[uint64]fate
+	fates      map[uint64]*fate
 	// renewed is the event at which the latest epoch began. It ended all sessions for their clients.
 	renewed uint64
 	// epochs counts the epochs that have begun since the first one.
@@ -164,7 +164,7 @@ func newWitness(log *history.Log) *witness {
 		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()),
 		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{},
 		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
-		fates: map[uint64]fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
+		fates: map[uint64]*fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
 		changing: map[ownerName][]*operation{}, grants: map[uint64]*stand{},
 	}
 	w.collectReads(log)
@@ -271,7 +271,7 @@ func padded(results []history.Result, n int) []history.Result {
 // changed tracks grants and sessions through the log.
 func (w *witness) changed(l history.Line, changes []history.Change) {
 	for _, c := range changes {
-		f := w.fates[c.Session]
+		f := made(w.fates, c.Session)
 		switch c.Kind { //nolint:exhaustive // waits and lock delays do not belong to a grant
 		case history.ChangeSessionOpened:
 			f.opened, f.principal = l.Seq, c.Name
@@ -279,7 +279,6 @@ func (w *witness) changed(l history.Line, changes []history.Change) {
 			if c.Reason == history.EndForbidden {
 				w.forbidden[requestName{session: c.Session, number: c.Sequence}] = true
 			}
-			continue
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			f.over = l.Seq
 		case history.ChangeSessionTakenOver:
@@ -288,23 +287,17 @@ func (w *witness) changed(l history.Line, changes []history.Change) {
 			f.left = l.Seq
 		case history.ChangeGranted:
 			w.stands(l, c, &tallies{acquired: 1})
-			continue
 		case history.ChangeConverted:
 			counts := new(tallies)
 			if before := w.grants[c.Previous]; before != nil {
 				before.end, counts = l.Seq, before.tallies
 			}
 			w.stands(l, c, counts)
-			continue
 		case history.ChangeReentered, history.ChangeLeftOnce, history.ChangeGrantEnded:
 			if g := w.grants[c.Token]; g != nil {
 				g.follow(l, c)
 			}
-			continue
-		default:
-			continue
 		}
-		w.fates[c.Session] = f
 	}
 }
 

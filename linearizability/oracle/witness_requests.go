@@ -55,19 +55,15 @@ func (w *witness) executed(l history.Line, index uint64, c *history.Command, r h
 		return
 	}
 	w.checked()
-	found := false
 	// Of two equal requests, take the later one: a client reuses a sequence only if the first
 	// request will certainly never be executed.
 	for _, a := range slices.Backward(w.byRequest[n]) {
 		if a.asks(c) {
-			found = true
 			w.effect(l, a, r)
-			break
+			return
 		}
 	}
-	if !found {
-		w.broke([]uint64{l.Seq}, "entry %d holds %s, which no client has sent", index, c)
-	}
+	w.broke([]uint64{l.Seq}, "entry %d holds %s, which no client has sent", index, c)
 }
 
 // answer checks that an answer follows from the log.
@@ -159,7 +155,7 @@ func sameResult(a, b history.Result) bool {
 
 // negative checks that a refusal about a session is true even if the log did not decide it.
 func (w *witness) negative(l history.Line, client string, a *asked, r history.Result) {
-	f := w.fates[a.command.Session]
+	f := made(w.fates, a.command.Session)
 	w.checked()
 	truly := true
 	known := uint64(0)
