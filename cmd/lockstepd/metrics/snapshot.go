@@ -7,171 +7,135 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes"
 )
+
+// reading is what one scrape has read from the node.
+type reading struct {
+	deps  Deps
+	stats nodes.Stats
+	ready bool
+	// free is nil if the free space is unknown, and backups if the node writes none by itself.
+	free         *uint64
+	backups      *lockstepv1.ScheduledBackups
+	certificates []Certificate
+}
+
+// series reports the value of a metric with these values of its labels.
+type series func(value float64, labels ...string)
+
+// report declares each metric that is read at a scrape, and reports its values.
+func (r *reading) report(metric func(name string, kind Kind, help string, labels ...string) series) {
+	gauge := func(name, help string, value float64) { metric(name, Gauge, help)(value) }
+	counter := func(name, help string, value float64) { metric(name, Counter, help)(value) }
+	s := &r.stats
+	gauge("lockstep_leader", "1 while this node serves as leader, else 0", number(s.Serving))
+	gauge("lockstep_ready", "1 while this node can serve clients, else 0; like `/readyz`", number(r.ready))
+	gauge("lockstep_raft_term", "current Raft term; it rises with each election", float64(s.Raft.Term))
+	gauge("lockstep_raft_commit_index", "index of the last log entry that this node knows to be committed", float64(s.Raft.CommitIndex))
+	gauge("lockstep_raft_applied_index", "index of the last log entry that this node has applied", float64(s.Index))
+	gauge("lockstep_raft_snapshot_index", "index of the last log entry in the newest snapshot", float64(s.Raft.SnapshotIndex))
+	gauge("lockstep_sessions", "open sessions; the same on all nodes", float64(s.Counts.Sessions))
+	gauge("lockstep_locks", "locks with a holder, waiter, lock delay or value; the same on all nodes", float64(s.Counts.Locks))
+	gauge("lockstep_grants", "current grants; the same on all nodes", float64(s.Counts.Grants))
+	gauge("lockstep_waiters", "requests that wait for a lock; the same on all nodes", float64(s.Counts.Waiters))
+	counter("lockstep_client_requests_total", "requests from clients that are connected to this node, without heartbeats", float64(s.Requests))
+	counter("lockstep_bugs_total", "requests that this node could not answer because of a bug; its log has the details", float64(s.Bugs))
+	counter("lockstep_failed_validations_total", "times that a client asked the leader whether its grant still exists, and it did not",
+		float64(s.FailedValidations))
+	counter("lockstep_audit_lost_total",
+		"records that the audit log of this node lacks, because they came too fast or the disk did not take them", float64(s.AuditLost))
+	gauge("lockstep_watches", "open watches on this node", float64(s.Watches.Watches))
+	counter("lockstep_watches_dropped_total", "watches that this node ended because their clients read too slowly", float64(s.Watches.TooSlow))
+	counter("lockstep_log_written_bytes_total", "bytes of entries written to the log on disk", float64(s.Raft.LogBytes))
+	counter("lockstep_snapshots_received_total", "snapshots that this node received because it was far behind", float64(s.Raft.Installs))
+	free := metric("lockstep_disk_free_bytes", Gauge, "bytes that can still be written to the file system of the data directory")
+	if r.free != nil {
+		free(float64(*r.free))
+	}
+
+	build := metric("lockstep_build_info", Gauge, "always 1; the version of this program", "version", "go_version")
+	build(1, r.deps.Version, runtime.Version())
+	node := metric("lockstep_node_info", Gauge, "always 1; the ID of this node and the name of its cluster", "node", "cluster")
+	node(1, r.deps.Node, r.deps.Cluster)
+	connections := metric("lockstep_client_connections", Gauge,
+		"client connections: `direct` ones to this node, and those that other nodes have `relayed` to it as leader", "route")
+	connections(float64(s.Clients), "direct")
+	connections(float64(s.Relayed), "relayed")
+	peers := metric("lockstep_peer_connected", Gauge, "1 while this node is connected to the other node, else 0", "peer")
+	for peer, connected := range s.Peers.Connected {
+		peers(number(connected), peer)
+	}
+	refused := metric("lockstep_streams_refused_total", Counter, "streams of clients and nodes that this node refused", "reason")
+	for code, n := range s.Peers.Refused {
+		refused(float64(n), strings.ToLower(strings.TrimPrefix(code.String(), "CODE_")))
+	}
+	used := metric("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
+	limited := metric("lockstep_client_limited_total", Counter, "times that a client wanted more than its principal's share", "kind")
+	for kind, usage := range s.Peers.Used {
+		used(float64(usage.Used), kind.Label())
+		limited(float64(usage.Refused), kind.Label())
+	}
+	expiry := metric("lockstep_certificate_expiry_timestamp_seconds", Gauge,
+		"when the certificate expires, in seconds since 1970", "certificate")
+	for _, c := range r.certificates {
+		expiry(float64(c.NotAfter.Unix()), c.Name)
+	}
+
+	last := metric("lockstep_last_backup_timestamp_seconds", Gauge,
+		"when this node wrote its last scheduled backup, in seconds since 1970; 0 if there is none")
+	interval := metric("lockstep_backup_interval_seconds", Gauge, "time between two scheduled backups (`backup.every`)")
+	failures := metric("lockstep_backup_failures_total", Counter, "scheduled backups that failed")
+	if b := r.backups; b != nil {
+		last(time.Duration(b.GetLastUnixNs()).Seconds())
+		interval(time.Duration(b.GetEveryNs()).Seconds())
+		failures(float64(b.GetFailures()))
+	}
+}
 
 // snapshot reads the node's counters once for each scrape.
 type snapshot struct {
 	metrics *Metrics
-	plain   []plain
-	// The following metrics have labels.
-	build, node, connections, peers, refused, used, limited, certificates *prometheus.Desc
-	// The following metrics exist only on nodes that write backups by themselves.
-	lastBackup, backupInterval, backupFailures *prometheus.Desc
-}
-
-// plain is a metric without labels that is read from the node's counters.
-type plain struct {
-	desc *prometheus.Desc
-	kind prometheus.ValueType
-	read func(s *nodes.Stats) float64
-}
-
-func newSnapshot(m *Metrics) *snapshot {
-	s := &snapshot{metrics: m}
-	for _, p := range []struct {
-		name string
-		kind Kind
-		help string
-		read func(s *nodes.Stats) float64
-	}{
-		{"lockstep_leader", Gauge, "1 while this node serves as leader, else 0", func(s *nodes.Stats) float64 { return number(s.Serving) }},
-		{"lockstep_ready", Gauge, "1 while this node can serve clients, else 0; like `/readyz`", func(*nodes.Stats) float64 {
-			return number(m.deps.Ready() == nil)
-		}},
-		{"lockstep_raft_term", Gauge, "current Raft term; it rises with each election", func(s *nodes.Stats) float64 {
-			return float64(s.Raft.Term)
-		}},
-		{"lockstep_raft_commit_index", Gauge, "index of the last log entry that this node knows to be committed", func(s *nodes.Stats) float64 {
-			return float64(s.Raft.CommitIndex)
-		}},
-		{"lockstep_raft_applied_index", Gauge, "index of the last log entry that this node has applied", func(s *nodes.Stats) float64 {
-			return float64(s.Index)
-		}},
-		{"lockstep_raft_snapshot_index", Gauge, "index of the last log entry in the newest snapshot", func(s *nodes.Stats) float64 {
-			return float64(s.Raft.SnapshotIndex)
-		}},
-		{"lockstep_sessions", Gauge, "open sessions; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Sessions) }},
-		{"lockstep_locks", Gauge, "locks with a holder, waiter, lock delay or value; the same on all nodes", func(s *nodes.Stats) float64 {
-			return float64(s.Counts.Locks)
-		}},
-		{"lockstep_grants", Gauge, "current grants; the same on all nodes", func(s *nodes.Stats) float64 { return float64(s.Counts.Grants) }},
-		{"lockstep_waiters", Gauge, "requests that wait for a lock; the same on all nodes", func(s *nodes.Stats) float64 {
-			return float64(s.Counts.Waiters)
-		}},
-		{
-			"lockstep_client_requests_total", Counter, "requests from clients that are connected to this node, without heartbeats",
-			func(s *nodes.Stats) float64 { return float64(s.Requests) },
-		},
-		{
-			"lockstep_bugs_total", Counter, "requests that this node could not answer because of a bug; its log has the details",
-			func(s *nodes.Stats) float64 { return float64(s.Bugs) },
-		},
-		{
-			"lockstep_failed_validations_total", Counter, "times that a client asked the leader whether its grant still exists, and it did not",
-			func(s *nodes.Stats) float64 { return float64(s.FailedValidations) },
-		},
-		{
-			"lockstep_audit_lost_total", Counter,
-			"records that the audit log of this node lacks, because they came too fast or the disk did not take them",
-			func(s *nodes.Stats) float64 { return float64(s.AuditLost) },
-		},
-		{"lockstep_watches", Gauge, "open watches on this node", func(s *nodes.Stats) float64 { return float64(s.Watches.Watches) }},
-		{
-			"lockstep_watches_dropped_total", Counter, "watches that this node ended because their clients read too slowly",
-			func(s *nodes.Stats) float64 { return float64(s.Watches.TooSlow) },
-		},
-		{"lockstep_log_written_bytes_total", Counter, "bytes of entries written to the log on disk", func(s *nodes.Stats) float64 {
-			return float64(s.Raft.LogBytes)
-		}},
-		{
-			"lockstep_snapshots_received_total", Counter, "snapshots that this node received because it was far behind",
-			func(s *nodes.Stats) float64 { return float64(s.Raft.Installs) },
-		},
-	} {
-		kind := prometheus.GaugeValue
-		if p.kind == Counter {
-			kind = prometheus.CounterValue
-		}
-		s.plain = append(s.plain, plain{s.desc(p.name, p.kind, p.help), kind, p.read})
-	}
-	s.plain = append(s.plain, plain{
-		s.desc("lockstep_disk_free_bytes", Gauge, "bytes that can still be written to the file system of the data directory"),
-		prometheus.GaugeValue, nil,
-	})
-	s.build = s.desc("lockstep_build_info", Gauge, "always 1; the version of this program", "version", "go_version")
-	s.node = s.desc("lockstep_node_info", Gauge, "always 1; the ID of this node and the name of its cluster", "node", "cluster")
-	s.connections = s.desc("lockstep_client_connections", Gauge,
-		"client connections: `direct` ones to this node, and those that other nodes have `relayed` to it as leader", "route")
-	s.peers = s.desc("lockstep_peer_connected", Gauge, "1 while this node is connected to the other node, else 0", "peer")
-	s.refused = s.desc("lockstep_streams_refused_total", Counter, "streams of clients and nodes that this node refused", "reason")
-	s.used = s.desc("lockstep_client_usage", Gauge, "what clients use at this node, as a number or in bytes; see [limits](#limits)", "kind")
-	s.limited = s.desc("lockstep_client_limited_total", Counter, "times that a client wanted more than its principal's share", "kind")
-	s.certificates = s.desc("lockstep_certificate_expiry_timestamp_seconds", Gauge,
-		"when the certificate expires, in seconds since 1970", "certificate")
-	s.lastBackup = s.desc("lockstep_last_backup_timestamp_seconds", Gauge,
-		"when this node wrote its last scheduled backup, in seconds since 1970; 0 if there is none")
-	s.backupInterval = s.desc("lockstep_backup_interval_seconds", Gauge, "time between two scheduled backups (`backup.every`)")
-	s.backupFailures = s.desc("lockstep_backup_failures_total", Counter, "scheduled backups that failed")
-	return s
-}
-
-func (s *snapshot) desc(name string, kind Kind, help string, labels ...string) *prometheus.Desc {
-	s.metrics.describe(name, kind, help, labels)
-	return prometheus.NewDesc(name, help, labels, nil)
+	descs   map[string]*prometheus.Desc
 }
 
 var _ prometheus.Collector = (*snapshot)(nil)
 
+func newSnapshot(m *Metrics) *snapshot {
+	s := &snapshot{metrics: m, descs: map[string]*prometheus.Desc{}}
+	new(reading).report(func(name string, kind Kind, help string, labels ...string) series {
+		m.describe(name, kind, help, labels)
+		s.descs[name] = prometheus.NewDesc(name, help, labels, nil)
+		return func(float64, ...string) {}
+	})
+	return s
+}
+
 // Describe implements prometheus.Collector.
 func (s *snapshot) Describe(to chan<- *prometheus.Desc) {
-	for _, p := range s.plain {
-		to <- p.desc
-	}
-	for _, d := range []*prometheus.Desc{
-		s.build, s.node, s.connections, s.peers, s.refused, s.used, s.limited, s.certificates, s.lastBackup, s.backupInterval, s.backupFailures,
-	} {
+	for _, d := range s.descs {
 		to <- d
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (s *snapshot) Collect(to chan<- prometheus.Metric) {
-	deps := &s.metrics.deps
-	send := func(d *prometheus.Desc, kind prometheus.ValueType, value float64, labels ...string) {
-		to <- prometheus.MustNewConstMetric(d, kind, value, labels...)
+	deps := s.metrics.deps
+	r := reading{deps: deps, stats: deps.Stats(), ready: deps.Ready() == nil}
+	r.backups, r.certificates = s.metrics.backups.Load(), deps.Certificates()
+	if free, err := deps.DiskFree(); err == nil {
+		r.free = &free
 	}
-	stats := deps.Stats()
-	for _, p := range s.plain {
-		if p.read != nil {
-			send(p.desc, p.kind, p.read(&stats))
-		} else if free, err := deps.DiskFree(); err == nil {
-			send(p.desc, p.kind, float64(free))
+	r.report(func(name string, kind Kind, _ string, _ ...string) series {
+		of := prometheus.GaugeValue
+		if kind == Counter {
+			of = prometheus.CounterValue
 		}
-	}
-	send(s.build, prometheus.GaugeValue, 1, deps.Version, runtime.Version())
-	send(s.node, prometheus.GaugeValue, 1, deps.Node, deps.Cluster)
-	send(s.connections, prometheus.GaugeValue, float64(stats.Clients), "direct")
-	send(s.connections, prometheus.GaugeValue, float64(stats.Relayed), "relayed")
-	for peer, connected := range stats.Peers.Connected {
-		send(s.peers, prometheus.GaugeValue, number(connected), peer)
-	}
-	for code, n := range stats.Peers.Refused {
-		reason := strings.ToLower(strings.TrimPrefix(code.String(), "CODE_"))
-		send(s.refused, prometheus.CounterValue, float64(n), reason)
-	}
-	for kind, usage := range stats.Peers.Used {
-		send(s.used, prometheus.GaugeValue, float64(usage.Used), kind.Label())
-		send(s.limited, prometheus.CounterValue, float64(usage.Refused), kind.Label())
-	}
-	for _, c := range deps.Certificates() {
-		send(s.certificates, prometheus.GaugeValue, float64(c.NotAfter.Unix()), c.Name)
-	}
-	if b := s.metrics.backups.Load(); b != nil {
-		send(s.lastBackup, prometheus.GaugeValue, time.Duration(b.GetLastUnixNs()).Seconds())
-		send(s.backupInterval, prometheus.GaugeValue, time.Duration(b.GetEveryNs()).Seconds())
-		send(s.backupFailures, prometheus.CounterValue, float64(b.GetFailures()))
-	}
+		return func(value float64, labels ...string) {
+			to <- prometheus.MustNewConstMetric(s.descs[name], of, value, labels...)
+		}
+	})
 }
 
 func number(yes bool) float64 {
