@@ -2,7 +2,6 @@ package transporttest
 
 import (
 	"context"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -10,8 +9,7 @@ import (
 	"lockstep/transport"
 )
 
-func testPeer(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testPeer(t *testing.T, p *pair) {
 	require.Equal(t, "node/"+ServerNode, p.client.Peer().Principal)
 	require.Equal(t, ServerNode, p.client.Peer().Node)
 	require.NotEmpty(t, p.client.Peer().Address)
@@ -21,37 +19,27 @@ func testPeer(t *testing.T, factory Factory) {
 	require.NoError(t, p.client.Context().Err())
 }
 
-func testDialNobody(t *testing.T, factory Factory) {
-	w := factory(t, Settings{Faults: true})
-	err := w.in(t, func() error {
-		_, err := w.Client.Dial(limited(t), w.Nowhere)
-		return err
-	})
+func testDialNobody(t *testing.T, p *pair) {
+	err := p.dialErr(t, p.Client, p.Nowhere)
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
-func testDialEnded(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testDialEnded(t *testing.T, p *pair) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	cancel()
 	_, err := p.Client.Dial(ctx, p.listener.Addr())
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func testDialBadAddress(t *testing.T, factory Factory) {
-	w := factory(t, Settings{})
-	_, err := w.Client.Dial(limited(t), w.BadAddress)
+func testDialBadAddress(t *testing.T, p *pair) {
+	_, err := p.Client.Dial(p.ctx, p.BadAddress)
 	require.ErrorIs(t, err, transport.ErrAddress)
-	_, err = w.Server.Listen(w.BadAddress)
+	_, err = p.Server.Listen(p.BadAddress)
 	require.ErrorIs(t, err, transport.ErrAddress)
 }
 
-func testDialByStranger(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
-	err := p.in(t, func() error {
-		_, err := p.Stranger.Dial(p.ctx, p.listener.Addr())
-		return err
-	})
+func testDialByStranger(t *testing.T, p *pair) {
+	err := p.dialErr(t, p.Stranger, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRefused)
 	require.ErrorContains(t, err, "certificate")
 
@@ -60,38 +48,28 @@ func testDialByStranger(t *testing.T, factory Factory) {
 	require.NoError(t, client.Context().Err())
 }
 
-func testDialToStranger(t *testing.T, factory Factory) {
-	w := factory(t, Settings{})
-	listener, err := w.Stranger.Listen(w.StrangerAddress)
+func testDialToStranger(t *testing.T, p *pair) {
+	listener, err := p.Stranger.Listen(p.StrangerAddress)
 	require.NoError(t, err)
 	defer listener.Close()
-	err = w.in(t, func() error {
-		_, err := w.Client.Dial(limited(t), listener.Addr())
-		return err
-	})
+	err = p.dialErr(t, p.Client, listener.Addr())
 	require.ErrorIs(t, err, transport.ErrRefused)
 	require.ErrorContains(t, err, "certificate")
 }
 
-func testDialSilent(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testDialSilent(t *testing.T, p *pair) {
 	p.Silence()
-	err := p.in(t, func() error {
-		_, err := p.Client.Dial(p.ctx, p.listener.Addr())
-		return err
-	})
+	err := p.dialErr(t, p.Client, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 }
 
-func testAddressInUse(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testAddressInUse(t *testing.T, p *pair) {
 	_, err := p.Server.Listen(p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrAddressInUse)
 	require.ErrorContains(t, err, p.listener.Addr())
 }
 
-func testAcceptContext(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testAcceptContext(t *testing.T, p *pair) {
 	ctx, cancel := context.WithCancel(p.ctx)
 	cancel()
 	_, err := p.listener.Accept(ctx)
@@ -102,13 +80,8 @@ func testAcceptContext(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testAcceptAfterClose(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
-	waiting := make(chan error, 1)
-	go func() {
-		_, err := p.listener.Accept(p.ctx)
-		waiting <- err
-	}()
+func testAcceptAfterClose(t *testing.T, p *pair) {
+	waiting := begin(func() (any, error) { return p.listener.Accept(p.ctx) })
 	require.NoError(t, p.listener.Close())
 	require.ErrorIs(t, <-waiting, transport.ErrClosed)
 	_, err := p.listener.Accept(p.ctx)
@@ -116,8 +89,7 @@ func testAcceptAfterClose(t *testing.T, factory Factory) {
 	require.NoError(t, p.listener.Close(), "twice is fine")
 }
 
-func testListenerClose(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testListenerClose(t *testing.T, p *pair) {
 	require.NoError(t, p.listener.Close())
 	require.ErrorIs(t, p.ended(t, p.server), transport.ErrClosed)
 	require.ErrorIs(t, p.ended(t, p.client), transport.ErrClosed)
@@ -130,42 +102,36 @@ func testListenerClose(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testCloseReason(t *testing.T, factory Factory) {
-	for _, c := range []struct{ name, reason, want string }{
-		{"short", "leaving for lunch", "leaving for lunch"},
-		{"empty", "", ""},
-		{"long", strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReason)},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := connect(t, factory, Settings{})
-			client, server := p.stream(t)
-			require.NoError(t, p.client.Close(c.reason))
+// closesWith returns the test that both sides learn want from a close with this reason.
+func closesWith(reason, want string) func(*testing.T, *pair) {
+	return func(t *testing.T, p *pair) {
+		t.Helper()
+		client, server := p.stream(t)
+		require.NoError(t, p.client.Close(reason))
 
-			for _, side := range []struct {
-				conn   transport.Conn
-				stream transport.Stream
-				remote bool
-			}{{p.client, client, false}, {p.server, server, true}} {
-				cause := p.ended(t, side.conn)
-				var closed *transport.CloseError
-				require.ErrorAs(t, cause, &closed)
-				require.Equal(t, transport.CloseError{Reason: c.want, Remote: side.remote}, *closed)
+		for _, side := range []struct {
+			conn   transport.Conn
+			stream transport.Stream
+			remote bool
+		}{{p.client, client, false}, {p.server, server, true}} {
+			cause := p.ended(t, side.conn)
+			var closed *transport.CloseError
+			require.ErrorAs(t, cause, &closed)
+			require.Equal(t, transport.CloseError{Reason: want, Remote: side.remote}, *closed)
 
-				_, err := side.conn.OpenStream(p.ctx, transport.PurposeOps)
-				require.ErrorIs(t, err, transport.ErrClosed)
-				_, err = side.conn.AcceptStream(p.ctx)
-				require.ErrorIs(t, err, transport.ErrClosed)
-				require.ErrorIs(t, readErr(side.stream), transport.ErrClosed)
-				_, err = side.stream.Write([]byte("x"))
-				require.ErrorIs(t, err, transport.ErrClosed)
-			}
-			require.NoError(t, p.client.Close("twice is fine"))
-		})
+			_, err := side.conn.OpenStream(p.ctx, transport.PurposeOps)
+			require.ErrorIs(t, err, transport.ErrClosed)
+			_, err = side.conn.AcceptStream(p.ctx)
+			require.ErrorIs(t, err, transport.ErrClosed)
+			require.ErrorIs(t, readErr(side.stream), transport.ErrClosed)
+			_, err = side.stream.Write([]byte("x"))
+			require.ErrorIs(t, err, transport.ErrClosed)
+		}
+		require.NoError(t, p.client.Close("twice is fine"))
 	}
 }
 
-func testCloseWakes(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testCloseWakes(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	filled, _ := p.stream(t)
 	calls := []func() error{
@@ -185,8 +151,7 @@ func testCloseWakes(t *testing.T, factory Factory) {
 	}
 }
 
-func testHalfOpen(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testHalfOpen(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	p.Silence()
 	for _, side := range []struct {
@@ -203,8 +168,7 @@ func testHalfOpen(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testShortSilence(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testShortSilence(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	p.Silence()
 	write(t, client, "held back")

@@ -1,53 +1,62 @@
 package transporttest
 
-import "testing"
+import (
+	"strings"
+	"testing"
 
-// Run runs the contract tests for an implementation.
+	"lockstep/transport"
+)
+
+// Run runs the contract tests for an implementation. Each begins with a new Fixture and one connection.
 func Run(t *testing.T, factory Factory) {
 	t.Helper()
+	plain, faulty := Settings{}, Settings{Faults: true}
 	for _, test := range []struct {
-		name string
-		run  func(t *testing.T, factory Factory)
+		name     string
+		settings Settings
+		run      func(t *testing.T, p *pair)
 	}{
-		{"who is there", testPeer},
-		{"dial to nobody", testDialNobody},
-		{"dial with an ended context", testDialEnded},
-		{"dial to a bad address", testDialBadAddress},
-		{"dial by a stranger is refused", testDialByStranger},
-		{"dial to a stranger is refused", testDialToStranger},
-		{"dial to one that fell silent", testDialSilent},
-		{"address in use", testAddressInUse},
-		{"accept ends with its context", testAcceptContext},
-		{"accept after close", testAcceptAfterClose},
-		{"listener close closes connections", testListenerClose},
-		{"close reason reaches the peer", testCloseReason},
-		{"close wakes every call", testCloseWakes},
-		{"half-open connection is noticed", testHalfOpen},
-		{"silence shorter than the idle timeout", testShortSilence},
-		{"silence one way ends both sides", testMuted},
-		{"silence one way, shorter than the idle timeout", testShortlyMuted},
-		{"pause shorter than the idle timeout", testShortPause},
-		{"pause longer than the idle timeout", testLongPause},
+		{"who is there", plain, testPeer},
+		{"dial to nobody", faulty, testDialNobody},
+		{"dial with an ended context", plain, testDialEnded},
+		{"dial to a bad address", plain, testDialBadAddress},
+		{"dial by a stranger is refused", plain, testDialByStranger},
+		{"dial to a stranger is refused", plain, testDialToStranger},
+		{"dial to one that fell silent", faulty, testDialSilent},
+		{"address in use", plain, testAddressInUse},
+		{"accept ends with its context", plain, testAcceptContext},
+		{"accept after close", plain, testAcceptAfterClose},
+		{"listener close closes connections", plain, testListenerClose},
+		{"close reason reaches the peer", plain, closesWith("leaving for lunch", "leaving for lunch")},
+		{"close reason is empty", plain, closesWith("", "")},
+		{"close reason is too long", plain, closesWith(strings.Repeat("x", 100_000), strings.Repeat("x", transport.MaxCloseReason))},
+		{"close wakes every call", plain, testCloseWakes},
+		{"half-open connection is noticed", faulty, testHalfOpen},
+		{"silence shorter than the idle timeout", faulty, testShortSilence},
+		{"silence one way ends both sides", faulty, testMuted},
+		{"silence one way, shorter than the idle timeout", faulty, testShortlyMuted},
+		{"pause shorter than the idle timeout", faulty, testShortPause},
+		{"pause longer than the idle timeout", faulty, testLongPause},
 
-		{"bytes arrive in order", testOrder},
-		{"both directions at once", testFullDuplex},
-		{"purposes", testPurposes},
-		{"stream is seen once written", testSeenOnceWritten},
-		{"end of stream", testEndOfStream},
-		{"end of a stream without bytes", testEmptyStream},
-		{"read deadline", testReadDeadline},
-		{"write deadline", testWriteDeadline},
-		{"reset mid-frame", testResetMidFrame},
-		{"reset mid-frame with much under way", testResetUnderWay},
-		{"reset by the reader", testResetByReader},
-		{"reset wakes both sides", testResetWakes},
-		{"reset of a stream nobody saw", testResetUnseen},
-		{"huge and zero frames", testFrames},
-		{"slow readers delay nobody else", testSlowReaders},
-		{"thousands of streams", testThousandsOfStreams},
-		{"streams from both sides at once", testConcurrentOpen},
-		{"stream limit", testStreamLimit},
+		{"bytes arrive in order", plain, testOrder},
+		{"both directions at once", plain, testFullDuplex},
+		{"purposes", plain, testPurposes},
+		{"stream is seen once written", plain, testSeenOnceWritten},
+		{"end of stream", plain, testEndOfStream},
+		{"end of a stream without bytes", plain, testEmptyStream},
+		{"read deadline", plain, testReadDeadline},
+		{"write deadline", plain, testWriteDeadline},
+		{"reset mid-frame", plain, testResetMidFrame},
+		{"reset mid-frame with much under way", plain, testResetUnderWay},
+		{"reset by the reader", plain, testResetByReader},
+		{"reset wakes both sides", plain, testResetWakes},
+		{"reset of a stream nobody saw", Settings{MaxStreams: 2}, testResetUnseen},
+		{"huge and zero frames", plain, testFrames},
+		{"slow readers delay nobody else", plain, testSlowReaders},
+		{"thousands of streams", plain, testThousandsOfStreams},
+		{"streams from both sides at once", plain, testConcurrentOpen},
+		{"stream limit", Settings{MaxStreams: fewStreams}, testStreamLimit},
 	} {
-		t.Run(test.name, func(t *testing.T) { test.run(t, factory) })
+		t.Run(test.name, func(t *testing.T) { test.run(t, connect(t, factory, test.settings)) })
 	}
 }

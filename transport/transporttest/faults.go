@@ -10,8 +10,7 @@ import (
 )
 
 // testMuted checks that the deaf side falls silent itself once it has lost the connection.
-func testMuted(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testMuted(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	p.Mute()
 	write(t, server, "one way is open")
@@ -26,8 +25,7 @@ func testMuted(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testShortlyMuted(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testShortlyMuted(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	p.Mute()
 	write(t, client, "one ")
@@ -40,8 +38,7 @@ func testShortlyMuted(t *testing.T, factory Factory) {
 	require.NoError(t, p.server.Context().Err())
 }
 
-func testShortPause(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testShortPause(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	second, secondServer := p.stream(t)
 	p.Pause()
@@ -58,17 +55,13 @@ func testShortPause(t *testing.T, factory Factory) {
 	require.NoError(t, p.server.Context().Err())
 }
 
-func testLongPause(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{Faults: true})
+func testLongPause(t *testing.T, p *pair) {
 	client, _ := p.stream(t)
 	p.Pause()
 	write(t, client, "are you there?")
 	require.ErrorIs(t, p.ended(t, p.client), transport.ErrLost)
 	require.ErrorIs(t, readErr(client), transport.ErrLost)
-	err := p.in(t, func() error {
-		_, err := p.Client.Dial(p.ctx, p.listener.Addr())
-		return err
-	})
+	err := p.dialErr(t, p.Client, p.listener.Addr())
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 	p.Unpause()
 	require.ErrorIs(t, p.ended(t, p.server), transport.ErrLost, "it finds out when it goes on")

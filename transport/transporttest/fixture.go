@@ -68,20 +68,14 @@ type pair struct {
 func connect(t *testing.T, factory Factory, settings Settings) *pair {
 	t.Helper()
 	w := factory(t, settings)
-	ctx := limited(t)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	t.Cleanup(cancel)
 	listener, err := w.Server.Listen(w.ServerAddress)
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	p := &pair{Fixture: w, ctx: ctx, listener: listener}
 	p.client, p.server = p.dial(t)
 	return p
-}
-
-func limited(t *testing.T) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 func (p *pair) dial(t *testing.T) (client, server transport.Conn) {
@@ -92,6 +86,15 @@ func (p *pair) dial(t *testing.T) (client, server transport.Conn) {
 	server, err = p.listener.Accept(p.ctx)
 	require.NoError(t, err)
 	return client, server
+}
+
+// dialErr returns the error of a dial, while time passes.
+func (p *pair) dialErr(t *testing.T, from transport.Network, address string) error {
+	t.Helper()
+	return p.in(t, func() error {
+		_, err := from.Dial(p.ctx, address)
+		return err
+	})
 }
 
 // stream opens a stream from client to server and lets the server read its first byte.
@@ -122,21 +125,23 @@ func (w Fixture) ended(t *testing.T, conn transport.Conn) error {
 	return context.Cause(conn.Context())
 }
 
+// begin runs a call in the background. The channel receives its error.
+func begin(call func() (any, error)) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		_, err := call()
+		result <- err
+	}()
+	return result
+}
+
 // in runs a call in the background. The test fails if the call does not return.
 func (w Fixture) in(t *testing.T, call func() error) error {
 	t.Helper()
 	result := make(chan error, 1)
 	go func() { result <- call() }()
-	var err error
-	w.eventually(t, func() bool {
-		select {
-		case err = <-result:
-			return true
-		default:
-			return false
-		}
-	}, "the call returns")
-	return err
+	w.eventually(t, func() bool { return len(result) > 0 }, "the call returns")
+	return <-result
 }
 
 func write(t *testing.T, s transport.Stream, text string) {

@@ -16,8 +16,7 @@ import (
 	"lockstep/transport"
 )
 
-func testOrder(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testOrder(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	want := make([]byte, 3<<20)
 	for i := range len(want) / 4 {
@@ -38,8 +37,7 @@ func testOrder(t *testing.T, factory Factory) {
 	require.True(t, bytes.Equal(want, got))
 }
 
-func testFullDuplex(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testFullDuplex(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	const size = 2 << 20
 	var group sync.WaitGroup
@@ -58,8 +56,7 @@ func testFullDuplex(t *testing.T, factory Factory) {
 	group.Wait()
 }
 
-func testPurposes(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testPurposes(t *testing.T, p *pair) {
 	for _, purpose := range []transport.Purpose{
 		transport.PurposeRaft, transport.PurposeHeartbeat, transport.PurposeOps,
 		transport.PurposeBulk, transport.PurposeWatch, 200,
@@ -75,8 +72,7 @@ func testPurposes(t *testing.T, factory Factory) {
 	}
 }
 
-func testSeenOnceWritten(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testSeenOnceWritten(t *testing.T, p *pair) {
 	_, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
 	require.NoError(t, err)
 	second, err := p.client.OpenStream(p.ctx, transport.PurposeWatch)
@@ -87,8 +83,7 @@ func testSeenOnceWritten(t *testing.T, factory Factory) {
 	require.Equal(t, transport.PurposeWatch, accepted.Purpose())
 }
 
-func testEndOfStream(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testEndOfStream(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	write(t, client, "last words")
 	require.NoError(t, client.CloseWrite())
@@ -107,8 +102,7 @@ func testEndOfStream(t *testing.T, factory Factory) {
 	require.Equal(t, io.EOF, readErr(client))
 }
 
-func testEmptyStream(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testEmptyStream(t *testing.T, p *pair) {
 	client, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
 	require.NoError(t, err)
 	require.NoError(t, client.CloseWrite())
@@ -118,8 +112,7 @@ func testEmptyStream(t *testing.T, factory Factory) {
 	require.Equal(t, io.EOF, readErr(server))
 }
 
-func testReadDeadline(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testReadDeadline(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 
 	require.NoError(t, server.SetReadDeadline(p.Clock.Now().Add(20*time.Millisecond)))
@@ -137,8 +130,7 @@ func testReadDeadline(t *testing.T, factory Factory) {
 	write(t, server, "writing is not concerned")
 }
 
-func testWriteDeadline(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testWriteDeadline(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	require.NoError(t, client.SetWriteDeadline(p.Clock.Now().Add(100*time.Millisecond)))
 	require.ErrorIs(t, p.in(t, func() error { return fill(client) }), os.ErrDeadlineExceeded)
@@ -162,8 +154,7 @@ func fill(s transport.Stream) error {
 	}
 }
 
-func testResetMidFrame(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testResetMidFrame(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	frame := transport.AppendFrame(nil, []byte("whole"))
 	write(t, client, string(frame)+string(frame[:6]))
@@ -190,8 +181,7 @@ func testResetMidFrame(t *testing.T, factory Factory) {
 
 // testResetUnderWay checks that a partially sent frame is never read as a frame, and that other
 // streams are not affected.
-func testResetUnderWay(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testResetUnderWay(t *testing.T, p *pair) {
 	torn, tornServer := p.stream(t)
 	whole, wholeServer := p.stream(t)
 	frame := bytes.Repeat([]byte("frame"), 400_000)
@@ -215,8 +205,7 @@ func testResetUnderWay(t *testing.T, factory Factory) {
 	require.NoError(t, <-wrote)
 }
 
-func testResetByReader(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testResetByReader(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	write(t, client, "nobody wants this")
 	server.Reset()
@@ -231,8 +220,7 @@ func testResetByReader(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testResetWakes(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testResetWakes(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	calls := []func() error{
 		func() error { _, err := io.Copy(io.Discard, client); return err }, // data from fill may arrive first
@@ -250,8 +238,7 @@ func testResetWakes(t *testing.T, factory Factory) {
 	}
 }
 
-func testResetUnseen(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{MaxStreams: 2})
+func testResetUnseen(t *testing.T, p *pair) {
 	for range 10 {
 		s, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
 		require.NoError(t, err)
@@ -262,8 +249,7 @@ func testResetUnseen(t *testing.T, factory Factory) {
 	p.stream(t)
 }
 
-func testFrames(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testFrames(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	sizes := []int{0, 1, 0, 0, 8 << 20, 0, 1 << 20, 100, 0}
 	w := transport.NewFrameWriter(client, 16<<20)
@@ -284,8 +270,7 @@ func testFrames(t *testing.T, factory Factory) {
 	require.Equal(t, io.EOF, err)
 }
 
-func testSlowReaders(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testSlowReaders(t *testing.T, p *pair) {
 	const slow = 100
 	var stuck []transport.Stream
 	for range slow {
@@ -322,8 +307,7 @@ func serveEcho(ctx context.Context, conn transport.Conn) {
 	}
 }
 
-func testThousandsOfStreams(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testThousandsOfStreams(t *testing.T, p *pair) {
 	go serveEcho(p.ctx, p.server)
 	const count = 3000
 	streams := make([]transport.Stream, count)
@@ -344,8 +328,7 @@ func testThousandsOfStreams(t *testing.T, factory Factory) {
 	}
 }
 
-func testConcurrentOpen(t *testing.T, factory Factory) {
-	p := connect(t, factory, Settings{})
+func testConcurrentOpen(t *testing.T, p *pair) {
 	go serveEcho(p.ctx, p.server)
 	go serveEcho(p.ctx, p.client)
 	var group sync.WaitGroup
@@ -368,28 +351,21 @@ func testConcurrentOpen(t *testing.T, factory Factory) {
 	group.Wait()
 }
 
-func testStreamLimit(t *testing.T, factory Factory) {
-	const limit = 3
-	p := connect(t, factory, Settings{MaxStreams: limit})
+// fewStreams is the limit that testStreamLimit reaches.
+const fewStreams = 3
+
+func testStreamLimit(t *testing.T, p *pair) {
 	var clients, servers []transport.Stream
-	for range limit {
+	for range fewStreams {
 		client, server := p.stream(t)
 		clients, servers = append(clients, client), append(servers, server)
 	}
 	short, cancel := context.WithCancel(p.ctx)
-	refused := make(chan error, 1)
-	go func() {
-		_, err := p.client.OpenStream(short, transport.PurposeOps)
-		refused <- err
-	}()
+	refused := begin(func() (any, error) { return p.client.OpenStream(short, transport.PurposeOps) })
 	cancel()
 	require.ErrorIs(t, <-refused, context.Canceled)
 
-	opened := make(chan error, 1)
-	go func() {
-		_, err := p.client.OpenStream(p.ctx, transport.PurposeOps)
-		opened <- err
-	}()
+	opened := begin(func() (any, error) { return p.client.OpenStream(p.ctx, transport.PurposeOps) })
 	require.NoError(t, clients[0].CloseWrite())
 	require.NoError(t, servers[0].CloseWrite())
 	require.Equal(t, io.EOF, readErr(servers[0]))

@@ -24,7 +24,7 @@ func Run(t *testing.T, makeBed func(t *testing.T) Bed) {
 	t.Helper()
 	for _, c := range []struct {
 		name string
-		test func(t *testing.T, b Bed)
+		test func(t *testing.T, s *disk)
 	}{
 		{"an empty disk", testEmpty},
 		{"entries come back as they were stored", testEntries},
@@ -39,18 +39,28 @@ func Run(t *testing.T, makeBed func(t *testing.T) Bed) {
 		{"the newest snapshots stay", testNewestSnapshots},
 		{"reads go on beside appends", testReadsBesideAppends},
 		{"random lives", testRandomLives},
+		{"everything acknowledged survives a reopening", func(t *testing.T, s *disk) { testSurvival(t, s, s.Close) }},
+		{"everything acknowledged survives a crash", func(t *testing.T, s *disk) { testSurvival(t, s, s.Crash) }},
 	} {
-		t.Run(c.name, func(t *testing.T) { c.test(t, makeBed(t)) })
-	}
-	for name, end := range map[string]func(b Bed) func(t *testing.T){
-		"a reopening": func(b Bed) func(t *testing.T) { return b.Close },
-		"a crash":     func(b Bed) func(t *testing.T) { return b.Crash },
-	} {
-		t.Run("everything acknowledged survives "+name, func(t *testing.T) {
-			b := makeBed(t)
-			testSurvival(t, b, end(b))
+		t.Run(c.name, func(t *testing.T) {
+			bed := makeBed(t)
+			c.test(t, &disk{bed, bed.Open(t)})
+			bed.Close(t)
 		})
 	}
+}
+
+// disk is a Bed with the stores of the process that has it open.
+type disk struct {
+	Bed
+	raftwire.Stores
+}
+
+// reopen ends the process with Close or Crash, and begins the next one.
+func (s *disk) reopen(t *testing.T, end func(t *testing.T)) {
+	t.Helper()
+	end(t)
+	s.Stores = s.Open(t)
 }
 
 // entry returns an entry whose data contains its index and term.
@@ -70,12 +80,12 @@ func entries(first, last, term uint64) []*raft.Log {
 	return all
 }
 
-func store(t *testing.T, s raftwire.Stores, all []*raft.Log) {
+func store(t *testing.T, s *disk, all []*raft.Log) {
 	t.Helper()
 	require.NoError(t, s.Log.StoreLogs(all))
 }
 
-func requireSpan(t *testing.T, s raftwire.Stores, first, last uint64) {
+func requireSpan(t *testing.T, s *disk, first, last uint64) {
 	t.Helper()
 	gotFirst, err := s.Log.FirstIndex()
 	require.NoError(t, err)
@@ -84,7 +94,7 @@ func requireSpan(t *testing.T, s raftwire.Stores, first, last uint64) {
 	require.Equal(t, [2]uint64{first, last}, [2]uint64{gotFirst, gotLast}, "first and last index")
 }
 
-func requireEntry(t *testing.T, s raftwire.Stores, want *raft.Log) {
+func requireEntry(t *testing.T, s *disk, want *raft.Log) {
 	t.Helper()
 	var got raft.Log
 	require.NoError(t, s.Log.GetLog(want.Index, &got), "entry %d", want.Index)
@@ -95,14 +105,14 @@ func requireEntry(t *testing.T, s raftwire.Stores, want *raft.Log) {
 	require.Equal(t, want.Extensions, got.Extensions, "entry %d", want.Index)
 }
 
-func requireNoEntry(t *testing.T, s raftwire.Stores, index uint64) {
+func requireNoEntry(t *testing.T, s *disk, index uint64) {
 	t.Helper()
 	require.ErrorIs(t, s.Log.GetLog(index, new(raft.Log)), raft.ErrLogNotFound, "entry %d", index)
 }
 
 var members = raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "a:1"}, {ID: "n2", Address: "b:2"}}}
 
-func begin(t *testing.T, s raftwire.Stores, index uint64, content string) raft.SnapshotSink {
+func begin(t *testing.T, s *disk, index uint64, content string) raft.SnapshotSink {
 	t.Helper()
 	sink, err := s.Snapshots.Create(1, index, 2, members, 1, nil)
 	require.NoError(t, err)
@@ -111,7 +121,7 @@ func begin(t *testing.T, s raftwire.Stores, index uint64, content string) raft.S
 	return sink
 }
 
-func listed(t *testing.T, s raftwire.Stores) []uint64 {
+func listed(t *testing.T, s *disk) []uint64 {
 	t.Helper()
 	kept, err := s.Snapshots.List()
 	require.NoError(t, err)
@@ -122,7 +132,7 @@ func listed(t *testing.T, s raftwire.Stores) []uint64 {
 	return indices
 }
 
-func requireSnapshot(t *testing.T, s raftwire.Stores, index uint64, content string) {
+func requireSnapshot(t *testing.T, s *disk, index uint64, content string) {
 	t.Helper()
 	kept, err := s.Snapshots.List()
 	require.NoError(t, err)

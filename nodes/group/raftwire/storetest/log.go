@@ -9,9 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func testEmpty(t *testing.T, b Bed) {
+func testEmpty(t *testing.T, s *disk) {
 	for range 2 {
-		s := b.Open(t)
 		requireSpan(t, s, 0, 0)
 		requireNoEntry(t, s, 1)
 		require.Empty(t, listed(t, s))
@@ -20,12 +19,11 @@ func testEmpty(t *testing.T, b Bed) {
 			require.EqualError(t, err, "not found", "the only error that Raft takes for an empty store")
 		}
 		require.Empty(t, value)
-		b.Close(t)
+		s.reopen(t, s.Close)
 	}
 }
 
-func testEntries(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testEntries(t *testing.T, s *disk) {
 	first := &raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("members")}
 	require.NoError(t, s.Log.StoreLog(first))
 	store(t, s, entries(2, 500, 1))
@@ -38,14 +36,11 @@ func testEntries(t *testing.T, b Bed) {
 		}
 		requireEntry(t, s, entry(501, 2))
 		requireNoEntry(t, s, 502)
-		b.Close(t)
-		s = b.Open(t)
+		s.reopen(t, s.Close)
 	}
-	b.Close(t)
 }
 
-func testAliases(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testAliases(t *testing.T, s *disk) {
 	mine := entry(1, 1)
 	require.NoError(t, s.Log.StoreLog(mine))
 	mine.Data[0] ^= 0xff
@@ -60,11 +55,9 @@ func testAliases(t *testing.T, b Bed) {
 	kept, err := s.Stable.Get([]byte("vote"))
 	require.NoError(t, err)
 	require.Equal(t, "for n2", string(kept))
-	b.Close(t)
 }
 
-func testGaps(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testGaps(t *testing.T, s *disk) {
 	monotonic, ok := s.Log.(raft.MonotonicLogStore)
 	require.True(t, ok && monotonic.IsMonotonic(), "Raft must hear that the store allows no gaps")
 	store(t, s, entries(1, 5, 1))
@@ -75,29 +68,26 @@ func testGaps(t *testing.T, b Bed) {
 	require.NoError(t, s.Log.StoreLogs(nil))
 	requireSpan(t, s, 1, 6)
 	requireEntry(t, s, entry(5, 1))
-	b.Close(t)
 }
 
-func testAnyBeginning(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testAnyBeginning(t *testing.T, s *disk) {
 	store(t, s, entries(1000, 1010, 3))
 	for range 2 {
 		requireSpan(t, s, 1000, 1010)
 		requireEntry(t, s, entry(1000, 3))
 		requireNoEntry(t, s, 999)
-		b.Close(t)
-		s = b.Open(t)
+		s.reopen(t, s.Close)
 	}
 	require.NoError(t, s.Log.DeleteRange(1000, 1010))
 	requireSpan(t, s, 0, 0)
 	store(t, s, entries(5000, 5001, 4))
 	requireSpan(t, s, 5000, 5001)
-	b.Close(t)
-	requireSpan(t, b.Open(t), 5000, 5001)
-	b.Close(t)
+	s.reopen(t, s.Close)
+	requireSpan(t, s, 5000, 5001)
 }
 
-func testDeleteRange(t *testing.T, b Bed) {
+func testDeleteRange(t *testing.T, s *disk) {
+	store(t, s, entries(1, 300, 1))
 	for _, c := range []struct {
 		name                       string
 		from, to, first, last, one uint64
@@ -109,33 +99,25 @@ func testDeleteRange(t *testing.T, b Bed) {
 		{"nothing, behind", 500, 600, 101, 199, 199},
 		{"nothing, before", 1, 50, 101, 199, 101},
 	} {
-		s := b.Open(t)
-		if c.from == 1 && c.to == 100 {
-			store(t, s, entries(1, 300, 1))
-		}
 		require.NoError(t, s.Log.DeleteRange(c.from, c.to), c.name)
 		for range 2 {
 			requireSpan(t, s, c.first, c.last)
 			requireEntry(t, s, entry(c.one, 1))
 			requireNoEntry(t, s, c.first-1)
 			requireNoEntry(t, s, c.last+1)
-			b.Close(t)
-			s = b.Open(t)
+			s.reopen(t, s.Close)
 		}
-		b.Close(t)
+		s.reopen(t, s.Close)
 	}
-	s := b.Open(t)
 	require.Error(t, s.Log.DeleteRange(120, 130), "that would leave a gap")
 	requireSpan(t, s, 101, 199)
 	require.NoError(t, s.Log.DeleteRange(1, 1000))
 	requireSpan(t, s, 0, 0)
-	b.Close(t)
-	requireSpan(t, b.Open(t), 0, 0)
-	b.Close(t)
+	s.reopen(t, s.Close)
+	requireSpan(t, s, 0, 0)
 }
 
-func testNewEnd(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testNewEnd(t *testing.T, s *disk) {
 	store(t, s, entries(1, 40, 1))
 	for term := uint64(2); term <= 6; term++ {
 		from := 50 - 5*term
@@ -143,18 +125,15 @@ func testNewEnd(t *testing.T, b Bed) {
 		require.NoError(t, err)
 		require.NoError(t, s.Log.DeleteRange(from, last))
 		store(t, s, entries(from, from+20, term))
-		b.Close(t)
-		s = b.Open(t)
+		s.reopen(t, s.Close)
 		requireSpan(t, s, 1, from+20)
 		requireEntry(t, s, entry(from-1, 1))
 		requireEntry(t, s, entry(from, term))
 		requireEntry(t, s, entry(from+20, term))
 	}
-	b.Close(t)
 }
 
-func testReadsBesideAppends(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testReadsBesideAppends(t *testing.T, s *disk) {
 	store(t, s, entries(1, 10, 1))
 	var readers sync.WaitGroup
 	stop := make(chan struct{})
@@ -185,5 +164,4 @@ func testReadsBesideAppends(t *testing.T, b Bed) {
 	}
 	close(stop)
 	readers.Wait()
-	b.Close(t)
 }

@@ -6,8 +6,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"lockstep/nodes/group/raftwire"
 )
 
 // naive is the simplest possible log.
@@ -25,25 +23,24 @@ func (n *naive) last() uint64 {
 
 // testRandomLives makes the same changes to the store and to the naive log, and compares the two
 // after each process.
-func testRandomLives(t *testing.T, b Bed) {
+func testRandomLives(t *testing.T, s *disk) {
 	chance := rand.New(rand.NewPCG(7, 11))
 	var want naive
 	for range 12 {
-		s := b.Open(t)
 		requireNaive(t, s, &want)
 		for range 40 {
 			want.change(t, s, chance)
 		}
 		requireNaive(t, s, &want)
 		if chance.IntN(2) == 0 {
-			b.Close(t)
+			s.reopen(t, s.Close)
 		} else {
-			b.Crash(t)
+			s.reopen(t, s.Crash)
 		}
 	}
 }
 
-func (n *naive) change(t *testing.T, s raftwire.Stores, chance *rand.Rand) {
+func (n *naive) change(t *testing.T, s *disk, chance *rand.Rand) {
 	t.Helper()
 	term := uint64(1 + chance.IntN(5))
 	switch last := n.last(); {
@@ -74,7 +71,7 @@ func (n *naive) change(t *testing.T, s raftwire.Stores, chance *rand.Rand) {
 	}
 }
 
-func requireNaive(t *testing.T, s raftwire.Stores, want *naive) {
+func requireNaive(t *testing.T, s *disk, want *naive) {
 	t.Helper()
 	if want.last() == 0 {
 		requireSpan(t, s, 0, 0)

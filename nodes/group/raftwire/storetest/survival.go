@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func testValues(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testValues(t *testing.T, s *disk) {
 	for _, value := range []string{"for n1", "for another", "n3"} {
 		require.NoError(t, s.Stable.Set([]byte("vote"), []byte(value)))
 		require.NoError(t, s.Stable.SetUint64([]byte("term"), uint64(len(value))))
@@ -19,15 +18,12 @@ func testValues(t *testing.T, b Bed) {
 			term, err := s.Stable.GetUint64([]byte("term"))
 			require.NoError(t, err)
 			require.EqualValues(t, len(value), term)
-			b.Close(t)
-			s = b.Open(t)
+			s.reopen(t, s.Close)
 		}
 	}
-	b.Close(t)
 }
 
-func testSnapshot(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testSnapshot(t *testing.T, s *disk) {
 	content := string(bytes.Repeat([]byte("the state"), 50000))
 	sink := begin(t, s, 10, content)
 	require.Empty(t, listed(t, s), "it is not whole yet")
@@ -41,48 +37,36 @@ func testSnapshot(t *testing.T, b Bed) {
 		requireSnapshot(t, s, 10, content)
 		_, _, err := s.Snapshots.Open("another")
 		require.Error(t, err)
-		b.Close(t)
-		s = b.Open(t)
+		s.reopen(t, s.Close)
 	}
-	b.Close(t)
 }
 
-func testUnfinishedSnapshot(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testUnfinishedSnapshot(t *testing.T, s *disk) {
 	require.NoError(t, begin(t, s, 5, "five").Close())
 	cancelled := begin(t, s, 10, "half of it")
 	require.NoError(t, cancelled.Cancel())
 	require.NoError(t, cancelled.Close(), "does nothing any more")
 	require.Equal(t, []uint64{5}, listed(t, s))
 	begin(t, s, 20, "half of it")
-	b.Crash(t)
-	s = b.Open(t)
+	s.reopen(t, s.Crash)
 	require.Equal(t, []uint64{5}, listed(t, s))
 	require.NoError(t, begin(t, s, 20, "twenty").Close(), "the same again")
 	requireSnapshot(t, s, 20, "twenty")
-	b.Close(t)
 }
 
-func testNewestSnapshots(t *testing.T, b Bed) {
-	s := b.Open(t)
+func testNewestSnapshots(t *testing.T, s *disk) {
 	for _, index := range []uint64{9, 100, 200, 1000} {
 		require.NoError(t, begin(t, s, index, "the state").Close())
 	}
 	for range 2 {
 		require.Equal(t, []uint64{1000, 200}, listed(t, s))
-		b.Crash(t)
-		s = b.Open(t)
+		s.reopen(t, s.Crash)
 	}
-	b.Close(t)
 }
 
 // testSurvival ends the process after each change.
-func testSurvival(t *testing.T, b Bed, end func(t *testing.T)) {
-	s := b.Open(t)
-	again := func() {
-		end(t)
-		s = b.Open(t)
-	}
+func testSurvival(t *testing.T, s *disk, end func(t *testing.T)) {
+	again := func() { s.reopen(t, end) }
 	store(t, s, entries(1, 120, 1))
 	again()
 	requireSpan(t, s, 1, 120)
@@ -111,5 +95,4 @@ func testSurvival(t *testing.T, b Bed, end func(t *testing.T)) {
 	store(t, s, entries(200, 201, 3))
 	again()
 	requireSpan(t, s, 200, 201)
-	b.Close(t)
 }
