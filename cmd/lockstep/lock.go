@@ -363,8 +363,5 @@ func label(command string) string {
 		who = u.Username
 	}
 	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s %s", who, process(), filepath.Base(command)), "?")
-	if runes := []rune(l); len(runes) > maxLabel {
-		l = string(runes[:maxLabel])
-	}
-	return l
+	return fmt.Sprintf("%.*s", maxLabel, l)
 }

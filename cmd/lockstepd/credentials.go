@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"os"
-	"os/signal"
 	"syscall"
 	"time"
 
@@ -90,7 +89,7 @@ func private(path string) error {
 // restart. SIGHUP makes it look at once.
 type identity struct {
 	*renewal.Keeper
-	hangups chan os.Signal
+	close func()
 }
 
 func newIdentity(s *settings.Settings, logger *slog.Logger) (*identity, error) {
@@ -107,14 +106,7 @@ func newIdentity(s *settings.Settings, logger *slog.Logger) (*identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	i := &identity{Keeper: keeper, hangups: make(chan os.Signal, 1)}
-	signal.Notify(i.hangups, syscall.SIGHUP)
-	go func() {
-		for range i.hangups {
-			keeper.Reload()
-		}
-	}()
-	return i, nil
+	return &identity{Keeper: keeper, close: onSignal(syscall.SIGHUP, keeper.Reload)}, nil
 }
 
 // report returns what the node's status says about its certificates.
@@ -126,9 +118,4 @@ func (i *identity) report(network *quic.Network) *lockstepv1.Certificates {
 			&lockstepv1.Authority{Id: a.ID, Name: a.Name, NotAfterS: a.NotAfter.Unix(), Clients: uint64(clients[a.ID])})
 	}
 	return report
-}
-
-func (i *identity) close() {
-	signal.Stop(i.hangups)
-	close(i.hangups)
 }

@@ -33,3 +33,34 @@ func stopping(parent context.Context) (ctx context.Context, hurry <-chan struct{
 		cancel()
 	}
 }
+
+// onSignal calls do after each signal, on another goroutine, until stop is called.
+func onSignal(sig os.Signal, do func()) (stop func()) {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, sig)
+	go func() {
+		for range signals {
+			do()
+		}
+	}()
+	return func() {
+		signal.Stop(signals)
+		close(signals)
+	}
+}
+
+// reapOrphans waits for processes whose parent has ended, if this process is the first one of a
+// container: the kernel makes them its children. They would stay as zombies otherwise. A node starts no
+// processes itself, so reapOrphans takes no exit code from anybody.
+func reapOrphans() (stop func()) {
+	if os.Getpid() != 1 {
+		return func() {}
+	}
+	return onSignal(syscall.SIGCHLD, func() {
+		for {
+			if pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid <= 0 && err != syscall.EINTR {
+				return
+			}
+		}
+	})
+}

@@ -3,8 +3,6 @@ package clientfile
 import (
 	"fmt"
 	"strings"
-
-	"go.yaml.in/yaml/v4"
 )
 
 // Error describes a part of a file that cannot be used.
@@ -47,8 +45,4 @@ func (o Origin) String() string {
 		return o.File
 	}
 	return fmt.Sprintf("%s:%d", o.File, o.Line)
-}
-
-func wrong(file string, at *yaml.Node, key, format string, args ...any) *Error {
-	return &Error{File: file, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
 }

@@ -78,8 +78,11 @@ type reader struct {
 	problems []error
 }
 
-func (r *reader) wrong(at *yaml.Node, key, format string, args ...any) {
-	r.problems = append(r.problems, wrong(r.name, at, key, format, args...))
+// wrong adds a problem, and returns it.
+func (r *reader) wrong(at *yaml.Node, key, format string, args ...any) *Error {
+	problem := &Error{File: r.name, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
+	r.problems = append(r.problems, problem)
+	return problem
 }
 
 // options calls read for each option of a mapping. It accepts only the known names, or any name if
@@ -101,9 +104,8 @@ func (r *reader) options(prefix string, node *yaml.Node, known []string, read fu
 		case twice:
 			r.wrong(name, key, "is set twice, first on line %d", first)
 		case known != nil && !slices.Contains(known, name.Value):
-			unknown := wrong(r.name, name, key, "no such option; the options are: %s", strings.Join(known, ", "))
+			unknown := r.wrong(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
 			unknown.Word, unknown.Choices = name.Value, known
-			r.problems = append(r.problems, unknown)
 		case value.Tag == "!!null":
 			r.wrong(name, key, "has no value: set one, or remove the line")
 		default:

@@ -24,23 +24,17 @@ const maxTries = 1000
 // so that it picks none twice.
 func pick(n int, from Ports) (*Plan, error) {
 	p := &Plan{Cluster: Cluster}
-	var held []io.Closer
-	defer func() {
-		for _, h := range held {
-			h.Close()
-		}
-	}()
 	for i := range n {
 		udp, err := freePort(&from.UDP, func(address string) (io.Closer, error) { return net.ListenPacket("udp", address) })
 		if err != nil {
 			return nil, err
 		}
-		held = append(held, udp)
+		defer udp.Close()
 		tcp, err := freePort(&from.TCP, func(address string) (io.Closer, error) { return net.Listen("tcp", address) })
 		if err != nil {
 			return nil, err
 		}
-		held = append(held, tcp)
+		defer tcp.Close()
 		p.Members = append(p.Members, Member{Node: "n" + strconv.Itoa(i+1), Address: loopback(from.UDP), Admin: loopback(from.TCP)})
 		from.UDP++
 		from.TCP++

@@ -4,6 +4,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -55,9 +56,7 @@ func claim(directory string, want Identity) (Identity, error) {
 	if err != nil {
 		return Identity{}, err
 	}
-	if want.Epoch == 0 {
-		want.Epoch = have.Epoch
-	}
+	want.Epoch = cmp.Or(want.Epoch, have.Epoch)
 	if have != want {
 		return Identity{}, fmt.Errorf("%w: %s is of cluster %q, node %q, epoch %d, not of cluster %q, node %q, epoch %d: "+
 			"check the data directory and the configuration", ErrForeign, directory,
@@ -78,9 +77,7 @@ func found(directory string, identity Identity) (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s has data, but its %s is missing", ErrDamaged, directory, identityFile)
 		}
 	}
-	if identity.Epoch == 0 {
-		identity.Epoch = 1
-	}
+	identity.Epoch = cmp.Or(identity.Epoch, 1)
 	data, err := json.MarshalIndent(identityRecord{Format: identityFormat, Identity: identity}, "", "  ")
 	if err != nil {
 		return Identity{}, err

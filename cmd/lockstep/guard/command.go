@@ -40,6 +40,15 @@ func start(path string, args []string, attr *syscall.ProcAttr) (pid int, err err
 	return pid, err
 }
 
+// reap waits for the end of a child.
+func reap(pid int) (ws syscall.WaitStatus, err error) {
+	for {
+		if _, err = syscall.Wait4(pid, &ws, 0, nil); !errors.Is(err, syscall.EINTR) {
+			return ws, err
+		}
+	}
+}
+
 // Become replaces this process by a program, which it finds like start. It returns only if that fails.
 func Become(path string, args, env []string) error {
 	err := syscall.Exec(path, args, env)

@@ -341,15 +341,9 @@ func (g *guarding) finish() int {
 	if !alone(g.command.first) {
 		g.command.kill()
 	}
-	var ws syscall.WaitStatus
-	for {
-		_, err := syscall.Wait4(g.command.first, &ws, 0, nil)
-		if err == nil {
-			break
-		}
-		if !errors.Is(err, syscall.EINTR) {
-			return 1
-		}
+	ws, err := reap(g.command.first)
+	if err != nil {
+		return 1
 	}
 	last := report{ended, uint32(ws)}
 	switch {

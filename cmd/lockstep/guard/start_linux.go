@@ -134,13 +134,7 @@ func (p *Process) close() {
 	p.reports.Close()
 }
 
-func (p *Process) reap() {
-	for {
-		if _, err := syscall.Wait4(p.guard, nil, 0, nil); !errors.Is(err, syscall.EINTR) {
-			return
-		}
-	}
-}
+func (p *Process) reap() { _, _ = reap(p.guard) }
 
 // Renew sets the deadline. If the guard is gone, Renew does nothing: the command has ended, too.
 func (p *Process) Renew(until time.Time) {

@@ -3,7 +3,6 @@
 package guard
 
 import (
-	"errors"
 	"os"
 	"sync/atomic"
 	"syscall"
@@ -33,12 +32,7 @@ func Start(spec Spec, _ time.Time) (*Process, error) {
 }
 
 func (p *Process) wait() {
-	var ws syscall.WaitStatus
-	for {
-		if _, err := syscall.Wait4(p.command.first, &ws, 0, nil); !errors.Is(err, syscall.EINTR) {
-			break
-		}
-	}
+	ws, _ := reap(p.command.first)
 	p.ended <- Status{WaitStatus: ws, Told: p.told.Load()}
 	close(p.ended)
 }

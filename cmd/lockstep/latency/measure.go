@@ -11,7 +11,6 @@ import (
 
 	"lockstep/client"
 	"lockstep/internal/launch"
-	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
 
@@ -85,29 +84,21 @@ func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes,
 	lock := session.Lock(cfg.Path)
 	calls := make([]clientTimes, 0, cfg.Acquires)
 	for i := range cfg.Warmup + cfg.Acquires {
-		noted.reset()
-		began := time.Now()
+		noted.wrote.Store(0)
+		noted.read.Store(0)
+		began := time.Now().UnixNano()
 		grant, err := lock.Acquire(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if ended := time.Now(); i >= cfg.Warmup {
-			left, arrived := noted.noted()
-			calls = append(calls, clientTimes{called: nanos(began), wrote: nanos(left), read: nanos(arrived), returned: nanos(ended)})
+		if ended := time.Now().UnixNano(); i >= cfg.Warmup {
+			calls = append(calls, clientTimes{called: began, wrote: noted.wrote.Load(), read: noted.read.Load(), returned: ended})
 		}
 		if err := grant.Release(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return calls, nil
-}
-
-// nanos returns t in nanoseconds since 1970, or 0 for the zero time.
-func nanos(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
-	}
-	return t.UnixNano()
 }
 
 // open connects to the cluster through a tap.
@@ -134,5 +125,3 @@ func random() *rand.Rand {
 	_, _ = crand.Read(seed[:]) // never fails: it ends the program instead
 	return rand.New(rand.NewChaCha8(seed))
 }
-
-var _ transport.Network = (*tap)(nil)

@@ -2,7 +2,7 @@ package latency
 
 import (
 	"context"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"lockstep/transport"
@@ -12,23 +12,11 @@ import (
 type tap struct {
 	transport.Network
 
-	mu sync.Mutex
-	// wrote is the start of the first write since the last reset, read the end of the last read.
-	wrote, read time.Time
+	// wrote is the start of the first write since it was set to 0, and read the end of the last read, in nanoseconds since 1970.
+	wrote, read atomic.Int64
 }
 
-// reset clears the recorded times.
-func (t *tap) reset() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.wrote, t.read = time.Time{}, time.Time{}
-}
-
-func (t *tap) noted() (wrote, read time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.wrote, t.read
-}
+var _ transport.Network = (*tap)(nil)
 
 // Dial implements transport.Network.
 func (t *tap) Dial(ctx context.Context, address string) (transport.Conn, error) {
@@ -60,19 +48,13 @@ type tappedStream struct {
 
 // Write implements transport.Stream.
 func (s tappedStream) Write(p []byte) (int, error) {
-	s.tap.mu.Lock()
-	if s.tap.wrote.IsZero() {
-		s.tap.wrote = time.Now()
-	}
-	s.tap.mu.Unlock()
+	s.tap.wrote.CompareAndSwap(0, time.Now().UnixNano())
 	return s.Stream.Write(p)
 }
 
 // Read implements transport.Stream.
 func (s tappedStream) Read(p []byte) (int, error) {
 	n, err := s.Stream.Read(p)
-	s.tap.mu.Lock()
-	s.tap.read = time.Now()
-	s.tap.mu.Unlock()
+	s.tap.read.Store(time.Now().UnixNano())
 	return n, err
 }

@@ -201,7 +201,7 @@ type keySet []byte
 func newKeySet(keys map[uint64]bool) keySet {
 	s := make(keySet, min(maxKeyBytes, len(keys)*bitsPerKey/8+1))
 	for key := range keys {
-		for bit := range s.bits(key) {
+		for _, bit := range s.bits(key) {
 			s[bit/8] |= 1 << (bit % 8)
 		}
 	}
@@ -209,7 +209,7 @@ func newKeySet(keys map[uint64]bool) keySet {
 }
 
 func (s keySet) has(key uint64) bool {
-	for bit := range s.bits(key) {
+	for _, bit := range s.bits(key) {
 		if s[bit/8]&(1<<(bit%8)) == 0 {
 			return false
 		}
@@ -217,15 +217,11 @@ func (s keySet) has(key uint64) bool {
 	return true
 }
 
-// bits yields the bits of a key.
-func (s keySet) bits(key uint64) func(yield func(uint64) bool) {
-	return func(yield func(uint64) bool) {
-		step := key>>32 | 1
-		for range probes {
-			if !yield(key % uint64(8*len(s))) {
-				return
-			}
-			key += step
-		}
+// bits returns the bits of a key.
+func (s keySet) bits(key uint64) (all [probes]uint64) {
+	step := key>>32 | 1
+	for i := range all {
+		all[i] = (key + uint64(i)*step) % uint64(8*len(s))
 	}
+	return all
 }

@@ -36,21 +36,16 @@ func (p *prefixer) release() {
 	p.withholding, p.withheld = false, nil
 }
 
-// line writes a line.
+// line writes a line, or withholds it and drops the oldest ones beyond maxWithheld.
 func (p *prefixer) line(line []byte) {
 	out := slices.Concat(p.prefix, bytes.TrimSuffix(line, []byte("\n")), []byte("\n"))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.withholding {
-		p.keep(out)
+	if !p.withholding {
+		_, _ = p.w.Write(out)
 		return
 	}
-	_, _ = p.w.Write(out)
-}
-
-// keep adds a line to the withheld ones, and drops the oldest beyond maxWithheld.
-func (p *prefixer) keep(line []byte) {
-	p.withheld = append(p.withheld, line...)
+	p.withheld = append(p.withheld, out...)
 	for len(p.withheld) > maxWithheld {
 		_, p.withheld, _ = bytes.Cut(p.withheld, []byte("\n"))
 	}

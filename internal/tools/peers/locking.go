@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -51,20 +52,17 @@ func (c *etcdCluster) measure(ctx context.Context, clients int, o options) (samp
 	defer cancel()
 	var counting atomic.Bool
 	defer time.AfterFunc(o.warmup, func() { counting.Store(true) }).Stop()
-	errs := make(chan error, clients)
+	errs := make([]error, clients)
 	var wg sync.WaitGroup
-	for _, w := range workers {
-		wg.Go(func() { errs <- w.work(ctx, &counting) })
+	for i, w := range workers {
+		wg.Go(func() { errs[i] = w.work(ctx, &counting) })
 	}
 	wg.Wait()
 	computed := c.computed() + ownTime() - before
-	close(errs)
-	var acquires []time.Duration
-	for err := range errs {
-		if err != nil {
-			return sample{}, err
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return sample{}, err
 	}
+	var acquires []time.Duration
 	for _, w := range workers {
 		acquires = append(acquires, w.acquires...)
 	}
