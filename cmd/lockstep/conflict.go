@@ -49,8 +49,8 @@ func (a *app) refused(ctx context.Context, c *client.Client, paths []string, err
 
 // isTaken reports whether a request failed only because the locks were not free.
 func isTaken(err error) bool {
-	var e *client.Error
-	return errors.As(err, &e) && e.Reason == "" && (errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrTimeout))
+	e, is := errors.AsType[*client.Error](err)
+	return is && e.Reason == "" && (errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrTimeout))
 }
 
 // inUse reports whether somebody uses the locks. A lock that a failed command has left locked is not in use, nor is one

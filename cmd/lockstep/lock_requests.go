@@ -23,8 +23,7 @@ func (a *app) lockRequests(command string, args []string) ([]client.LockRequest,
 		}
 		all[i] = w
 	}
-	var problem *client.Error
-	if errors.As(client.CheckRequests(all), &problem) {
+	if problem, is := errors.AsType[*client.Error](client.CheckRequests(all)); is {
 		return nil, usage("%s: %s", command, problem.Detail)
 	}
 	for i, w := range all {

@@ -27,22 +27,21 @@ type rules struct {
 // everything is the path of the rules for namespaces without their own.
 const everything = "/"
 
-func unsaid() rules {
-	return rules{hierarchy: true, policy: history.FIFO, scheme: history.Detect, step: time.Second}
-}
-
 // namespaceOf returns a path's first segment.
 func namespaceOf(path string) string {
 	return "/" + strings.Split(path, "/")[1]
 }
 
-func (s *Service) rulesOf(path string) rules {
+func (s *Service) rulesOf(path string) rules { return s.rulesWithout(path, "") }
+
+// rulesWithout returns the rules that would apply at a path if there were none for the path except.
+func (s *Service) rulesWithout(path, except string) rules {
 	for _, p := range []string{path, namespaceOf(path), everything} {
-		if r, set := s.rules[p]; set {
+		if r, set := s.rules[p]; set && p != except {
 			return r
 		}
 	}
-	return unsaid()
+	return rules{hierarchy: true, policy: history.FIFO, scheme: history.Detect, step: time.Second}
 }
 
 // setRules changes the rules of a namespace, of all namespaces without rules, or of a lock. It can also remove them.
@@ -59,7 +58,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 	}
 	hierarchy := c.Hierarchy == history.On || c.Hierarchy == 0 && r.hierarchy
 	if none {
-		hierarchy = s.rulesWithout(c.Path).hierarchy
+		hierarchy = s.rulesWithout(c.Path, c.Path).hierarchy
 	}
 	if r.hierarchy != hierarchy {
 		for _, path := range s.paths(namespace) {
@@ -109,16 +108,6 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 func (s *Service) putRules(path string, r rules, principal string) {
 	r.path, r.maker = path, s.maker(principal)
 	s.rules[path] = r
-}
-
-// rulesWithout returns the rules that would apply at a path if it had none of its own.
-func (s *Service) rulesWithout(path string) rules {
-	for _, p := range []string{namespaceOf(path), everything} {
-		if r, set := s.rules[p]; set && p != path {
-			return r
-		}
-	}
-	return unsaid()
 }
 
 // roomForRules returns the limit that further rules would exceed, or "". Rules for a lock may need some for its namespace.

@@ -14,8 +14,8 @@ type session struct {
 	id          uint64
 	incarnation uint32
 	state       history.SessionState
-	// ended means that the client ended the session, if state is SessionExpired.
-	ended bool
+	// why says whether the session has expired or its client has ended it, if state is SessionExpired.
+	why history.EndReason
 	// left means that the process of this incarnation no longer considers any grant valid.
 	left       bool
 	secretHash string
@@ -123,10 +123,9 @@ func (s *Service) takeoverWait(x *session) time.Duration {
 
 // end ends a session and begins to free its grants and waits.
 func (s *Service) end(x *session, why history.EndReason) {
-	x.state = history.SessionExpired
+	x.state, x.why = history.SessionExpired, why
 	kind := history.ChangeSessionExpired
 	if why == history.EndSessionEnded {
-		x.ended = true
 		kind = history.ChangeSessionEnded
 	}
 	s.change(history.Change{Kind: kind, Session: x.id})
@@ -150,22 +149,18 @@ func (s *Service) freeEnded() {
 // freeNext frees one thing of an ended session: first the waiters in the order of queueing, then the grants by
 // token, then the session itself.
 func (s *Service) freeNext(x *session) {
-	why := history.EndSessionExpired
-	if x.ended {
-		why = history.EndSessionEnded
-	}
 	s.freed++
 	switch {
 	case len(x.waits) > 0:
-		s.dismiss(x.waits[0], why)
+		s.dismiss(x.waits[0], x.why)
 	case len(x.grants) > 0:
 		g := x.grants[0]
 		s.spend(g.lock.depth())
 		if g.persistent && g.revocation == 0 {
-			s.leaveBehind(g, why)
+			s.leaveBehind(g, x.why)
 			return
 		}
-		s.endGrant(g, why)
+		s.endGrant(g, x.why)
 		s.settleWithout(g)
 	default:
 		s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })

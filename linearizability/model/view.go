@@ -46,7 +46,7 @@ func (l *lock) info() history.Lock {
 
 func (x *session) info() history.SessionInfo {
 	return history.SessionInfo{
-		Session: x.id, Incarnation: x.incarnation, State: x.state, Ended: x.ended, Principal: x.principal,
+		Session: x.id, Incarnation: x.incarnation, State: x.state, Ended: x.why == history.EndSessionEnded, Principal: x.principal,
 		Label: x.label, TTL: x.ttl, Grace: x.grace, Silence: x.silence, Grants: uint32(len(x.grants)),
 		Waiters: uint32(len(x.waits)), Opened: x.opened, GrantsChanged: x.grantsChanged,
 	}
@@ -83,15 +83,11 @@ func (s *Service) paths(prefix string) []string {
 // path. It returns at most limit locks unless limit is 0; more reports whether others follow.
 func (s *Service) Locks(prefix, after string, limit uint32) (locks []history.Lock, more bool) {
 	for _, p := range s.paths(prefix) {
-		if p <= after || !s.locks[p].used() {
-			continue
+		if p > after && s.locks[p].used() {
+			locks = append(locks, s.locks[p].info())
 		}
-		if limit != 0 && len(locks) == int(limit) {
-			return locks, true
-		}
-		locks = append(locks, s.locks[p].info())
 	}
-	return locks, false
+	return page(locks, limit)
 }
 
 // Lock returns the state of one lock, or false if the lock is not in use.
@@ -125,32 +121,24 @@ func (s *Service) waiters(
 				continue
 			}
 		}
-		for i, w := range queue {
+		for _, w := range queue[begin:] {
 			requested := slices.DeleteFunc(slices.Clone(w.requested), func(r history.LockRequest) bool { return !known(r.Path) })
-			if i < begin || len(requested) == 0 || requested[0].Path != p {
-				continue
+			if len(requested) > 0 && requested[0].Path == p {
+				waiters = append(waiters, s.waiterInfo(w, requested))
 			}
-			if limit != 0 && len(waiters) == int(limit) {
-				return waiters, true
-			}
-			waiters = append(waiters, s.waiterInfo(w, requested))
 		}
 	}
-	return waiters, false
+	return page(waiters, limit)
 }
 
 // Sessions returns the sessions with an ID after the given one, in order.
 func (s *Service) Sessions(after uint64, limit uint32) (sessions []history.SessionInfo, more bool) {
 	for _, id := range slices.Sorted(maps.Keys(s.sessions)) {
-		if id <= after {
-			continue
+		if id > after {
+			sessions = append(sessions, s.sessions[id].info())
 		}
-		if limit != 0 && len(sessions) == int(limit) {
-			return sessions, true
-		}
-		sessions = append(sessions, s.sessions[id].info())
 	}
-	return sessions, false
+	return page(sessions, limit)
 }
 
 // Session returns one session with its grants ordered by token, its waiters in the order of
@@ -174,11 +162,7 @@ func (s *Service) Session(
 
 // Validate returns the grant that a token names, if it exists.
 func (s *Service) Validate(session, owner uint64, path string, token uint64) (history.Grant, bool) {
-	x := s.sessions[session]
-	if x == nil {
-		return history.Grant{}, false
-	}
-	g := s.grantNamed(x, owner, path, token)
+	g := s.grantNamed(s.sessions[session], owner, path, token) // an unknown session has no grant
 	if g == nil {
 		return history.Grant{}, false
 	}

@@ -2,8 +2,10 @@ package oracle
 
 import (
 	"slices"
+	"strings"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 )
 
 // hierarchy records where, and from when on, the log says that locks cover their descendants. That
@@ -87,10 +89,21 @@ func (h holding) excludes(o holding) bool {
 	switch {
 	case h.path == o.path:
 		return !history.Compatible(h.mode, o.mode)
-	case below(o.path, h.path):
+	case model.Below(o.path, h.path):
 		return !history.Compatible(h.mode, history.Intent(o.mode))
-	case below(h.path, o.path):
+	case model.Below(h.path, o.path):
 		return !history.Compatible(history.Intent(h.mode), o.mode)
 	}
 	return false
+}
+
+// everything is the path of the rules for namespaces without their own.
+const everything = "/"
+
+// namespaceOf returns the first segment of a path, which identifies its namespace.
+func namespaceOf(path string) string {
+	if i := strings.IndexByte(path[1:], '/'); i >= 0 {
+		return path[:i+1]
+	}
+	return path
 }

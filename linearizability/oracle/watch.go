@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 )
 
 // Watch checks that a watch yields the log's changes in order, without gaps or duplicates, from its
@@ -151,6 +152,6 @@ func (o *watcher) about(c history.Change) bool {
 	case o.exact:
 		return c.Path == o.prefix
 	default:
-		return below(c.Path, o.prefix)
+		return model.Below(c.Path, o.prefix)
 	}
 }
