@@ -165,12 +165,14 @@ const tokenOf = (step) => Math.max(0, ...[...step.granted ?? []].map((g) => g.to
 // between the changes of log time and token counter caused by others. left counts the events that
 // were left out, and has the reason.
 export function tracesOf(lines) {
-  const out = new Set();
+  const small = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
+  const out = new Set(small ? ['/'] : []);
   let clock = 0; // log time never goes back, even if the timestamp of an entry does
   const flow = lines.filter((l) => l.kind === 'entry').flatMap((entry) => {
     clock = Math.max(clock, entry.time_ns);
     return steps(entry, out).map((step) => ({ step, now: clock }));
   });
+  if (small) flow.unshift({ step: { namespace: null, all: true, why: beyond['moves-per-entry'] }, now: 0 });
   const namespaces = new Map(); // the sessions concerned, by namespace
   for (const { step } of flow) {
     if (!step.namespace) continue;

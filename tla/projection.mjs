@@ -79,6 +79,7 @@ export const beyond = {
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
   'value-set': 'a lock with a value never forgets its last tokens, and LockEngine knows no values',
   'ttl-changed': 'a behaviour of SessionView has one TTL',
+  'moves-per-entry': 'a step of LockEngine serves all waiters, and entries with a small portion leave some to the next',
 };
 
 // The action that ends a grant, by the reason of the end.

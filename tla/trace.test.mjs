@@ -96,6 +96,10 @@ const refused = {
       { ...lock, path: '/b', mode: 'shared', kind: 'granted', token: 2, count: 1, position: '1.2' },
     ],
   })], 14, /left out: 4 events.*several locks at once/],
+  'a run with a small portion, where a tick serves a waiter': [[{ ...header, plan: 'plan 2\nset moves-per-entry=8\n' }, entry({
+    commands: [{ kind: 'tick' }], results: [{ kind: 'done', position: '1.1' }],
+    changes: [{ ...lock, kind: 'granted', token: 1, count: 1, waiter: 1, position: '1.1' }],
+  })], 14, /left out: 2 events.*small portion/],
   'a release of what nobody holds': [[header, entry({
     changes: [{ ...lock, kind: 'grant-ended', reason: 'released', token: 1, position: '1.1' }],
   })], 10, /Release/],
