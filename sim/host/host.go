@@ -118,6 +118,8 @@ func (h *Host) Run(ctx context.Context, r Run) (Outcome, error) {
 		WithNanotime(w.nanotime, sys.ClockResolution(1)).
 		WithWalltime(w.walltime, sys.ClockResolution(1)).
 		WithNanosleep(w.nanosleep)
+	ctx, free := withMemory(ctx)
+	defer free()
 	module, err := h.runtime.InstantiateModule(ctx, h.module, cfg)
 	if module != nil {
 		defer module.Close(context.Background())
