@@ -29,6 +29,9 @@ const envAttack = "LOCKSTEP_E2E_ATTACK"
 // BenchmarkAttacks measures what each attack costs others: a client that takes and releases locks in a namespace of its
 // own, once during the attack and once in a new cluster, beside a harmless program that uses as much processor time as the
 // attackers. It fails if a node ends, if one of the client's requests fails, or if others cannot do everything right afterwards.
+//
+// The host of a virtual machine takes its processors away for seconds at a time, which triples the 99th percentile on whichever
+// side it meets. So the benchmark compares the seconds in which that did not happen, and reports the ratio of all seconds as well.
 func BenchmarkAttacks(b *testing.B) {
 	span := time.Minute
 	if text := os.Getenv(envAttack); text != "" {
@@ -47,7 +50,7 @@ func BenchmarkAttacks(b *testing.B) {
 				}
 				time.Sleep(time.Second) // until it is under way
 				began, used := time.Now(), processorTime(b, attackers)
-				during := measure(b, c, others, span)
+				during := measure(b, c, others, span, span/3)
 				share := (processorTime(b, attackers) - used) / time.Since(began).Seconds()
 				for _, p := range attackers {
 					require.False(b, p.Ended(), "an attacker has ended: %s", p.Output())
@@ -59,12 +62,13 @@ func BenchmarkAttacks(b *testing.B) {
 				}
 				c = attacked(b, a)
 				harmless := attacker(b, c, harmless, share)
-				beside := measure(b, c, c.Client(b, as(c, "other")...), span/3)
+				beside := measure(b, c, c.Client(b, as(c, "other")...), span/3, span/3)
 				harmless.Kill(b)
 				b.ReportMetric(milliseconds(during.p50), "ms-p50")
 				b.ReportMetric(milliseconds(during.p99), "ms-p99")
 				b.ReportMetric(milliseconds(beside.p99), "ms-p99-beside-harmless")
 				b.ReportMetric(float64(during.p99)/float64(beside.p99), "times-p99")
+				b.ReportMetric(float64(during.p99OfAll)/float64(beside.p99OfAll), "times-p99-of-all-seconds")
 				b.ReportMetric(share, "attacker-cores")
 				b.ReportMetric(float64(during.memory)/(1<<20), "MiB-node")
 				b.ReportMetric(0, "ns/op")
@@ -123,34 +127,57 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 
 // suffered is what an attack did to others.
 type suffered struct {
-	p50, p99 time.Duration
+	// p50 and p99 are of the undisturbed seconds.
+	p50, p99, p99OfAll time.Duration
 	// memory is the highest that a node used.
 	memory uint64
 }
 
-// measure takes and releases locks for a while, one every few milliseconds.
-func measure(b *testing.B, c *harness.Cluster, others *client.Client, span time.Duration) (s suffered) {
+// measure takes and releases locks for the time of span, one every few milliseconds. It goes on until the machine has been
+// undisturbed for the time of quiet in all, but for two more minutes at most.
+func measure(b *testing.B, c *harness.Cluster, others *client.Client, span, quiet time.Duration) (s suffered) {
 	b.Helper()
 	session, err := others.NewSession(b.Context())
 	require.NoError(b, err)
-	var took []time.Duration
-	for end := time.Now().Add(span); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		began := time.Now()
-		err := session.Lock(fmt.Sprintf("/other/%d", len(took)%10)).Do(b.Context(), func(context.Context, *client.Grant) error {
-			took = append(took, time.Since(began))
-			return nil
-		})
-		require.NoError(b, err, "after %d locks", len(took))
-		if len(took)%20 == 0 {
-			for _, n := range c.Nodes {
-				s.memory = max(s.memory, memoryOf(b, n.Process.Pid()))
+	var all, undisturbed []time.Duration
+	for end := time.Now().Add(span); time.Until(end) > 0 || quiet > 0 && time.Since(end) < 2*time.Minute; {
+		before, first := stolen(b), len(all)
+		for second := time.Now(); time.Since(second) < time.Second; time.Sleep(5 * time.Millisecond) {
+			began := time.Now()
+			err := session.Lock(fmt.Sprintf("/other/%d", len(all)%10)).Do(b.Context(), func(context.Context, *client.Grant) error {
+				all = append(all, time.Since(began))
+				return nil
+			})
+			require.NoError(b, err, "after %d locks", len(all))
+			if len(all)%20 == 0 {
+				for _, n := range c.Nodes {
+					s.memory = max(s.memory, memoryOf(b, n.Process.Pid()))
+				}
 			}
+		}
+		if stolen(b)-before <= mostStolen {
+			undisturbed, quiet = append(undisturbed, all[first:]...), quiet-time.Second
 		}
 	}
 	require.NoError(b, session.End(b.Context()))
-	slices.Sort(took)
-	s.p50, s.p99 = took[len(took)/2], took[len(took)*99/100]
+	require.NotEmpty(b, undisturbed, "the host of this virtual machine disturbed every second: measure later")
+	slices.Sort(all)
+	slices.Sort(undisturbed)
+	s.p50, s.p99, s.p99OfAll = undisturbed[len(undisturbed)/2], undisturbed[len(undisturbed)*99/100], all[len(all)*99/100]
 	return s
+}
+
+// mostStolen is how much processor time the host may take away in a second that counts as undisturbed.
+const mostStolen = 40 * time.Millisecond
+
+// stolen returns for how long the processors of a virtual machine have waited for its host: the steal time of proc_stat(5).
+func stolen(b *testing.B) time.Duration {
+	b.Helper()
+	stat, err := os.ReadFile("/proc/stat")
+	require.NoError(b, err)
+	ticks, err := strconv.Atoi(strings.Fields(string(stat))[8])
+	require.NoError(b, err)
+	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
 // afterwards fails if others cannot do everything right after the attack, or if a node has ended.
