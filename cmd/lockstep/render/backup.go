@@ -136,10 +136,12 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 }
 
 // BackupLine describes a backup in a sentence.
-func BackupLine(file string, bytes int64, h backup.Header, now time.Time) string {
-	line := fmt.Sprintf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
+func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
+	var p page
+	p.say("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
 		file, Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
-	return line + onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data.")
+	p.WriteString(onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data."))
+	return Lines(p.String())
 }
 
 func members(all []backup.Member) string {

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/nodes/backup"
 )
 
 func TestStatusWarnsInTime(t *testing.T) {
@@ -45,6 +47,13 @@ func TestStatusWarnsInTime(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
+	var out strings.Builder
+	assert.NoError(t, Say(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
+	assert.Contains(t, out.String(), ".\nIt comes from the data directory of a stopped node.")
+	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "the name of the file begins no line")
 }
 
 func TestUnreadableBackupsAreNotCalledNone(t *testing.T) {
