@@ -312,7 +312,7 @@ func TestGarbageIsAnsweredAndCrashesNothing(t *testing.T) {
 		reply, err := g.beats.Beat(slices.Repeat([]uint64{0}, 5000)...)
 		require.NoError(t, err)
 		assert.Equal(t, lockstepv1.Code_CODE_INVALID, reply.GetProblem().GetCode())
-		reply, err = g.beats.Send(listLocks(nil, "/", "", 0))
+		reply, err = g.beats.Call(listLocks(nil, "/", "", 0))
 		require.NoError(t, err)
 		assert.Contains(t, reply.GetProblem().GetDetail(), "a heartbeat stream takes only heartbeats")
 

@@ -59,7 +59,12 @@ type Caller struct {
 // NewCaller opens an ops stream.
 func NewCaller(tb testing.TB, conn transport.Conn) *Caller {
 	tb.Helper()
-	stream, frames := OpenStream(tb, conn, transport.PurposeOps)
+	return newCaller(tb, conn, transport.PurposeOps)
+}
+
+func newCaller(tb testing.TB, conn transport.Conn, purpose transport.Purpose) *Caller {
+	tb.Helper()
+	stream, frames := OpenStream(tb, conn, purpose)
 	c := &Caller{t: tb, Stream: stream, open: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
 	welcome := new(lockstepv1.Welcome)
 	require.NoError(tb, transport.ReadMessage(frames, welcome))

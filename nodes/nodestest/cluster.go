@@ -86,7 +86,7 @@ type Cluster struct {
 type member struct {
 	// name is the name of the host. id is the node ID that the process uses.
 	name, id string
-	// list names the hosts with which the node is to form a cluster. nil means all nodes of Config.
+	// list names the hosts with which the node is to form a cluster.
 	list  []string
 	host  *simnet.Host
 	store *memstore.Store
@@ -120,6 +120,7 @@ func Start(tb testing.TB, cfg Config) *Cluster {
 	}
 	tb.Cleanup(c.Stop)
 	for _, name := range c.Names() {
+		c.nodes[name].list = c.Names()
 		c.Restart(name)
 	}
 	return c
@@ -202,7 +203,7 @@ func (c *Cluster) Prepare(e Extra) {
 		m = &member{name: e.Host, id: e.Node, host: c.net.Host(e.Host, simnet.AsNode(e.Node))}
 		c.nodes[e.Host] = m
 	}
-	m.store, m.list = e.Disk, append([]string{}, e.Members...)
+	m.store, m.list = e.Disk, e.Members
 }
 
 // Certify gives a node a new certificate, which it uses for new connections.
@@ -230,13 +231,7 @@ func (c *Cluster) config(name string) nodes.Config {
 	cfg.Listen, cfg.Address = c.Address(name), c.Address(name)
 	cfg.FormAfter = 0 // Tune may change it
 	cfg.Members = make(map[string]string)
-	list := m.list
-	if list == nil {
-		for i := range c.cfg.Nodes {
-			list = append(list, fmt.Sprintf("n%d", i+1))
-		}
-	}
-	for _, host := range list {
+	for _, host := range m.list {
 		cfg.Members[c.nodes[host].id] = c.Address(host)
 	}
 	if c.cfg.Tune != nil {

@@ -2,6 +2,7 @@ package nodestest
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"lockstep/engine"
@@ -37,14 +38,10 @@ func (n *Notes) Note(r audit.Record) {
 }
 
 // Take returns the new records with an action, and forgets all.
-func (n *Notes) Take(action audit.Action) (records []audit.Record) {
+func (n *Notes) Take(action audit.Action) []audit.Record {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, r := range n.all {
-		if r.Action == action {
-			records = append(records, r)
-		}
-	}
+	records := slices.DeleteFunc(n.all, func(r audit.Record) bool { return r.Action != action })
 	n.all = nil
 	return records
 }

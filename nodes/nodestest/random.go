@@ -52,10 +52,8 @@ const noticed = 64
 
 // Notice remembers a number from an answer.
 func (r *Random) Notice(n uint64) {
-	if len(r.seen) == noticed {
-		r.seen = r.seen[1:]
-	}
 	r.seen = append(r.seen, n)
+	r.seen = r.seen[max(0, len(r.seen)-noticed):]
 }
 
 // Request returns a request without an ID.
