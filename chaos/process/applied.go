@@ -56,8 +56,9 @@ func (w *Cluster) testify() (*testimony, error) {
 		if err != nil {
 			return nil, fmt.Errorf("process: %w", err)
 		}
-		for begun := false; ; {
-			line, rest, whole := bytes.Cut(text, []byte("\n"))
+		begun := false
+		for line := range bytes.Lines(text) {
+			line, whole := bytes.CutSuffix(line, []byte("\n"))
 			if !whole {
 				break // no process can know of an entry that was not recorded
 			}
@@ -68,7 +69,6 @@ func (w *Cluster) testify() (*testimony, error) {
 				begun = true
 				t.begins(one.node, line)
 			}
-			text = rest
 		}
 	}
 	if err := t.finish(); err != nil {

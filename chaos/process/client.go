@@ -64,16 +64,13 @@ func (c *clientProcess) start(resume bool) error {
 	c.done, c.undelivered = false, nil
 	s := &session{client: c, book: &book{now: w.Now}, acts: map[uint64]*act{}}
 	w.sessions = append(w.sessions, s)
-	begin, err := json.Marshal(agent.Begin{
+	begin := encoded(agent.Begin{
 		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
 		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
 	})
-	if err != nil {
-		return err
-	}
 	ready := make(chan struct{})
 	defer close(ready)
-	err = c.run(procgroup.Program{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
+	err := c.run(procgroup.Program{Path: w.cfg.Agent[0], Args: w.cfg.Agent[1:], Line: func(line []byte) {
 		<-ready
 		if line, whole := bytes.CutSuffix(line, []byte("\n")); whole {
 			s.line(line) // a killed process's incomplete line does not count
@@ -81,7 +78,7 @@ func (c *clientProcess) start(resume bool) error {
 	}}, s.ended)
 	if err == nil {
 		s.tell = c.child.Send
-		s.tell(append(begin, '\n'))
+		s.tell(begin)
 	}
 	return err
 }
@@ -112,7 +109,7 @@ func (c *clientProcess) send(t agent.Told) {
 	}
 }
 
-func encoded(t agent.Told) []byte {
+func encoded[T agent.Begin | agent.Told](t T) []byte {
 	line, err := json.Marshal(t)
 	if err != nil {
 		panic("process: what agents are told has a form: " + err.Error())

@@ -92,7 +92,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 	if w.block, err = freeBlock(); err != nil {
 		return nil, err
 	}
-	w.relay = relay.New(quality(p.Settings, fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, 0))
+	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, 0))
 	if err := w.furnish(); err != nil {
 		w.End()
 		return nil, err
@@ -216,14 +216,25 @@ func (w *Cluster) machine(name string) (*machine, error) {
 	return &c.machine, nil
 }
 
-// know returns an error if any of the names is unknown.
-func (w *Cluster) know(names ...string) error {
-	var problems []error
-	for _, name := range names {
-		_, err := w.machine(name)
-		problems = append(problems, err)
+// onMachine calls do with the machine of a node or a client, while mu is held.
+func (w *Cluster) onMachine(name string, do func(m *machine)) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	m, err := w.machine(name)
+	if err == nil {
+		do(m)
 	}
-	return errors.Join(problems...)
+	return err
+}
+
+// onLink calls do with the names of two machines, unless one is unknown.
+func (w *Cluster) onLink(from, to string, do func(from, to string)) error {
+	_, noFrom := w.machine(from)
+	_, noTo := w.machine(to)
+	if noFrom == nil && noTo == nil {
+		do(from, to)
+	}
+	return errors.Join(noFrom, noTo)
 }
 
 // tell records what happened to a process.

@@ -44,57 +44,49 @@ func copyDir(from, to string) error {
 
 // Exchange replaces a node's data directory.
 func (w *Cluster) Exchange(name string, with fault.Contents) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.node(name)
-	if err != nil {
-		return err
-	}
-	if _, err := os.Stat(n.data() + ownSuffix); err != nil {
-		if err := os.Rename(n.data(), n.data()+ownSuffix); err != nil {
-			return fmt.Errorf("process: %w", err)
+	return w.onNode(name, func(n *node) error {
+		if _, err := os.Stat(n.data() + ownSuffix); err != nil {
+			if err := os.Rename(n.data(), n.data()+ownSuffix); err != nil {
+				return fmt.Errorf("process: %w", err)
+			}
 		}
-	}
-	err = os.RemoveAll(n.data())
-	holds := history.HoldsNothing
-	switch with {
-	case fault.ContentsOwn:
-		holds = history.HoldsOwn
-		err = errors.Join(err, os.Rename(n.data()+ownSuffix, n.data()))
-	case fault.ContentsOld:
-		holds = history.HoldsOldCopy
-		err = errors.Join(err, copyDir(n.data()+copySuffix, n.data()))
-	case fault.ContentsNone:
-	}
-	w.own.Record(history.Disk{Name: name, Holds: holds})
-	return err
+		err := os.RemoveAll(n.data())
+		holds := history.HoldsNothing
+		switch with {
+		case fault.ContentsOwn:
+			holds = history.HoldsOwn
+			err = errors.Join(err, os.Rename(n.data()+ownSuffix, n.data()))
+		case fault.ContentsOld:
+			holds = history.HoldsOldCopy
+			err = errors.Join(err, copyDir(n.data()+copySuffix, n.data()))
+		case fault.ContentsNone:
+		}
+		w.own.Record(history.Disk{Name: name, Holds: holds})
+		return err
+	})
 }
 
 // Intrude starts a stranger's process.
 func (w *Cluster) Intrude(s fault.Stranger) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.node(s.Name)
-	if err != nil {
-		return err
-	}
-	if err := os.RemoveAll(n.data()); err != nil {
-		return fmt.Errorf("process: %w", err)
-	}
-	n.id, n.members = s.Name, s.Members
-	holds := history.HoldsNothing
-	if s.CopyOf != "" {
-		original, err := w.node(s.CopyOf)
-		if err != nil {
-			return err
-		}
-		n.id, n.members, holds = s.CopyOf, original.members, history.HoldsCopy
-		if err := original.copyTo(n.data()); err != nil {
+	return w.onNode(s.Name, func(n *node) error {
+		if err := os.RemoveAll(n.data()); err != nil {
 			return fmt.Errorf("process: %w", err)
 		}
-	}
-	w.own.Record(history.Disk{Name: s.Name, Holds: holds})
-	return n.start()
+		n.id, n.members = s.Name, s.Members
+		holds := history.HoldsNothing
+		if s.CopyOf != "" {
+			original, err := w.node(s.CopyOf)
+			if err != nil {
+				return err
+			}
+			n.id, n.members, holds = s.CopyOf, original.members, history.HoldsCopy
+			if err := original.copyTo(n.data()); err != nil {
+				return fmt.Errorf("process: %w", err)
+			}
+		}
+		w.own.Record(history.Disk{Name: s.Name, Holds: holds})
+		return n.start()
+	})
 }
 
 // Expel kills a stranger's process.

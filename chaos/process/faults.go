@@ -4,55 +4,23 @@ package process
 
 import (
 	"lockstep/chaos/fault"
-	"lockstep/chaos/plan"
 	"lockstep/chaos/process/agent"
-	"lockstep/chaos/process/relay"
 )
 
-// quality combines the settings and a link's faults.
-func quality(s plan.Settings, worse fault.LinkQuality) relay.Quality {
-	q := s.Link(worse)
-	return relay.Quality{
-		Latency: q.Latency, Jitter: q.Jitter, Loss: q.Loss, Duplicate: q.Duplicate, Reorder: q.Reorder, Bandwidth: q.Bandwidth,
-	}
-}
-
 // Cut implements fault.Network.
-func (w *Cluster) Cut(from, to string) error {
-	err := w.know(from, to)
-	if err == nil {
-		w.relay.Cut(from, to)
-	}
-	return err
-}
+func (w *Cluster) Cut(from, to string) error { return w.onLink(from, to, w.relay.Cut) }
 
 // Join implements fault.Network.
-func (w *Cluster) Join(from, to string) error {
-	err := w.know(from, to)
-	if err == nil {
-		w.relay.Join(from, to)
-	}
-	return err
-}
+func (w *Cluster) Join(from, to string) error { return w.onLink(from, to, w.relay.Join) }
 
 // SetLink implements fault.Network.
 func (w *Cluster) SetLink(from, to string, worse fault.LinkQuality) error {
-	err := w.know(from, to)
-	if err == nil {
-		w.relay.SetQuality(from, to, quality(w.plan.Settings, worse))
-	}
-	return err
+	return w.onLink(from, to, func(from, to string) { w.relay.SetQuality(from, to, w.plan.Settings.Link(worse)) })
 }
 
 // Crash implements fault.Processes.
 func (w *Cluster) Crash(name string, _ fault.Unsynced) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err == nil {
-		m.kill("")
-	}
-	return err
+	return w.onMachine(name, func(m *machine) { m.kill("") })
 }
 
 // Start implements fault.Processes.
@@ -89,26 +57,15 @@ func (w *Cluster) Pause(name string, how fault.Pausing) error {
 	if how == fault.PauseMachine {
 		return fault.ErrUnsupported
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err == nil {
-		m.pause()
-	}
-	return err
+	return w.onMachine(name, (*machine).pause)
 }
 
 // Resume implements fault.Processes.
 func (w *Cluster) Resume(name string) error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	m, err := w.machine(name)
-	if err != nil {
-		return err
-	}
-	if c, err := w.client(name); err == nil {
-		c.deliver()
-	}
-	m.resume()
-	return nil
+	return w.onMachine(name, func(m *machine) {
+		if c, err := w.client(name); err == nil {
+			c.deliver()
+		}
+		m.resume()
+	})
 }

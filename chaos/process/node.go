@@ -79,12 +79,9 @@ func (n *node) ended(code int, stopping bool) {
 		n.world.tell(n.name, history.ProcessStopped, "")
 		return
 	}
-	n.halted(code, haltCode(code))
+	// With these exit codes a node has ended itself to keep its promises; see lockstepd --help.
+	n.halted(code, slices.Contains([]int{0, 70, 73, 74}, code))
 }
-
-// haltCode reports whether a node with this exit code ended itself to keep its promises; see
-// lockstepd --help.
-func haltCode(code int) bool { return slices.Contains([]int{0, 70, 73, 74}, code) }
 
 // stop begins a clean stop; world.mu is held.
 func (n *node) stop() {

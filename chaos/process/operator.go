@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 
@@ -59,11 +60,7 @@ func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}
-	var endpoints []string
-	for _, n := range w.nodes {
-		endpoints = append(endpoints, n.place.front)
-	}
-	settings := client.DefaultConfig(endpoints...)
+	settings := client.DefaultConfig(slices.Sorted(maps.Values(w.addresses()))...)
 	settings.Cluster, settings.Agent = clusterName, operator
 	c, err := client.New(ctx, settings, client.Deps{
 		Network: network, Clocks: system.Clocks(), Rand: random.New(w.plan.Seed, random.ForClients, 0), Logger: logger,

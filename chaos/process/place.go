@@ -52,21 +52,15 @@ func (b block) place(n int) place {
 // freeBlock finds a network that no other run uses. A run reserves a network by listening on the
 // address of its first front.
 func freeBlock() (block, error) {
+	free := func(address string) bool {
+		socket, err := net.ListenPacket("udp", address)
+		return err == nil && socket.Close() == nil
+	}
 	begin := os.Getpid()
 	for i := range blocks {
-		b := block(firstBlock + (begin+i)%blocks)
-		p := b.place(1)
-		front, err := net.ListenPacket("udp", p.front)
-		if err != nil {
-			continue
+		if b := block(firstBlock + (begin+i)%blocks); free(b.place(1).front) && free(b.place(1).behind) {
+			return b, nil
 		}
-		front.Close()
-		behind, err := net.ListenPacket("udp", p.behind)
-		if err != nil {
-			continue
-		}
-		behind.Close()
-		return b, nil
 	}
 	return 0, fmt.Errorf("process: no network on loopback is free from 127.%d.0.0 on", firstBlock)
 }

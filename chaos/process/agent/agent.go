@@ -3,7 +3,6 @@
 package agent
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,9 +36,9 @@ var (
 
 // Run runs the agent. It returns nil when all steps are done, or when the process was told to stop.
 func Run(in io.Reader, out, logs io.Writer) error {
-	lines := bufio.NewReaderSize(in, 64<<10)
+	lines := json.NewDecoder(in)
 	var begin Begin
-	if readLine(lines, &begin) != nil {
+	if lines.Decode(&begin) != nil {
 		return ErrSetUp
 	}
 	p, err := plan.Parse(begin.Plan)
@@ -79,20 +78,12 @@ func crash() {
 	select {}
 }
 
-func readLine(in *bufio.Reader, v any) error {
-	line, err := in.ReadBytes('\n')
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(line, v)
-}
-
 // listen reads messages from the run. The process ends when the input does.
-func (a *agent) listen(lines *bufio.Reader, stop context.CancelCauseFunc) {
+func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
 	healed := a.begin.Healed
 	for {
 		var t Told
-		if err := readLine(lines, &t); err != nil {
+		if err := lines.Decode(&t); err != nil {
 			crash()
 		}
 		switch {

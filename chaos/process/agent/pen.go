@@ -70,16 +70,13 @@ func (p *pen) write(at time.Duration, e history.Event) {
 
 // say writes a call or a notice.
 func (p *pen) say(s Say) {
-	body, err := json.Marshal(s)
-	if err != nil {
-		p.broken(err)
-	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.line.Reset()
 	p.line.WriteByte(LetterSay)
-	p.line.Write(body)
-	p.line.WriteByte('\n')
+	if err := json.NewEncoder(&p.line).Encode(s); err != nil {
+		p.broken(err)
+	}
 	p.send()
 }
 

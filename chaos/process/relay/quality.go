@@ -3,20 +3,13 @@ package relay
 import (
 	"math/rand/v2"
 	"time"
+
+	"lockstep/chaos/fault"
 )
 
-// Quality is the quality of one direction between two processes. The zero Quality is perfect.
-type Quality struct {
-	// Latency is the delay of each packet, and Jitter the largest random addition; packets stay in
-	// order.
-	Latency, Jitter time.Duration
-	// Loss, Duplicate and Reorder are the numbers of packets per million that are lost, arrive
-	// twice, or are overtaken by others.
-	Loss, Duplicate, Reorder int
-	// Bandwidth is in bytes a second; 0 means unlimited. Packets that would wait longer than
-	// mostQueued are lost.
-	Bandwidth int
-}
+// Quality is the quality of one direction between two processes. The zero Quality is perfect. Latency and Jitter keep packets
+// in order. Packets that would wait longer than mostQueued for Bandwidth are lost. The fields about streams have no effect.
+type Quality = fault.LinkQuality
 
 const (
 	million = 1_000_000

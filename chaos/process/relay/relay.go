@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -44,7 +45,6 @@ type front struct {
 // flow connects one peer to the process behind a front. Each flow has its own socket, which tells
 // the answers to different peers apart.
 type flow struct {
-	peer   netip.AddrPort
 	name   string
 	socket *net.UDPConn
 	// cut is the time until which the flow loses its packets; guarded by relay.mu.
@@ -94,7 +94,7 @@ func (r *Relay) Serve(name, at, behind string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.fronts = append(r.fronts, f)
-	r.beside.Go(f.run)
+	r.beside.Go(func() { receive(f.socket, f.forward) })
 	return nil
 }
 
@@ -185,22 +185,24 @@ func (r *Relay) carry(on *flow, from, to string, size int, deliver func()) {
 	}
 }
 
-// run forwards packets that arrive at the front.
-func (f *front) run() {
+// receive calls handle with each packet that arrives at a socket, until the socket is closed. handle may keep the data.
+func receive(socket *net.UDPConn, handle func(data []byte, from netip.AddrPort)) {
 	buffer := make([]byte, mostBytes)
 	for {
-		n, peer, err := f.socket.ReadFromUDPAddrPort(buffer)
+		n, from, err := socket.ReadFromUDPAddrPort(buffer)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil {
-			continue
+		if err == nil { // otherwise the process did not listen for a while
+			handle(bytes.Clone(buffer[:n]), from)
 		}
-		peer = netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())
-		if one := f.flow(peer); one != nil {
-			data := append([]byte(nil), buffer[:n]...)
-			f.relay.carry(one, one.name, f.name, n, func() { _, _ = one.socket.Write(data) }) // packets to an ended process are lost
-		}
+	}
+}
+
+// forward forwards a packet that has arrived at the front.
+func (f *front) forward(data []byte, peer netip.AddrPort) {
+	if one := f.flow(netip.AddrPortFrom(peer.Addr().Unmap(), peer.Port())); one != nil {
+		f.relay.carry(one, one.name, f.name, len(data), func() { _, _ = one.socket.Write(data) }) // packets to an ended process are lost
 	}
 }
 
@@ -221,24 +223,11 @@ func (f *front) flow(peer netip.AddrPort) *flow {
 		return nil // as if the packet were lost
 	}
 	_ = socket.SetReadBuffer(socketBuffer) // as much as the system allows
-	one := &flow{peer: peer, name: name, socket: socket}
+	one := &flow{name: name, socket: socket}
 	f.flows[peer] = one
-	r.beside.Go(func() { f.answers(one) })
-	return one
-}
-
-// answers forwards the answers to a peer.
-func (f *front) answers(one *flow) {
-	buffer := make([]byte, mostBytes)
-	for {
-		n, err := one.socket.Read(buffer)
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			continue // the process did not listen for a while
-		}
-		data := append([]byte(nil), buffer[:n]...)
-		f.relay.carry(one, f.name, one.name, n, func() { _, _ = f.socket.WriteToUDPAddrPort(data, one.peer) }) // see above
+	answer := func(data []byte, _ netip.AddrPort) {
+		r.carry(one, f.name, name, len(data), func() { _, _ = f.socket.WriteToUDPAddrPort(data, peer) })
 	}
+	r.beside.Go(func() { receive(socket, answer) })
+	return one
 }
