@@ -53,8 +53,8 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	if !now && c.Wait == 0 {
 		return s.held(w)
 	}
-	if reason, limit := s.limit(w, !now); reason != 0 {
-		return s.limited(reason, limit)
+	if r := s.limit(w, !now); r.Reason != 0 {
+		return r
 	}
 	if now {
 		return s.granted(s.give(w)...)
@@ -74,10 +74,8 @@ func (s *Service) endOf(d time.Duration) (end time.Duration) {
 // its age until it is granted something. Before level 1, its client had to state the age, which could not be
 // older than the session.
 func (s *Service) ageOf(x *session, c *history.Command) uint64 {
-	for _, g := range x.grants {
-		if g.owner == c.Owner {
-			return g.age
-		}
+	if g := first(x.grants, func(g *grant) bool { return g.owner == c.Owner }); g != nil {
+		return g.age
 	}
 	for _, kept := range x.ages {
 		if kept.owner == c.Owner {
@@ -105,16 +103,8 @@ func (x *session) forgetAge(owner uint64) {
 	x.ages = slices.DeleteFunc(x.ages, func(kept ownerAge) bool { return kept.owner == owner })
 }
 
-// limited refuses a request because of a limit of the service, or of a quota.
-func (s *Service) limited(reason history.Reason, limit string) history.Result {
-	if reason == history.ReasonQuota {
-		return s.refuseFor(reason, limit)
-	}
-	return s.exhausted(limit)
-}
-
-// limit returns the limit or quota that one more request would exceed, or 0.
-func (s *Service) limit(w *waiter, waits bool) (history.Reason, string) {
+// limit refuses one more request if it would exceed a limit or a quota. Otherwise the result is zero.
+func (s *Service) limit(w *waiter, waits bool) history.Result {
 	x := w.session
 	missing, missingIn := 0, map[string]int{}
 	for _, p := range w.places {
@@ -129,15 +119,15 @@ func (s *Service) limit(w *waiter, waits bool) (history.Reason, string) {
 			own = s.usageOf(x.principal).share + shareOf(w.requested)
 		}
 		if limit := s.exceeded(x.principal, limitLocks, uint64(s.limits.Locks), len(s.locks)+missing, own); limit != "" {
-			return history.ReasonResourceExhausted, limit
+			return s.exhausted(limit)
 		}
 	}
 	for _, want := range w.requested {
-		if reason, limit := s.overNamespaceQuota(want.Path, missingIn[namespaceOf(want.Path)]); reason != 0 {
-			return reason, limit
+		if r := s.overNamespaceQuota(want.Path, missingIn[namespaceOf(want.Path)]); r.Reason != 0 {
+			return r
 		}
 		if l := s.locks[want.Path]; l != nil && l.requests() >= int(s.limits.RequestsPerLock) {
-			return history.ReasonResourceExhausted, limitRequests
+			return s.exhausted(limitRequests)
 		}
 	}
 	holdings := len(x.grants) + len(w.requested)
@@ -146,12 +136,12 @@ func (s *Service) limit(w *waiter, waits bool) (history.Reason, string) {
 	}
 	switch {
 	case holdings > int(s.limits.HoldingsPerSession):
-		return history.ReasonResourceExhausted, limitHoldings
+		return s.exhausted(limitHoldings)
 	case waits && len(x.waits)+len(x.outcomes) >= int(s.limits.WaitsPerSession):
-		return history.ReasonResourceExhausted, limitWaits
+		return s.exhausted(limitWaits)
 	}
 	if limit := s.memoryFor(w, waits); limit != "" {
-		return history.ReasonResourceExhausted, limit
+		return s.exhausted(limit)
 	}
 	return s.overQuota(w, waits)
 }
@@ -169,17 +159,10 @@ func (s *Service) reenter(g *grant) history.Result {
 }
 
 func (s *Service) granted(grants ...*grant) history.Result {
-	r := history.Result{
-		Kind: history.ResultGranted, Grant: grants[0].info(), HoldRemaining: s.remaining(grants[0].until), Position: s.position(),
+	return history.Result{
+		Kind: history.ResultGranted, Grant: grants[0].info(), And: history.ListOf(infos(grants[1:])...),
+		HoldRemaining: s.remaining(grants[0].until), Position: s.position(),
 	}
-	if len(grants) > 1 {
-		var others []history.Grant
-		for _, g := range grants[1:] {
-			others = append(others, g.info())
-		}
-		r.And = history.ListOf(others...)
-	}
-	return r
 }
 
 // held refuses a request that does not wait, and names a blocking holder.
@@ -212,7 +195,6 @@ func (s *Service) enqueue(w *waiter) history.Result {
 	})
 	s.enterQueues(w)
 	x.waits = append(x.waits, w)
-	s.waits++
 	s.deadline(w.deadline)
 	if scheme == history.WoundWait && !s.wound(w) {
 		return s.decided(w, "")
@@ -241,5 +223,5 @@ func (s *Service) decided(w *waiter, links history.List[history.Link]) history.R
 		}
 		return r
 	}
-	return s.granted(slices.DeleteFunc(slices.Clone(x.grants), func(g *grant) bool { return g.waiter != w.id })...)
+	return s.granted(those(x.grants, func(g *grant) bool { return g.waiter == w.id })...)
 }

@@ -26,10 +26,8 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 	if g.mode == history.Permit {
 		return s.refuse(history.ReasonPermits)
 	}
-	if history.Adds(g.mode, c.Mode) && g.incarnation < x.incarnation {
-		if left := s.takeoverWait(x); left > 0 {
-			return s.mustWait(left)
-		}
+	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation && history.Adds(g.mode, c.Mode) {
+		return s.mustWait(left)
 	}
 	w := &waiter{
 		session: x, incarnation: c.Incarnation, owner: c.Owner, sequence: c.Sequence, age: g.age, converts: g,
@@ -54,8 +52,8 @@ func (s *Service) convert(x *session, c *history.Command) history.Result {
 			return r
 		}
 	}
-	if reason, limit := s.limit(w, true); reason != 0 {
-		return s.limited(reason, limit)
+	if r := s.limit(w, true); r.Reason != 0 {
+		return r
 	}
 	return s.enqueue(w)
 }

@@ -74,34 +74,15 @@ func detects(s history.Scheme) bool {
 	return s == history.Detect || s == history.WaitDie || s == history.WoundWait
 }
 
-// settleWithout grants what the end of a grant makes possible. The grant's owner may be waiting for
-// another lock, and its rights may have let it pass waiters that now block it. That may be a
-// deadlock.
-func (s *Service) settleWithout(g *grant) {
-	s.settle()
-	w := g.session.waitOf(g.owner)
-	if w == nil || !s.fit(w) || !detects(s.rulesOf(w.requested[0].Path).scheme) {
-		return
-	}
-	if slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {
-		s.glance(w)
-	}
-}
-
 func (s *Service) waitsStill(w *waiter) bool { return slices.Contains(w.session.waits, w) }
 
 // stuck returns the waiters that could not be granted anything even if every owner outside this set
 // released everything.
 func (s *Service) stuck() map[*waiter]bool {
 	stuck := make(map[*waiter]bool)
-	var all []*waiter
-	for _, x := range s.sessions {
-		for _, w := range x.waits {
-			if s.fit(w) {
-				stuck[w] = true
-				all = append(all, w)
-			}
-		}
+	all := those(s.waiting(), s.fit)
+	for _, w := range all {
+		stuck[w] = true
 	}
 	// The order only affects the running time: most requests wait for those ahead of them.
 	slices.SortFunc(all, func(a, b *waiter) int { return a.key.compare(b.key) })

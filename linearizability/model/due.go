@@ -25,16 +25,13 @@ type due struct {
 // fireDue ends what is due, ordered by deadline and then by age, up to the limits of an entry.
 func (s *Service) fireDue() {
 	for n := uint32(0); s.soonest != 0 && s.soonest <= s.now && n < s.limits.DuePerEntry && s.moves > 0; n++ {
-		d, found := s.nextDue()
+		d := s.nextDue()
 		s.soonest = d.at
 		switch {
-		case !found:
-			s.soonest = 0
-		case d.at > s.now:
+		case d.at == 0, d.at > s.now:
 		case d.grant != nil:
 			s.spend(d.grant.lock.depth())
 			s.endGrant(d.grant, history.EndHoldEnded)
-			s.settleWithout(d.grant)
 		case d.waiter != nil:
 			s.dismiss(d.waiter, history.EndWaitTimedOut)
 		default:
@@ -45,11 +42,11 @@ func (s *Service) fireDue() {
 	}
 }
 
-// nextDue searches everything that has a deadline.
-func (s *Service) nextDue() (next due, found bool) {
+// nextDue searches everything that has a deadline. It returns zero if nothing has one.
+func (s *Service) nextDue() (next due) {
 	consider := func(d due) {
-		if d.at != 0 && (!found || d.at < next.at || d.at == next.at && d.since.Compare(next.since) < 0) {
-			next, found = d, true
+		if d.at != 0 && (next.at == 0 || d.at < next.at || d.at == next.at && d.since.Compare(next.since) < 0) {
+			next = d
 		}
 	}
 	for _, l := range s.locks {
@@ -63,13 +60,8 @@ func (s *Service) nextDue() (next due, found bool) {
 			consider(due{at: c.until, since: c.since, lockDelay: c})
 		}
 	}
-	return next, found
+	return next
 }
 
 // remaining returns what is left of a hold, or 0 if there is no hold or it is over.
-func (s *Service) remaining(until time.Duration) time.Duration {
-	if until == 0 {
-		return 0
-	}
-	return max(until-s.now, 0)
-}
+func (s *Service) remaining(until time.Duration) time.Duration { return max(until-s.now, 0) }

@@ -21,7 +21,7 @@ func (s *Service) Renew(e history.Epoch) {
 		}
 		x.outdate()
 	}
-	s.waits, s.touched, s.requeueing, s.reordered = 0, nil, pass{}, false
+	s.touched, s.requeueing, s.reordered = nil, pass{}, false
 	clear(s.doubted)
 	for _, l := range s.locks {
 		l.base, l.queue = s.lastToken, nil

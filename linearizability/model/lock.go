@@ -124,13 +124,8 @@ func (s *Service) collect(l *lock) {
 }
 
 // waiting returns the requests for the lock itself.
-func (l *lock) waiting() (all []*waiter) {
-	for _, w := range l.queue {
-		if w.wanted(l.path) != nil {
-			all = append(all, w)
-		}
-	}
-	return all
+func (l *lock) waiting() []*waiter {
+	return those(l.queue, func(w *waiter) bool { return w.wanted(l.path) != nil })
 }
 
 // requests returns the number of holders, waiters and lock delays of the lock itself.
@@ -153,10 +148,13 @@ func (l *lock) permits() uint32 {
 
 // of returns an owner's grant, or nil.
 func (l *lock) of(x *session, owner uint64) *grant {
-	for _, g := range l.holders {
-		if g.session == x && g.owner == owner {
-			return g
-		}
+	return first(l.holders, func(g *grant) bool { return g.session == x && g.owner == owner })
+}
+
+// holder returns the grant with a token at a path, or nil.
+func (s *Service) holder(path string, token uint64) *grant {
+	if l := s.locks[path]; l != nil {
+		return first(l.holders, func(g *grant) bool { return g.token == token })
 	}
 	return nil
 }
@@ -231,13 +229,12 @@ func (s *Service) grant(g *grant, w *waiter) {
 	g.session.grantsChanged = g.since
 	l.holders = append(l.holders, g)
 	g.session.grants = append(g.session.grants, g)
-	s.grants++
 	s.deadline(g.until)
 	s.doubt(g)
 }
 
-// endGrant ends a grant. If the request asked for a lock delay and the end was not graceful, the
-// lock delay begins.
+// endGrant ends a grant, and grants what that makes possible. If the request asked for a lock delay and the end was
+// not graceful, the lock delay begins.
 func (s *Service) endGrant(g *grant, why history.EndReason) {
 	l, x := g.lock, g.session
 	if w := x.waitOf(g.owner); w != nil && w.converts == g {
@@ -245,7 +242,6 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 	}
 	l.holders = remove(l.holders, g)
 	x.grants = remove(x.grants, g)
-	s.grants--
 	x.grantsChanged = s.change(history.Change{
 		Kind: history.ChangeGrantEnded, Path: l.path, Session: x.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
 		Token: g.token, Reason: why,
@@ -262,6 +258,13 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 		s.claim(s.places(g.want()), nil, c)
 		l.lockDelays = append(l.lockDelays, c)
 		s.deadline(c.until)
+	}
+	s.settle()
+	// The owner may be waiting for another lock, and its rights may have let it pass waiters that now block it. That may
+	// be a deadlock.
+	if w := x.waitOf(g.owner); w != nil && s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) &&
+		slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {
+		s.glance(w)
 	}
 }
 
@@ -302,7 +305,6 @@ func ageAfter(why history.EndReason, age uint64) uint64 {
 func (s *Service) dequeue(w *waiter) {
 	s.leaveQueues(w)
 	w.session.waits = remove(w.session.waits, w)
-	s.waits--
 	maps.DeleteFunc(s.doubted, func(o history.Outer, _ *doubted) bool { return len(s.waitingFor(o)) == 0 })
 }
 
@@ -356,4 +358,17 @@ func (s *Service) fit(w *waiter) bool {
 func remove[T comparable](list []T, e T) []T {
 	i := slices.Index(list, e)
 	return slices.Delete(list, i, i+1)
+}
+
+// those returns the elements of a list that meet a condition, in a new list.
+func those[T any](list []T, meets func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(e T) bool { return !meets(e) })
+}
+
+// first returns the first element of a list that meets a condition, or nil.
+func first[T any](list []*T, meets func(*T) bool) *T {
+	if i := slices.IndexFunc(list, meets); i >= 0 {
+		return list[i]
+	}
+	return nil
 }

@@ -48,8 +48,8 @@ func (s *Service) glance(w *waiter) (links history.List[history.Link], waits boo
 
 // waitingFor returns the requests of an owner and of the sessions inside of it, in log order.
 func (s *Service) waitingFor(o history.Outer) []*waiter {
-	return slices.DeleteFunc(s.waiting(), func(w *waiter) bool {
-		return !slices.Contains(w.session.outers, o) && (w.session.id != o.Session || w.owner != o.Owner)
+	return those(s.waiting(), func(w *waiter) bool {
+		return slices.Contains(w.session.outers, o) || w.session.id == o.Session && w.owner == o.Owner
 	})
 }
 

@@ -2,7 +2,6 @@ package model
 
 import (
 	"fmt"
-	"slices"
 
 	"lockstep/linearizability/history"
 )
@@ -95,9 +94,7 @@ func (s *Service) takeOver(c *history.Command) history.Result {
 	clear(x.answers)
 	t := takeOver{nonce: c.Nonce, incarnation: x.incarnation, position: at, lastSequence: x.lastSequence}
 	x.takeOvers = append(x.takeOvers, t)
-	if len(x.takeOvers) > takeOversKept {
-		x.takeOvers = slices.Delete(x.takeOvers, 0, 1)
-	}
+	x.takeOvers = x.takeOvers[max(0, len(x.takeOvers)-takeOversKept):]
 	return s.takenOver(x, t)
 }
 

@@ -75,8 +75,7 @@ func (s *Service) touch(l *lock) {
 func (s *Service) enterQueues(w *waiter) {
 	for _, p := range w.places {
 		l := s.lock(p.path)
-		at, _ := slices.BinarySearchFunc(l.queue, w.key, func(o *waiter, k key) int { return o.key.compare(k) })
-		l.queue = slices.Insert(l.queue, at, w)
+		l.queue = slices.Insert(l.queue, len(l.ahead(w)), w)
 	}
 }
 
@@ -90,10 +89,7 @@ func (s *Service) leaveQueues(w *waiter) {
 
 // ahead returns the requests ahead of w at a lock.
 func (l *lock) ahead(w *waiter) []*waiter {
-	i := slices.IndexFunc(l.queue, func(o *waiter) bool { return o.key.compare(w.key) >= 0 })
-	if i < 0 {
-		return l.queue
-	}
+	i, _ := slices.BinarySearchFunc(l.queue, w.key, func(o *waiter, k key) int { return o.key.compare(k) })
 	return l.queue[:i]
 }
 

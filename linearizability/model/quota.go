@@ -28,18 +28,18 @@ func (a *ACL) quota(principal string, bound func(q history.Quota) uint32) int {
 }
 
 // overQuota refuses a request for locks that would exceed a quota of its principal.
-func (s *Service) overQuota(w *waiter, waits bool) (reason history.Reason, limit string) {
+func (s *Service) overQuota(w *waiter, waits bool) history.Result {
 	principal := w.session.principal
 	used := s.usageOf(principal)
 	locks := s.acl.quota(principal, func(q history.Quota) uint32 { return q.Locks })
 	waiters := s.acl.quota(principal, func(q history.Quota) uint32 { return q.Waiters })
 	switch {
 	case locks > 0 && s.addsLocks(w) && used.Locks+len(w.requested) > locks:
-		return history.ReasonQuota, fmt.Sprintf("%d locks held or waited for by this principal", locks)
+		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks held or waited for by this principal", locks))
 	case waiters > 0 && waits && used.Waiters >= waiters:
-		return history.ReasonQuota, fmt.Sprintf("%d waiting requests of this principal", waiters)
+		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d waiting requests of this principal", waiters))
 	}
-	return 0, ""
+	return history.Result{}
 }
 
 // addsLocks reports whether a request asks for another lock than those that count for its principal. A client that was
@@ -52,7 +52,7 @@ func (s *Service) addsLocks(w *waiter) bool {
 }
 
 // overNamespaceQuota refuses a request that needs more locks of a namespace than may be in use in it.
-func (s *Service) overNamespaceQuota(path string, more int) (reason history.Reason, limit string) {
+func (s *Service) overNamespaceQuota(path string, more int) history.Result {
 	namespace, quota := namespaceOf(path), uint32(0)
 	for _, q := range s.acl.quotas {
 		if q.Namespace == namespace || q.Namespace == everything && quota == 0 {
@@ -60,9 +60,9 @@ func (s *Service) overNamespaceQuota(path string, more int) (reason history.Reas
 		}
 	}
 	if more == 0 || quota == 0 || len(s.paths(namespace))+more <= int(quota) {
-		return 0, ""
+		return history.Result{}
 	}
-	return history.ReasonQuota, fmt.Sprintf("%d locks in use in %s", quota, namespace)
+	return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks in use in %s", quota, namespace))
 }
 
 // tooEarly reports whether a command revokes the certificates of a node before all nodes do so.

@@ -13,10 +13,8 @@ func (s *Service) release(x *session, c *history.Command) history.Result {
 	if g == nil {
 		return s.refuse(history.ReasonNotHolder)
 	}
-	if g.incarnation < x.incarnation {
-		if left := s.takeoverWait(x); left > 0 {
-			return s.mustWait(left)
-		}
+	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation {
+		return s.mustWait(left)
 	}
 	if g.count > 1 {
 		g.count--
@@ -27,7 +25,6 @@ func (s *Service) release(x *session, c *history.Command) history.Result {
 		return history.Result{Kind: history.ResultReleased, Remaining: g.count, Position: s.position()}
 	}
 	s.endGrant(g, history.EndReleased)
-	s.settleWithout(g)
 	return history.Result{Kind: history.ResultReleased, Position: s.position()}
 }
 
@@ -38,10 +35,8 @@ func (s *Service) grantNamed(x *session, owner uint64, path string, token uint64
 		return nil
 	}
 	g := l.of(x, owner)
-	for _, o := range l.holders {
-		if o.token == token && o != g {
-			return nil // it belongs to another owner
-		}
+	if o := s.holder(path, token); o != nil && o != g {
+		return nil // it belongs to another owner
 	}
 	// The token may also be one from before a conversion.
 	if g == nil || g.token != token && (g.first == 0 || token < g.first || token > g.token) {
@@ -61,12 +56,10 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 	if c.Target > x.acked+window {
 		return s.refuse(history.ReasonSequenceWindow)
 	}
-	for _, w := range x.waits {
-		if w.sequence == c.Target {
-			s.endWait(w, history.EndCancelled)
-			s.settle()
-			return s.cancelled(history.CancelWithdrawn)
-		}
+	if w := first(x.waits, func(w *waiter) bool { return w.sequence == c.Target }); w != nil {
+		s.endWait(w, history.EndCancelled)
+		s.settle()
+		return s.cancelled(history.CancelWithdrawn)
 	}
 	for _, o := range x.outcomes {
 		if o.Sequence == c.Target {
@@ -95,19 +88,13 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 // cancelledLate answers a cancellation that arrived after the acquire was decided. The answer has
 // the acquire's grants that still exist.
 func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) bool) history.Result {
-	var left []history.Grant
 	r := s.cancelled(history.CancelWasEnded)
 	if granted && s.level >= 1 {
 		r.Cancel = history.CancelWasLost
 	}
-	for _, g := range x.grants {
-		if its(g) {
-			r.HoldRemaining = s.remaining(g.until)
-			left = append(left, g.info())
-		}
-	}
-	if len(left) > 0 {
-		r.Cancel, r.Grant, r.And = history.CancelWasGranted, left[0], history.ListOf(left[1:]...)
+	if left := those(x.grants, its); len(left) > 0 {
+		r.Cancel, r.Grant, r.And = history.CancelWasGranted, left[0].info(), history.ListOf(infos(left[1:])...)
+		r.HoldRemaining = s.remaining(left[len(left)-1].until)
 	}
 	return r
 }

@@ -1,30 +1,18 @@
 package model
 
-import (
-	"slices"
-
-	"lockstep/linearizability/history"
-)
+import "lockstep/linearizability/history"
 
 // revoke asks a holder to release its grant. It ends the grant at once if there is no client to
 // ask, or if the operator does not want to wait.
 func (s *Service) revoke(_ *session, c *history.Command) history.Result {
-	l := s.locks[c.Path]
-	if l == nil {
-		return s.refuse(history.ReasonNoGrant)
-	}
-	i := slices.IndexFunc(l.holders, func(g *grant) bool { return g.token == c.Token })
-	if i < 0 {
-		return s.refuse(history.ReasonNoGrant)
-	}
-	g := l.holders[i]
+	g := s.holder(c.Path, c.Token)
 	switch {
+	case g == nil:
+		return s.refuse(history.ReasonNoGrant)
 	case g.session == s.nobody:
 		s.endGrant(g, history.EndRevoked)
-		s.settleWithout(g)
 	case c.Now:
 		s.endGrant(g, history.EndBroken)
-		s.settleWithout(g)
 	default:
 		if g.revocation == 0 {
 			s.revocation(g, history.EndRevoked)
@@ -56,18 +44,14 @@ func (s *Service) revocation(g *grant, why history.EndReason) {
 
 // revocationSeen ends the revoked grant, because its client no longer considers it valid.
 func (s *Service) revocationSeen(x *session, c *history.Command) history.Result {
-	i := slices.IndexFunc(x.grants, func(g *grant) bool { return g.revocation == c.Number })
-	if i < 0 {
+	g := first(x.grants, func(g *grant) bool { return g.revocation == c.Number })
+	if g == nil {
 		return s.done()
 	}
-	g := x.grants[i]
-	if g.incarnation < x.incarnation {
-		if left := s.takeoverWait(x); left > 0 {
-			return s.mustWait(left)
-		}
+	if left := s.takeoverWait(x); left > 0 && g.incarnation < x.incarnation {
+		return s.mustWait(left)
 	}
 	s.endGrant(g, g.revocationReason)
-	s.settleWithout(g)
 	return s.done()
 }
 

@@ -106,9 +106,7 @@ func (s *Service) missingRight(x *session, c *history.Command) string {
 			return ""
 		}
 	case history.CommandRevoke:
-		if l := s.locks[c.Path]; l != nil && slices.ContainsFunc(l.holders, func(g *grant) bool {
-			return g.token == c.Token && g.session == s.nobody && g.maker == x.principal
-		}) {
+		if g := s.holder(c.Path, c.Token); g != nil && g.session == s.nobody && g.maker == x.principal {
 			return "" // it left the lock behind
 		}
 	case history.CommandSetACL:

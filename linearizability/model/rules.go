@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -87,8 +86,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 		delete(s.rules, c.Path)
 	}
 	if !single && namespace != everything {
-		for _, path := range slices.Collect(maps.Keys(s.rules)) {
-			own := s.rules[path]
+		for path, own := range s.rules {
 			switch {
 			case path == namespace || !Below(path, namespace):
 			case r.hierarchy || none:

@@ -55,8 +55,6 @@ type Service struct {
 	soonest time.Duration
 
 	changes []history.Change
-	// grants and waits are totals, for oracles that check what is left over.
-	grants, waits int
 }
 
 // New returns a service that has applied no entry. Zero limits mean the defaults.

@@ -77,12 +77,7 @@ func (x *session) over() bool { return x.state == history.SessionExpired }
 
 // waitOf returns the request with which an owner waits, or nil. An owner has one request at a time.
 func (x *session) waitOf(owner uint64) *waiter {
-	for _, w := range x.waits {
-		if w.owner == owner {
-			return w
-		}
-	}
-	return nil
+	return first(x.waits, func(w *waiter) bool { return w.owner == owner })
 }
 
 // holdsBehind reports whether an owner holds a lock that comes after path in the same namespace.
@@ -161,7 +156,6 @@ func (s *Service) freeNext(x *session) {
 			return
 		}
 		s.endGrant(g, x.why)
-		s.settleWithout(g)
 	default:
 		s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
 		delete(s.sessions, x.id)

@@ -39,17 +39,11 @@ func (v Sight) Sessions(after uint64, limit uint32) (sessions []history.SessionI
 	for _, info := range all {
 		if info.Principal != v.principal && !v.Reads(everything) {
 			x := v.service.sessions[info.Session]
-			info.Grants, info.Waiters, info.GrantsChanged = 0, 0, history.Position{}
-			for _, g := range x.grants {
-				if v.Reads(g.lock.path) {
-					info.Grants++
-				}
-			}
-			for _, w := range x.waits {
-				if slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return v.Reads(r.Path) }) {
-					info.Waiters++
-				}
-			}
+			grants := those(x.grants, func(g *grant) bool { return v.Reads(g.lock.path) })
+			waits := those(x.waits, func(w *waiter) bool {
+				return slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return v.Reads(r.Path) })
+			})
+			info.Grants, info.Waiters, info.GrantsChanged = uint32(len(grants)), uint32(len(waits)), history.Position{}
 			if info.Grants+info.Waiters == 0 {
 				continue
 			}

@@ -18,14 +18,8 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 			return s.held(w)
 		}
 	} else {
-		var g *grant
-		for _, h := range l.holders {
-			if h.token == c.Token && !h.session.over() && (h.until == 0 || h.until > s.now) {
-				g = h
-			}
-		}
-		switch {
-		case g == nil:
+		switch g := s.holder(c.Path, c.Token); {
+		case g == nil || g.session.over() || g.until != 0 && g.until <= s.now:
 			return s.refuse(history.ReasonNotHolder)
 		case g.mode != history.Exclusive:
 			return s.refuse(history.ReasonNotExclusive)
@@ -76,10 +70,7 @@ func (s *Service) roomForValue(principal string, l *lock, c *history.Command) hi
 	if limit := s.exceeded(principal, limitLocks, uint64(s.limits.Locks), len(s.locks)+1, share); limit != "" {
 		return s.exhausted(limit)
 	}
-	if reason, limit := s.overNamespaceQuota(c.Path, 1); reason != 0 {
-		return s.refuseFor(reason, limit)
-	}
-	return history.Result{}
+	return s.overNamespaceQuota(c.Path, 1)
 }
 
 func (s *Service) clearValue(l *lock, c history.Change) {

@@ -19,6 +19,13 @@ func (g *grant) info() history.Grant {
 	}
 }
 
+func infos(grants []*grant) (all []history.Grant) {
+	for _, g := range grants {
+		all = append(all, g.info())
+	}
+	return all
+}
+
 func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history.Waiter {
 	first := requested[0]
 	ahead := len(s.locks[first.Path].ahead(w))
@@ -33,10 +40,7 @@ func (s *Service) waiterInfo(w *waiter, requested []history.LockRequest) history
 func (l *lock) info() history.Lock {
 	info := history.Lock{
 		Path: l.path, Waiters: uint32(len(l.waiting())), Permits: l.permits(), LastToken: max(l.base, slices.Max(l.last[:])),
-		Value: l.value,
-	}
-	for _, g := range l.holders {
-		info.Holders = append(info.Holders, g.info())
+		Value: l.value, Holders: infos(l.holders),
 	}
 	for _, c := range l.lockDelays {
 		info.LockDelays = append(info.LockDelays, history.LockDelay{Mode: c.mode, Permits: c.permits, Token: c.token, Until: c.until})
@@ -122,7 +126,7 @@ func (s *Service) waiters(
 			}
 		}
 		for _, w := range queue[begin:] {
-			requested := slices.DeleteFunc(slices.Clone(w.requested), func(r history.LockRequest) bool { return !known(r.Path) })
+			requested := those(w.requested, func(r history.LockRequest) bool { return known(r.Path) })
 			if len(requested) > 0 && requested[0].Path == p {
 				waiters = append(waiters, s.waiterInfo(w, requested))
 			}
@@ -150,14 +154,11 @@ func (s *Service) Session(
 	if x == nil {
 		return history.SessionInfo{}, nil, nil, nil, false
 	}
-	for _, g := range x.grants {
-		grants = append(grants, g.info())
-	}
 	for _, w := range x.waits {
 		waits = append(waits, s.waiterInfo(w, w.requested))
 	}
 	slices.SortFunc(waits, func(a, b history.Waiter) int { return cmp.Compare(a.Waiter, b.Waiter) })
-	return x.info(), grants, waits, slices.Clone(x.outcomes), true
+	return x.info(), infos(x.grants), waits, slices.Clone(x.outcomes), true
 }
 
 // Validate returns the grant that a token names, if it exists.
@@ -170,16 +171,13 @@ func (s *Service) Validate(session, owner uint64, path string, token uint64) (hi
 }
 
 // Counts has the number of elements of each kind in the state.
-type Counts struct {
-	Sessions, Locks, Grants, Waiters, LockDelays int
-	LastToken                                    uint64
-}
+type Counts struct{ Sessions, Locks, Grants, Waiters int }
 
 // Counts returns the number of elements of each kind.
 func (s *Service) Counts() Counts {
-	c := Counts{Sessions: len(s.sessions), Locks: len(s.locks), Grants: s.grants, Waiters: s.waits, LastToken: s.lastToken}
+	c := Counts{Sessions: len(s.sessions), Locks: len(s.locks), Waiters: len(s.waiting())}
 	for _, l := range s.locks {
-		c.LockDelays += len(l.lockDelays)
+		c.Grants += len(l.holders)
 	}
 	return c
 }

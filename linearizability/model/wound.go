@@ -9,9 +9,7 @@ import (
 // wound revokes the grants of younger owners that block a request which has just begun to wait, and
 // removes their requests ahead of it from the queue. It reports whether the request still waits.
 func (s *Service) wound(w *waiter) (waits bool) {
-	younger := slices.DeleteFunc(s.obstacles(w), func(o obstacle) bool {
-		return !s.yields(o, w.seniority())
-	})
+	younger := those(s.obstacles(w), func(o obstacle) bool { return s.yields(o, w.seniority()) })
 	slices.SortStableFunc(younger, func(a, b obstacle) int { return b.seniority().compare(a.seniority()) })
 	for _, o := range younger {
 		switch {
