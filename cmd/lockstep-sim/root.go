@@ -63,14 +63,8 @@ interrupted before a problem was found; 1 any other error.`,
   lockstep-sim run --seed 7
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl
   lockstep-sim check run.jsonl --page run.html`,
-		Args:          suggest.NoSubcommand,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		SilenceErrors: true,
-		SilenceUsage:  true,
 	}
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(suggest.FlagError)
+	suggest.Root(root, a.stdout, a.stderr)
 	flags := root.PersistentFlags()
 	flags.StringVar(&a.guest, "guest", "", "the guest, the program to simulate (default $LOCKSTEP_GUEST, else guest.wasm beside this program)")
 	flags.StringVar(&a.cache, "cache", "", "directory for compiled guests (default $LOCKSTEP_SIM_CACHE, else the user's cache directory)")

@@ -134,14 +134,8 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 		Example: `  lockstep lock /backup -- ./backup.sh
   lockstep locks
   lockstep watch / -o json`,
-		Args:          suggest.NoSubcommand,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		SilenceErrors: true,
-		SilenceUsage:  true,
 	}
-	root.SetOut(a.stdout)
-	root.SetErr(a.stderr)
-	root.SetFlagErrorFunc(suggest.FlagError)
+	suggest.Root(root, a.stdout, a.stderr)
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&a.endpoints, "endpoints", nil, "comma-separated addresses of one or more nodes")
 	flags.StringVar(&a.data, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default $LOCKSTEP_DATA, else ./data)")

@@ -17,6 +17,7 @@ import (
 	"lockstep/nodes/admin"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/tracing"
+	"lockstep/transport/renewal"
 )
 
 // maxProfile is the longest duration of a profile in seconds.
@@ -24,7 +25,7 @@ const maxProfile = 60
 
 // adminConfig converts the settings to the configuration of the admin HTTP server, after reading its files. A node whose
 // monitoring cannot log in is better than none: without a usable token, the server refuses those who need one.
-func adminConfig(s *settings.Settings, identity *identity, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
+func adminConfig(s *settings.Settings, identity *renewal.Keeper, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
 	cfg := adminserver.Config{
 		Open:   []string{"/healthz", "/readyz"},
 		Access: adminserver.Access{Token: s.Admin.Token, Principals: s.Admin.Principals, Hosts: s.Admin.Hosts},
@@ -52,10 +53,7 @@ func checkToken(s *settings.Settings) error {
 	if s.Admin.Token == "" {
 		return nil
 	}
-	if err := adminserver.CheckToken(s.Admin.Token); err != nil {
-		return withRemedy(err, "")
-	}
-	return nil
+	return withRemedy(adminserver.CheckToken(s.Admin.Token), "")
 }
 
 // adminPair reads the own certificate of the admin HTTP server. It returns nil if there is none.
@@ -76,7 +74,7 @@ type adminDeps struct {
 	recorder  *tracing.Recorder
 	measured  *metrics.Metrics
 	directory *disk.Directory
-	identity  *identity
+	identity  *renewal.Keeper
 	own       *adminserver.Pair
 }
 

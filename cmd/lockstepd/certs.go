@@ -13,6 +13,7 @@ import (
 
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/suggest"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/pki"
 	"lockstep/transport/certs"
@@ -29,7 +30,7 @@ store ca-key.pem on the nodes: anyone who has it can act as any node or client.`
   lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1
   lockstepd certs client operator --authority pki --dir client
   lockstepd certs renew n1 client --authority pki`,
-		Args: noSubcommand,
+		Args: suggest.NoSubcommand,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(certsInit(stdout), certsNode(stdout), certsClient(stdout), certsRenew(stdout), certsAuthority(stdout))
@@ -69,7 +70,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 		Use:     "node ID",
 		Short:   "Issue the certificate of a node",
 		Example: "  lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1",
-		Args:    one("ID"),
+		Args:    takes(1, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := settings.CheckID(args[0]); err != nil {
 				return usagef("certs node: %w", err)
@@ -101,7 +102,7 @@ func certsClient(stdout io.Writer) *cobra.Command {
 client.yaml. Then the output directory has everything that a client's machine needs: copy it to
 /etc/lockstep there.`,
 		Example: "  lockstepd certs client operator --authority pki --dir client --endpoints 10.0.0.1:7411,10.0.0.2:7411",
-		Args:    one("PRINCIPAL"),
+		Args:    takes(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {
 				if err := settings.CheckAddress(address); err != nil {
@@ -157,16 +158,6 @@ func leafFlags(cmd *cobra.Command, authority, dir *string, valid *time.Duration)
 	cmd.Flags().StringVar(authority, "authority", "pki", "directory of the certificate authority")
 	cmd.Flags().StringVar(dir, "dir", ".", "output directory")
 	cmd.Flags().DurationVar(valid, "valid", pki.LeafValidity, "validity of the certificate")
-}
-
-// one requires exactly one argument, the named one.
-func one(name string) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return usagef("%s: %s is missing: %s", cmd.Name(), name, cmd.UseLine())
-		}
-		return nothing(cmd, args[1:])
-	}
 }
 
 func certError(err error) error {

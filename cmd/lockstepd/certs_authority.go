@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/cmd/suggest"
 	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
@@ -32,7 +33,7 @@ run "lockstepd certs renew" and copy the folders to their machines:
 
 It is safe to repeat each step. docs/operations.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs authority --dir pki",
-		Args:    noSubcommand,
+		Args:    suggest.NoSubcommand,
 		RunE:    func(*cobra.Command, []string) error { return showAuthorities(stdout, dir, "") },
 	}
 	cmd.PersistentFlags().StringVar(&dir, "dir", "pki", "directory of the certificate authority")
@@ -72,7 +73,7 @@ func authorityUse(stdout io.Writer, dir *string) *cobra.Command {
 		Long: `Lets the newest authority issue all certificates from now on. All nodes and clients must trust it by
 then. With the ID of the former authority, the command goes one step back.`,
 		Example: "  lockstepd certs authority use --dir pki",
-		Args:    atMostOne,
+		Args:    takes(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := pki.Use(*dir, strings.Join(args, "")); err != nil {
 				return certError(err)
@@ -89,7 +90,7 @@ func authorityDrop(stdout io.Writer, dir *string) *cobra.Command {
 		Long: `Removes the former authority and its key. All nodes and clients must have certificates of the other
 one by then. With the ID of the next authority, the command gives that one up.`,
 		Example: "  lockstepd certs authority drop --dir pki",
-		Args:    atMostOne,
+		Args:    takes(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			dropped, err := pki.Drop(*dir, strings.Join(args, ""))
 			if err != nil {
@@ -102,11 +103,6 @@ one by then. With the ID of the next authority, the command gives that one up.`,
 			return showAuthorities(stdout, *dir, said)
 		},
 	}
-}
-
-// atMostOne reports a second argument as an error.
-func atMostOne(cmd *cobra.Command, args []string) error {
-	return nothing(cmd, args[min(1, len(args)):])
 }
 
 // showAuthorities prints what a step has done, the authorities, and what to do next.

@@ -85,33 +85,23 @@ func private(path string) error {
 	return nil
 }
 
-// identity holds the node's certificates. It follows their files, so that they can be replaced without a
-// restart. SIGHUP makes it look at once.
-type identity struct {
-	*renewal.Keeper
-	close func()
-}
-
-func newIdentity(s *settings.Settings, logger *slog.Logger) (*identity, error) {
+// newIdentity returns the keeper of the node's certificates. It follows their files, so that they can be replaced without a restart.
+func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Keeper, error) {
 	files, err := readCredentials(s)
 	if err != nil {
 		return nil, err
 	}
-	keeper, err := renewal.New(files, renewal.Deps{
+	return renewal.New(files, renewal.Deps{
 		Read:   func() (renewal.Files, error) { return readCredentials(s) },
 		Load:   func(f renewal.Files) (*certs.Credentials, error) { return loadCredentials(s, f) },
 		Clock:  clockwork.NewRealClock(),
 		Logger: logger,
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &identity{Keeper: keeper, close: onSignal(syscall.SIGHUP, keeper.Reload)}, nil
 }
 
-// report returns what the node's status says about its certificates.
-func (i *identity) report(network *quic.Network) *lockstepv1.Certificates {
-	own, clients := i.Current(), network.Clients()
+// certificateReport returns what the node's status says about its certificates.
+func certificateReport(own *certs.Credentials, network *quic.Network) *lockstepv1.Certificates {
+	clients := network.Clients()
 	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
 	for _, a := range own.Authorities() {
 		report.Authorities = append(report.Authorities,

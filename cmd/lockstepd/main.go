@@ -5,6 +5,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -31,6 +32,10 @@ func run(args []string, stdout, stderr io.Writer) exits.Code {
 	if err == nil {
 		return exits.OK
 	}
+	if errors.As(err, new(suggest.UsageError)) { // it begins with the name of this program
+		fmt.Fprintln(stderr, err)
+		return exits.Usage
+	}
 	fmt.Fprintf(stderr, "lockstepd: %v\n", err)
 	return codeOf(err)
 }
@@ -46,13 +51,8 @@ again); 73 disk full (free some space first); 74 disk failed or data damaged; 75
 directory in use; 78 configuration, certificates or data directory unusable.`,
 		Example: `  lockstepd dev
   lockstepd serve --config /etc/lockstep/node.yaml`,
-		Args:          noSubcommand,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
-		SilenceErrors: true,
-		SilenceUsage:  true,
 	}
-	root.SetOut(stdout)
-	root.SetErr(stderr)
+	suggest.Root(root, stdout, stderr)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usagef("%s: %w", cmd.Name(), suggest.Flag(cmd, err))
 	})
@@ -63,18 +63,18 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 	return root
 }
 
-// noSubcommand reports an argument that is not a subcommand, and suggests one.
-func noSubcommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 {
+// takes requires least to most arguments. Errors call a missing one by the name.
+func takes(least, most int, name string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(args) < least:
+			return usagef("%s: %s is missing: %s", cmd.Name(), name, cmd.UseLine())
+		case len(args) > most:
+			return usagef("%s: unexpected argument %q: %s", cmd.Name(), args[most], cmd.UseLine())
+		}
 		return nil
 	}
-	return usagef("%w", suggest.Command(cmd, args[0]))
 }
 
 // nothing reports any argument as an error.
-func nothing(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return usagef("%s: unexpected argument %q: %s", cmd.Name(), args[0], cmd.UseLine())
-	}
-	return nil
-}
+var nothing = takes(0, 0, "")

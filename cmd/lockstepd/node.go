@@ -40,7 +40,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return err
 	}
-	defer identity.close()
+	defer onSignal(identity.Reload, syscall.SIGHUP)()
 	adminConfig, own, err := adminConfig(s, identity, logger)
 	if err != nil {
 		return err
@@ -95,7 +95,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder,
 		Applied: seen, Observer: measured, Audit: records,
-		Certificates: func() *lockstepv1.Certificates { return identity.report(network) },
+		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), network) },
 		DiskFree: func() uint64 {
 			bytes, _ := directory.Free() // 0: unknown
 			return bytes

@@ -13,31 +13,22 @@ import (
 // at the second.
 func stopping(parent context.Context) (ctx context.Context, hurry <-chan struct{}, release func()) {
 	ctx, cancel := context.WithCancel(parent)
-	second := make(chan struct{})
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
-	done := make(chan struct{})
-	go func() {
-		for _, act := range []func(){cancel, func() { close(second) }} {
-			select {
-			case <-signals:
-				act()
-			case <-done:
-				return
-			}
-		}
-	}()
-	return ctx, second, func() {
-		signal.Stop(signals)
-		close(done)
+	second, hurried := context.WithCancel(context.Background())
+	next := cancel
+	stop := onSignal(func() {
+		next()
+		next = hurried
+	}, syscall.SIGINT, syscall.SIGTERM)
+	return ctx, second.Done(), func() {
+		stop()
 		cancel()
 	}
 }
 
 // onSignal calls do after each signal, on another goroutine, until stop is called.
-func onSignal(sig os.Signal, do func()) (stop func()) {
-	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, sig)
+func onSignal(do func(), sigs ...os.Signal) (stop func()) {
+	signals := make(chan os.Signal, len(sigs))
+	signal.Notify(signals, sigs...)
 	go func() {
 		for range signals {
 			do()
@@ -56,11 +47,11 @@ func reapOrphans() (stop func()) {
 	if os.Getpid() != 1 {
 		return func() {}
 	}
-	return onSignal(syscall.SIGCHLD, func() {
+	return onSignal(func() {
 		for {
 			if pid, err := syscall.Wait4(-1, nil, syscall.WNOHANG, nil); pid <= 0 && err != syscall.EINTR {
 				return
 			}
 		}
-	})
+	}, syscall.SIGCHLD)
 }

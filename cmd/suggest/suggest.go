@@ -5,6 +5,7 @@ package suggest
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -52,23 +53,28 @@ type UsageError struct{ Err error }
 func (e UsageError) Error() string { return e.Err.Error() }
 func (e UsageError) Unwrap() error { return e.Err }
 
+// Root completes the root command of a program that reports errors itself. Without arguments, it prints its help.
+func Root(root *cobra.Command, stdout, stderr io.Writer) {
+	root.Args, root.SilenceErrors, root.SilenceUsage = NoSubcommand, true, true
+	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	root.SetFlagErrorFunc(FlagError)
+}
+
 // NoSubcommand is the Args function of a command that has subcommands. It reports an argument that
-// is not one of them as a UsageError.
+// is not one of them as a UsageError, and suggests one.
 func NoSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	return UsageError{fmt.Errorf("%s: %w", cmd.Root().Name(), Command(cmd, args[0]))}
+	return UsageError{fmt.Errorf("%s: no such command: %q%s; %s --help lists all commands",
+		cmd.Root().Name(), args[0], ask(command(cmd, args[0])), cmd.CommandPath())}
 }
 
 // FlagError explains err as Flag does, in a UsageError.
 func FlagError(cmd *cobra.Command, err error) error {
 	return UsageError{fmt.Errorf("%s: %w", cmd.CommandPath(), Flag(cmd, err))}
-}
-
-// Command returns an error that cmd has no such subcommand, and suggests one.
-func Command(cmd *cobra.Command, word string) error {
-	return fmt.Errorf("no such command: %q%s; %s --help lists all commands", word, ask(command(cmd, word)), cmd.CommandPath())
 }
 
 // Flag explains the error err from parsing the flags of cmd, and how to write the flag.

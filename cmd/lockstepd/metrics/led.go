@@ -17,15 +17,14 @@ import (
 // maps.
 type led struct {
 	commits, batches, handoffs prometheus.Histogram
-	commands, refusals, stale  *prometheus.CounterVec
-	leaderships, jeopardies    prometheus.Counter
-	opened, expired, ended     prometheus.Counter
+	commands                   counts[reflect.Type]
+	refusals                   counts[engine.Reason]
+	stale                      *prometheus.CounterVec
+	events                     map[engine.EventKind]prometheus.Counter
 	acquired, held, queued     *prometheus.HistogramVec
 	waitsFailed, grantsEnded   *prometheus.CounterVec
 	namespaces                 map[string]*namespace
 	others                     *namespace
-	commandCounts              map[reflect.Type]prometheus.Counter
-	refusalCounts              map[engine.Reason]prometheus.Counter
 }
 
 var _ nodes.Observer = (*Metrics)(nil)
@@ -43,15 +42,18 @@ func newLed(m *Metrics) led {
 		handoffs: m.histogram("lockstep_handoff_duration_seconds",
 			"time from closing the batch that freed a lock until the next request in its queue got the lock",
 			fast).WithLabelValues().(prometheus.Histogram),
-		commands: m.counter("lockstep_commands_total", "commands that the leader applied", "command"),
-		refusals: m.counter("lockstep_refusals_total", "commands that the leader refused", "reason"),
+		commands: countsOf(m.counter("lockstep_commands_total", "commands that the leader applied", "command"), nameOf),
+		refusals: countsOf(m.counter("lockstep_refusals_total", "commands that the leader refused", "reason"), label[engine.Reason]),
 		stale: m.counter("lockstep_rejected_tokens_total",
 			"requests that nodes rejected because the grant of their fencing token had ended", "command"),
-		leaderships: m.counter("lockstep_leaderships_total", "times that this node became leader").WithLabelValues(),
-		opened:      m.counter("lockstep_sessions_opened_total", "sessions that were opened").WithLabelValues(),
-		jeopardies: m.counter("lockstep_sessions_jeopardy_total",
-			"times that a session came into jeopardy, because the leader missed its heartbeats").WithLabelValues(),
-		expired: sessions.WithLabelValues("expired"), ended: sessions.WithLabelValues("ended"),
+		events: map[engine.EventKind]prometheus.Counter{
+			engine.EventLeadershipBegan: m.counter("lockstep_leaderships_total", "times that this node became leader").WithLabelValues(),
+			engine.EventSessionOpened:   m.counter("lockstep_sessions_opened_total", "sessions that were opened").WithLabelValues(),
+			engine.EventSessionJeopardy: m.counter("lockstep_sessions_jeopardy_total",
+				"times that a session came into jeopardy, because the leader missed its heartbeats").WithLabelValues(),
+			engine.EventSessionExpired: sessions.WithLabelValues("expired"),
+			engine.EventSessionEnded:   sessions.WithLabelValues("ended"),
+		},
 		acquired: m.histogram("lockstep_acquire_duration_seconds",
 			"time from the request for a lock until the grant", long, "namespace"),
 		held: m.histogram("lockstep_hold_duration_seconds",
@@ -62,8 +64,7 @@ func newLed(m *Metrics) led {
 			"waits that ended without a grant, such as `wait_timed_out`", "namespace", "reason"),
 		grantsEnded: m.counter("lockstep_grants_ended_total",
 			"grants that ended, such as `released` or `session_expired`", "namespace", "reason"),
-		namespaces:    map[string]*namespace{},
-		commandCounts: map[reflect.Type]prometheus.Counter{}, refusalCounts: map[engine.Reason]prometheus.Counter{},
+		namespaces: map[string]*namespace{},
 	}
 	for _, command := range []string{"release", "convert", "set_value"} {
 		l.stale.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
@@ -92,12 +93,12 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 // decided counts a command and its result.
 func (l *led) decided(c engine.Command, result engine.Result) {
 	t := reflect.TypeOf(c)
-	cached(l.commandCounts, l.commands, t, nameOf).Inc()
+	l.commands.of(t).Inc()
 	switch r := result.(type) {
 	case *engine.Queued:
 		l.namespace(pathOf(c)).queued.Observe(float64(r.Ahead) + 1)
 	case *engine.Refused:
-		cached(l.refusalCounts, l.refusals, r.Reason, label).Inc()
+		l.refusals.of(r.Reason).Inc()
 		if r.Reason == engine.ReasonNotHolder {
 			l.stale.WithLabelValues(nameOf(t)).Inc()
 		}
@@ -106,7 +107,7 @@ func (l *led) decided(c engine.Command, result engine.Result) {
 
 // event counts an event of an entry that was closed at the given log time.
 func (l *led) event(ev *engine.Event, closed, now engine.LogTime) {
-	switch ev.Kind { //nolint:exhaustive // the other events are not measured
+	switch ev.Kind { //nolint:exhaustive // the other events are at most counted
 	case engine.EventGranted:
 		begun := closed
 		if ev.Waiter != 0 {
@@ -117,32 +118,34 @@ func (l *led) event(ev *engine.Event, closed, now engine.LogTime) {
 	case engine.EventGrantEnded:
 		n := l.namespace(ev.Path)
 		n.held.Observe(seconds(ev.Since, ev.Time))
-		n.grantEnded(ev.Reason).Inc()
+		n.grantsEnded.of(ev.Reason).Inc()
 	case engine.EventWaitEnded:
-		l.namespace(ev.Path).waitFailed(ev.Reason).Inc()
-	case engine.EventSessionOpened:
-		l.opened.Inc()
-	case engine.EventSessionExpired:
-		l.expired.Inc()
-	case engine.EventSessionEnded:
-		l.ended.Inc()
-	case engine.EventSessionJeopardy:
-		l.jeopardies.Inc()
-	case engine.EventLeadershipBegan:
-		l.leaderships.Inc()
+		l.namespace(ev.Path).waitsFailed.of(ev.Reason).Inc()
+	default:
+		if c := l.events[ev.Kind]; c != nil {
+			c.Inc()
+		}
 	}
 }
 
 func seconds(from, to engine.LogTime) float64 { return max(0, to.Sub(from).Seconds()) }
 
-// cached returns the counter of a key, without the cost of a lookup in the vector. name gives its last label.
-func cached[K comparable](counts map[K]prometheus.Counter, v *prometheus.CounterVec, key K, name func(K) string) prometheus.Counter {
-	c := counts[key]
-	if c == nil {
-		c = v.WithLabelValues(name(key))
-		counts[key] = c
+// counts has the counter of each key, without the cost of a lookup in the vector. name gives a key's label, the last one.
+type counts[K comparable] struct {
+	vector *prometheus.CounterVec
+	name   func(K) string
+	known  map[K]prometheus.Counter
+}
+
+func countsOf[K comparable](vector *prometheus.CounterVec, name func(K) string) counts[K] {
+	return counts[K]{vector, name, map[K]prometheus.Counter{}}
+}
+
+func (c counts[K]) of(key K) prometheus.Counter {
+	if c.known[key] == nil {
+		c.known[key] = c.vector.WithLabelValues(c.name(key))
 	}
-	return c
+	return c.known[key]
 }
 
 // nameOf returns the name of a command's type, such as "set_value".

@@ -19,10 +19,8 @@ const (
 
 // namespace has the metrics of one namespace, so that an event costs no lookup in a vector.
 type namespace struct {
-	acquired, held, queued prometheus.Observer
-	// grantsEnded and waitsFailed only lack the label of the reason.
-	grantsEnded, waitsFailed *prometheus.CounterVec
-	ended, failed            map[engine.EndReason]prometheus.Counter
+	acquired, held, queued   prometheus.Observer
+	grantsEnded, waitsFailed counts[engine.EndReason]
 }
 
 // namespace returns the metrics of the namespace that a path belongs to.
@@ -48,22 +46,14 @@ func (l *led) namespace(path string) *namespace {
 func (l *led) newNamespace(name string) *namespace {
 	own := prometheus.Labels{"namespace": name}
 	n := &namespace{
-		grantsEnded: l.grantsEnded.MustCurryWith(own), waitsFailed: l.waitsFailed.MustCurryWith(own),
-		acquired: l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
-		ended: map[engine.EndReason]prometheus.Counter{}, failed: map[engine.EndReason]prometheus.Counter{},
+		grantsEnded: countsOf(l.grantsEnded.MustCurryWith(own), label[engine.EndReason]),
+		waitsFailed: countsOf(l.waitsFailed.MustCurryWith(own), label[engine.EndReason]),
+		acquired:    l.acquired.WithLabelValues(name), held: l.held.WithLabelValues(name), queued: l.queued.WithLabelValues(name),
 	}
 	// Prometheus misses the first increase of a series that did not exist, and alerts need these two.
-	n.grantEnded(engine.EndSessionExpired)
-	n.waitFailed(engine.EndWaitTimedOut)
+	n.grantsEnded.of(engine.EndSessionExpired)
+	n.waitsFailed.of(engine.EndWaitTimedOut)
 	return n
-}
-
-func (n *namespace) grantEnded(r engine.EndReason) prometheus.Counter {
-	return cached(n.ended, n.grantsEnded, r, label)
-}
-
-func (n *namespace) waitFailed(r engine.EndReason) prometheus.Counter {
-	return cached(n.failed, n.waitsFailed, r, label)
 }
 
 // pathOf returns the path of a command that can wait.

@@ -27,9 +27,7 @@ type Description struct {
 // Descriptions returns the descriptions of all metrics of this package, by name. The node also serves the
 // usual metrics of the Go runtime and of the process.
 func Descriptions() []Description {
-	all := slices.Clone(New().described)
-	slices.SortFunc(all, func(a, b Description) int { return strings.Compare(a.Name, b.Name) })
-	return all
+	return slices.SortedFunc(slices.Values(New().described), func(a, b Description) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // Reference returns a Markdown table of all metrics, for the documentation.

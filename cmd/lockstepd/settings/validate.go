@@ -130,16 +130,11 @@ func (c *checker) addresses() {
 		c.check("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.TLS(),
 			"clients can show certificates only over TLS, which a loopback address uses only with admin.certificate: use admin.token")
 	}
-	if !l.hasData() {
+	// If the data directory belongs to a node, its members do not count: they may have moved since. If the cluster has not
+	// been formed yet, the node checks them again.
+	if _, err := disk.ReadIdentity(l.Data); err != nil {
 		c.members()
 	}
-}
-
-// hasData reports whether the data directory belongs to a node. Then its members do not count: they may have moved since. If
-// the cluster has not been formed yet, the node checks them again.
-func (l *Loaded) hasData() bool {
-	_, err := disk.ReadIdentity(l.Data)
-	return err == nil
 }
 
 func (c *checker) members() {
