@@ -157,8 +157,8 @@ shows it.` + lossHelp,
 			return err
 		}
 		return a.changeACL(cmd.Context(), flags, func(now *client.Access) (client.ACL, error) {
-			next, removed := access.Remove(now.ACL, principal, path)
-			if len(removed) == 0 {
+			next := access.Remove(now.ACL, principal, path)
+			if len(next.Rules) == len(now.Rules) {
 				return next, usage("lockstep acl remove: there is no such rule; to see all rules: lockstep acl")
 			}
 			return next, nil

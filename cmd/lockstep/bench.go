@@ -75,7 +75,9 @@ single client. --breakdown=false skips that.`,
 }
 
 func (a *app) bench(ctx context.Context, f *benchFlags) error {
-	f.cfg.Rows = bench.Rows(f.clients, f.connections, f.locks)
+	for _, n := range f.clients {
+		f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Connections: min(n, f.connections), Locks: f.locks})
+	}
 	for _, n := range f.clients {
 		if f.each && n > f.connections { // with fewer clients each has its own connection already
 			f.cfg.Rows = append(f.cfg.Rows, bench.Row{Clients: n, Locks: f.locks})

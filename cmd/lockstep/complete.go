@@ -20,35 +20,30 @@ const (
 )
 
 // completePath completes the first argument as the path of a lock.
-func (a *app) completePath() cobra.CompletionFunc {
-	complete := a.completePaths()
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) >= 1 {
-			return nil, cobra.ShellCompDirectiveDefault
-		}
-		return complete(cmd, args, begun)
+func (a *app) completePath(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) >= 1 {
+		return nil, cobra.ShellCompDirectiveDefault
 	}
+	return a.completePaths(cmd, args, begun)
 }
 
 // completePaths completes arguments as paths of locks, up to the "--" before a command.
-func (a *app) completePaths() cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
-			return nil, cobra.ShellCompDirectiveDefault
-		}
-		return a.completions(cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
-			// Stale reads are good enough for completion.
-			for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
-				if err != nil || len(paths) == maxCompletions {
-					break
-				}
-				if strings.HasPrefix(l.Path, begun) {
-					paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
-				}
-			}
-			return paths
-		})
+func (a *app) completePaths(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
+		return nil, cobra.ShellCompDirectiveDefault
 	}
+	return a.completions(cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
+		// Stale reads are good enough for completion.
+		for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
+			if err != nil || len(paths) == maxCompletions {
+				break
+			}
+			if strings.HasPrefix(l.Path, begun) {
+				paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
+			}
+		}
+		return paths
+	})
 }
 
 // folder returns the deepest path that contains every path beginning with begun.

@@ -11,7 +11,6 @@ import (
 
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/suggest"
-	"lockstep/internal/clientfile"
 	"lockstep/internal/locate"
 	"lockstep/transport/certs"
 )
@@ -130,12 +129,4 @@ func (a *app) remind(now time.Time) {
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
 		say(a.stderr, "%s: renew it with lockstepd certs renew, or no job on this machine gets a lock", certificate.Warning)
 	}
-}
-
-// suggested returns a suggestion for the first unknown word in a configuration file, or "".
-func suggested(err error) string {
-	if wrong, is := errors.AsType[*clientfile.Error](err); is {
-		return suggest.Near(wrong.Word, wrong.Choices)
-	}
-	return ""
 }

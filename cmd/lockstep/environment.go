@@ -31,12 +31,10 @@ var _, quicGiven = os.LookupEnv(quicVariable)
 // may itself run under another lock, whose variables the new process must not see.
 func environment(ofLocks ...string) []string {
 	return append(slices.DeleteFunc(os.Environ(), func(v string) bool {
-		return lockVariable.MatchString(v) || isOwn(v)
+		own := !quicGiven && strings.HasPrefix(v, quicVariable+"=") // this process has set it for itself
+		return own || lockVariable.MatchString(v)
 	}), ofLocks...)
 }
-
-// isOwn reports whether this process has set the variable for itself.
-func isOwn(v string) bool { return !quicGiven && strings.HasPrefix(v, quicVariable+"=") }
 
 // heldLocks returns the grants and the numbers of their permits, by path.
 func heldLocks(all *client.Grants, numbers map[string]string) map[string]socket.HeldLock {

@@ -20,6 +20,7 @@ import (
 	"lockstep/cmd/lockstep/socket"
 	"lockstep/cmd/quote"
 	"lockstep/cmd/suggest"
+	"lockstep/internal/clientfile"
 	"lockstep/nodes/backup"
 	"lockstep/transport/certs"
 )
@@ -163,8 +164,10 @@ func report(w io.Writer, err error) int {
 		return exitNotExecutable
 	}
 	say(w, "%s", render.Lines(plain(err)))
-	if near := suggested(err); near != "" {
-		say(w, "did you mean %q?", near)
+	if file, is := errors.AsType[*clientfile.Error](err); is { // the first unknown word in a configuration file
+		if near := suggest.Near(file.Word, file.Choices); near != "" {
+			say(w, "did you mean %q?", near)
+		}
 	}
 	for _, v := range exits {
 		if errors.Is(err, v.err) {

@@ -28,7 +28,7 @@ the last day, it also says who and why.` + staleHelp,
 		Example: `  lockstep explain /deploy
   lockstep explain /deploy -o json | jq -r '.waiters[].because[]'`,
 		Args:              exactly("PATH"),
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	read := a.readable(cmd)
 	cmd.Flags().IntVar(&most, "waiters", 10, "how many waiting requests to explain, at most 100")

@@ -54,7 +54,7 @@ Without --action, it shows all except session-opened and session-ended.`,
   lockstep history --action broken,revoked --since 24h
   lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()

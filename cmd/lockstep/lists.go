@@ -74,7 +74,7 @@ a value. HELD is how long the lock has been held, ENDS is when its hold or lock 
   lockstep locks /orders -o json | jq -r '.locks[].holders[].token'
   lockstep locks --stale -1s      # works without a quorum`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	flags := a.readable(cmd)
 	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
@@ -109,7 +109,7 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
   lockstep sessions --sort requests     # who makes the noise?
   lockstep sessions /orders -o yaml`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	flags := a.readable(cmd)
 	orders := []string{"session", "requests"}
@@ -175,7 +175,7 @@ served. AHEAD is how many requests are served before this one.` + staleHelp,
 		Example: `  lockstep waiters
   lockstep waiters /orders/eu/42`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	flags := a.readable(cmd)
 	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {

@@ -137,7 +137,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 			}
 			return nil
 		},
-		ValidArgsFunction: a.completePaths(),
+		ValidArgsFunction: a.completePaths,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.waitSet, f.holdSet, f.began = cmd.Flags().Changed("wait"), cmd.Flags().Changed("hold"), time.Now()
 			locks, err := a.lockRequests(cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])

@@ -67,7 +67,7 @@ func (a *app) listMembers(cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		return render.WriteMembers(a.stdout, *format, render.Members{Members: members})
+		return render.WriteMembers(a.stdout, *format, members)
 	})
 }
 

@@ -51,7 +51,7 @@ nothing in the namespace is locked.
   lockstep policy /db/users
   lockstep policy /db --reset`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	read := a.readable(cmd)
 	flags := cmd.Flags()

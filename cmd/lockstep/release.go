@@ -58,7 +58,7 @@ PATH are held.`,
   lockstep release /deploy --force --token 42     # only the holder with this token
   lockstep release /deploy --force --now          # without asking the holder`,
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +20,6 @@ const (
 func (a *app) topCommand() *cobra.Command {
 	var once bool
 	var every time.Duration
-	order := render.ByQueue
 	cmd := &cobra.Command{
 		Use:   "top [PREFIX]",
 		Short: "Show the busiest locks and sessions, live",
@@ -39,13 +37,12 @@ It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a l
   lockstep top --sort requests          # which client makes the noise?
   lockstep top --once -o json | jq '.locks[0]'`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.Flags().BoolVar(&once, "once", false, "print once and exit")
 	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "time between two refreshes")
-	cmd.Flags().Var(&order, "sort", "order: "+strings.Join(render.TopOrders(), ", "))
-	_ = cmd.RegisterFlagCompletionFunc("sort", oneOf(render.TopOrders()...))
+	order := render.SortFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if every < minEvery {
 			return usage("lockstep top: --interval %v is shorter than %v", every, minEvery)
@@ -57,9 +54,9 @@ It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a l
 		defer c.Close()
 		sampler := &top.Sampler{Client: c, Nodes: ask, Prefix: prefixOf(args)}
 		if !once && *format == render.Table && onTerminal(a.stdout) {
-			return top.Run(cmd.Context(), top.Config{Every: every, Order: order, Sample: sampler.Sample, Explain: plain}, a.stdout)
+			return top.Run(cmd.Context(), top.Config{Every: every, Order: *order, Sample: sampler.Sample, Explain: plain}, a.stdout)
 		}
-		return a.printTop(cmd.Context(), sampler, every, *format, order)
+		return a.printTop(cmd.Context(), sampler, every, *format, *order)
 	}
 	return cmd
 }

@@ -34,7 +34,7 @@ it has no value. -o json also prints the version, for "lockstep set --if-version
 		Example: `  lockstep get /elections/scheduler
   lockstep get /config/limit -o json | jq -r .value.version`,
 		Args:              exactly("PATH"),
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	flags := a.readable(cmd)
 	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
@@ -98,7 +98,7 @@ version given by --if-version; 76 the token's grant has ended.`,
   lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
   lockstep set /config/limit 200 --if-version "$(lockstep get /config/limit -o json | jq -r .value.version)"`,
 		Args:              exactly("PATH", "VALUE"),
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	f.format = render.OutputFlag(cmd)
 	flags := cmd.Flags()

@@ -29,7 +29,7 @@ Every node can serve a watch. With --endpoints, the nodes given there do, such a
   lockstep watch /orders -o json | jq 'select(.kind == "granted") | .token'
   lockstep watch /orders --from 1042.1`,
 		Args:              atMostPrefix,
-		ValidArgsFunction: a.completePath(),
+		ValidArgsFunction: a.completePath,
 	}
 	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()

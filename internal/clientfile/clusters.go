@@ -29,11 +29,11 @@ func User() string {
 	return filepath.Join(dir, "lockstep", "client.yaml")
 }
 
-// Clusters are the clusters of several files.
+// Clusters are the clusters of one or more files.
 type Clusters struct {
 	// Files lists the files that exist.
 	Files []string
-	// All is sorted by name.
+	// All is sorted by name, unless it comes from Parse.
 	All []*Cluster
 	// Default is the name of the default cluster, or empty, and DefaultAt is where it was set.
 	Default   string
@@ -86,7 +86,7 @@ func (c *Clusters) add(name string) error {
 	if file.Default != "" {
 		c.Default, c.DefaultAt = file.Default, file.DefaultAt
 	}
-	for _, own := range file.Clusters {
+	for _, own := range file.All {
 		c.All = slices.DeleteFunc(c.All, func(other *Cluster) bool { return other.Name == own.Name })
 		c.All = append(c.All, own)
 	}

@@ -24,12 +24,12 @@ type Edit struct {
 	mode         os.FileMode
 	// document has the comments above and below all options, root the options.
 	document, root *yaml.Node
-	file           *File
+	file           *Clusters
 }
 
 // Change starts to change a file, which must be valid if it exists.
 func Change(name string) (*Edit, error) {
-	e := &Edit{name: name, target: name, mode: 0o644, root: mapping(), file: &File{}}
+	e := &Edit{name: name, target: name, mode: 0o644, root: mapping(), file: &Clusters{}}
 	e.document = &yaml.Node{Kind: yaml.DocumentNode, Content: []*yaml.Node{e.root}}
 	data, err := configfile.Read(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,10 +80,8 @@ func onlyComments(s string) (comments string, only bool) {
 // Put adds a cluster, or changes the options of an existing one if replace is true. It writes paths
 // below the file's folder relative to that folder. Otherwise an existing cluster is an ErrExists.
 func (e *Edit) Put(c *Cluster, replace bool) error {
-	for _, old := range e.file.Clusters {
-		if old.Name == c.Name && !replace {
-			return fmt.Errorf("cluster %s %w: %s", c.Name, ErrExists, old.At)
-		}
+	if old := e.file.Named(c.Name); old != nil && !replace {
+		return fmt.Errorf("cluster %s %w: %s", c.Name, ErrExists, old.At)
 	}
 	endpoints := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Style: yaml.FlowStyle}
 	for _, address := range c.Endpoints {

@@ -2,6 +2,7 @@ package clientfile
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -22,14 +23,8 @@ type Error struct {
 
 // Error implements error.
 func (e *Error) Error() string {
-	var b strings.Builder
-	if e.File != "" {
-		b.WriteString(Origin{e.File, e.Line}.String() + ": ")
-	}
-	if e.Key != "" {
-		b.WriteString(e.Key + ": ")
-	}
-	return b.String() + e.Detail
+	parts := slices.DeleteFunc([]string{Origin{e.File, e.Line}.String(), e.Key}, func(part string) bool { return part == "" })
+	return strings.Join(append(parts, e.Detail), ": ")
 }
 
 // Origin is a place in a file.

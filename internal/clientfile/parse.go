@@ -40,18 +40,9 @@ type Cluster struct {
 // Origin returns where an option of the cluster was set, such as "ca".
 func (c *Cluster) Origin(option string) Origin { return Origin{c.At.File, c.Lines[option]} }
 
-// File is the content of one file.
-type File struct {
-	// Default is the name of the default cluster, or empty, and DefaultAt is where it was set.
-	Default   string
-	DefaultAt Origin
-	// Clusters is in the order of the file. It may be empty if there is a default, which is then a
-	// cluster of another file.
-	Clusters []*Cluster
-}
-
-// Parse reads the content of the named file. The error lists every problem, each as an *Error.
-func Parse(name string, data []byte) (*File, error) {
+// Parse reads the content of the named file. The clusters are in the order of the file. There may be none if there is a
+// default, which is then a cluster of another file. The error lists every problem, each as an *Error.
+func Parse(name string, data []byte) (*Clusters, error) {
 	root, err := configfile.Document(name, data)
 	if err != nil {
 		return nil, err
@@ -63,9 +54,9 @@ func Parse(name string, data []byte) (*File, error) {
 		return nil, &Error{File: name, Detail: "this is the configuration of node " + node.Value + ", not of a client: write one with " +
 			"`lockstep config add`, or copy the folder that `lockstepd certs client --endpoints` writes"}
 	}
-	r := reader{name: name, file: &File{}}
+	r := reader{name: name, file: &Clusters{}}
 	r.options("", root, []string{keyDefault, keyClusters}, r.option)
-	if len(r.problems) == 0 && len(r.file.Clusters) == 0 && r.file.Default == "" {
+	if len(r.problems) == 0 && len(r.file.All) == 0 && r.file.Default == "" {
 		r.wrong(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
 	}
 	return r.file, errors.Join(r.problems...)
@@ -74,7 +65,7 @@ func Parse(name string, data []byte) (*File, error) {
 // reader continues after a problem, so that the user sees all problems at once.
 type reader struct {
 	name     string
-	file     *File
+	file     *Clusters
 	problems []error
 }
 
@@ -140,7 +131,7 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 			c.Key = r.path(key, value)
 		}
 	})
-	r.file.Clusters = append(r.file.Clusters, c)
+	r.file.All = append(r.file.All, c)
 	if len(r.problems) > before {
 		return // a misspelled option is not missing as well
 	}

@@ -32,15 +32,15 @@ func TestParse(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, "orders", f.Default)
 	assert.Equal(t, "/etc/lockstep/client.yaml:2", f.DefaultAt.String())
-	require.Len(t, f.Clusters, 2)
-	c := f.Clusters[0]
+	require.Len(t, f.All, 2)
+	c := f.All[0]
 	assert.Equal(t, "orders", c.Name)
 	assert.Equal(t, []string{"10.0.0.1:7411", "10.0.0.2:7411"}, c.Endpoints)
 	assert.Equal(t, "/etc/lockstep/ca.pem", c.CA, "relative to the folder of the file")
 	assert.Equal(t, "/secret/client-key.pem", c.Key)
 	assert.Equal(t, "/etc/lockstep/client.yaml:6", c.At.String())
 	assert.Equal(t, "/etc/lockstep/client.yaml:10", c.Origin("key").String())
-	assert.Equal(t, "/etc/lockstep/billing/client.pem", f.Clusters[1].Cert)
+	assert.Equal(t, "/etc/lockstep/billing/client.pem", f.All[1].Cert)
 }
 
 // Each bad file says which key, in which line, and what to do.
@@ -186,10 +186,10 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if file.Default == "" && len(file.Clusters) == 0 {
+		if file.Default == "" && len(file.All) == 0 {
 			t.Fatal("a file without a cluster was accepted")
 		}
-		for _, c := range file.Clusters {
+		for _, c := range file.All {
 			if c.Name == "" || len(c.Endpoints) == 0 || c.CA == "" || c.Cert == "" || c.Key == "" || c.At.Line == 0 {
 				t.Fatalf("an incomplete cluster was accepted: %+v", c)
 			}

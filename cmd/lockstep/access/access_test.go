@@ -28,11 +28,8 @@ func TestRulesAreAddedAndRemoved(t *testing.T) {
 
 	assert.True(t, Equal(list, client.ACL{Rules: list.Rules, Quotas: []client.Quota{}}))
 	assert.False(t, Equal(list, more))
-	rest, removed := Remove(list, "a", "")
-	assert.Len(t, rest.Rules, 2)
-	assert.Equal(t, list.Rules[1:2], removed)
-	_, removed = Remove(list, "a", "/b")
-	assert.Empty(t, removed)
+	assert.Equal(t, []client.AccessRule{list.Rules[0], list.Rules[2]}, Remove(list, "a", "").Rules)
+	assert.Equal(t, list, Remove(list, "a", "/b"))
 }
 
 func TestQuotasAndRevocationsReplaceEarlierOnes(t *testing.T) {

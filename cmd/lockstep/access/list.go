@@ -71,18 +71,11 @@ func least(r client.Rights) client.Rights {
 }
 
 // Remove returns the list without the rules of a principal: those at a path, or all if path is empty.
-// removed has these rules.
-func Remove(acl client.ACL, principal, path string) (rest client.ACL, removed []client.AccessRule) {
-	rest = acl
-	rest.Rules = nil
-	for _, r := range acl.Rules {
-		if r.Principal == principal && (path == "" || r.Path == path) {
-			removed = append(removed, r)
-		} else {
-			rest.Rules = append(rest.Rules, r)
-		}
-	}
-	return rest, removed
+func Remove(acl client.ACL, principal, path string) client.ACL {
+	acl.Rules = slices.DeleteFunc(slices.Clone(acl.Rules), func(r client.AccessRule) bool {
+		return r.Principal == principal && (path == "" || r.Path == path)
+	})
+	return acl
 }
 
 // SetQuota returns the list with the changed quota of a principal, or of a namespace if the name begins

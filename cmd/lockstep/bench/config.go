@@ -48,15 +48,6 @@ func DefaultConfig() Config {
 	return Config{Runs: 3, Warmup: time.Second, Duration: 3 * time.Second, Prefix: "/bench"}
 }
 
-// Rows makes one row for each number of clients, with at most the given number of connections.
-func Rows(clients []int, connections, locks int) []Row {
-	rows := make([]Row, 0, len(clients))
-	for _, n := range clients {
-		rows = append(rows, Row{Clients: n, Connections: min(n, connections), Locks: locks})
-	}
-	return rows
-}
-
 // Validate reports the first invalid field.
 func (c Config) Validate() error {
 	if len(c.Rows) == 0 {

@@ -21,7 +21,7 @@ type Dial func(ctx context.Context, connections int) (*client.Client, error)
 func Run(ctx context.Context, cfg Config, dial Dial, progress func(row Row, run int)) ([]Measurement, error) {
 	results := make([]Measurement, 0, len(cfg.Rows))
 	for _, row := range cfg.Rows {
-		var runs []sample
+		var runs []Measurement
 		for run := range cfg.Runs {
 			progress(row, run+1)
 			s, err := measure(ctx, cfg, row, dial)
@@ -37,11 +37,11 @@ func Run(ctx context.Context, cfg Config, dial Dial, progress func(row Row, run 
 
 // measure opens the sessions of a row, runs them all, and counts the operations completed within
 // the duration after the warm-up.
-func measure(ctx context.Context, cfg Config, row Row, dial Dial) (sample, error) {
+func measure(ctx context.Context, cfg Config, row Row, dial Dial) (Measurement, error) {
 	workers, closeAll, err := connect(ctx, cfg, row, dial)
 	defer closeAll()
 	if err != nil {
-		return sample{}, err
+		return Measurement{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Warmup+cfg.Duration)
 	defer cancel()
@@ -54,7 +54,7 @@ func measure(ctx context.Context, cfg Config, row Row, dial Dial) (sample, error
 		all.Go(func() error { return w.work(ctx, &counting) })
 	}
 	if err := all.Wait(); err != nil {
-		return sample{}, err
+		return Measurement{}, err
 	}
 	return collect(workers, cfg.Duration), nil
 }
@@ -70,7 +70,11 @@ type worker struct {
 func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*worker, closeAll func(), err error) {
 	var clients []*client.Client
 	closeAll = func() {
-		endAll(ctx, workers)
+		var ending sync.WaitGroup // there may be many sessions
+		for _, w := range workers {
+			ending.Go(func() { _ = w.session.End(ctx) }) // a session that is not ended expires
+		}
+		ending.Wait()
 		for _, c := range clients {
 			_ = c.Close() // the sessions have ended; nothing is lost
 		}
@@ -94,15 +98,6 @@ func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*wo
 		workers = append(workers, &worker{session: s, lock: s.Lock(fmt.Sprintf("%s/%d", cfg.Prefix, n))})
 	}
 	return workers, closeAll, nil
-}
-
-// endAll ends the sessions concurrently, because there may be many.
-func endAll(ctx context.Context, workers []*worker) {
-	var wg sync.WaitGroup
-	for _, w := range workers {
-		wg.Go(func() { _ = w.session.End(ctx) }) // a session that is not ended expires
-	}
-	wg.Wait()
 }
 
 func (w *worker) work(ctx context.Context, counting *atomic.Bool) error {

@@ -25,13 +25,8 @@ type Measurement struct {
 	ReleaseP99 time.Duration `json:"release_p99_ns"`
 }
 
-// sample is one measurement of a row.
-type sample struct {
-	rate                                           float64
-	acquireP50, acquireP99, releaseP50, releaseP99 time.Duration
-}
-
-func collect(workers []*worker, d time.Duration) sample {
+// collect returns the rate and the percentiles of one run.
+func collect(workers []*worker, d time.Duration) Measurement {
 	var acquires, releases []time.Duration
 	for _, w := range workers {
 		acquires = append(acquires, w.acquires...)
@@ -39,28 +34,28 @@ func collect(workers []*worker, d time.Duration) sample {
 	}
 	slices.Sort(acquires)
 	slices.Sort(releases)
-	return sample{
-		rate:       float64(len(acquires)) / d.Seconds(),
-		acquireP50: quantile(acquires, 0.50),
-		acquireP99: quantile(acquires, 0.99),
-		releaseP50: quantile(releases, 0.50),
-		releaseP99: quantile(releases, 0.99),
+	return Measurement{
+		PairsPerSecond: float64(len(acquires)) / d.Seconds(),
+		AcquireP50:     quantile(acquires, 0.50),
+		AcquireP99:     quantile(acquires, 0.99),
+		ReleaseP50:     quantile(releases, 0.50),
+		ReleaseP99:     quantile(releases, 0.99),
 	}
 }
 
-func summarize(row Row, runs []sample) Measurement {
-	rates := sorted(runs, func(s sample) float64 { return s.rate })
+func summarize(row Row, runs []Measurement) Measurement {
+	rates := sorted(runs, func(s Measurement) float64 { return s.PairsPerSecond })
 	return Measurement{
 		Clients: row.Clients, Connections: row.connections(), Locks: row.Locks, Runs: len(runs),
 		PairsPerSecond: quantile(rates, 0.5), Lowest: rates[0], Highest: rates[len(rates)-1],
-		AcquireP50: quantile(sorted(runs, func(s sample) time.Duration { return s.acquireP50 }), 0.5),
-		AcquireP99: quantile(sorted(runs, func(s sample) time.Duration { return s.acquireP99 }), 0.5),
-		ReleaseP50: quantile(sorted(runs, func(s sample) time.Duration { return s.releaseP50 }), 0.5),
-		ReleaseP99: quantile(sorted(runs, func(s sample) time.Duration { return s.releaseP99 }), 0.5),
+		AcquireP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP50 }), 0.5),
+		AcquireP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.AcquireP99 }), 0.5),
+		ReleaseP50: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP50 }), 0.5),
+		ReleaseP99: quantile(sorted(runs, func(s Measurement) time.Duration { return s.ReleaseP99 }), 0.5),
 	}
 }
 
-func sorted[T float64 | time.Duration](runs []sample, of func(sample) T) []T {
+func sorted[T float64 | time.Duration](runs []Measurement, of func(Measurement) T) []T {
 	values := make([]T, 0, len(runs))
 	for _, s := range runs {
 		values = append(values, of(s))

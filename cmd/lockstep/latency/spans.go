@@ -16,14 +16,6 @@ const (
 	atFollower place = 3
 )
 
-// timestamp identifies one timestamp of an acquire, taken by the client or by a node.
-type timestamp struct {
-	place place
-	// event is set for timestamps of a node, moment for those of the client.
-	event  tracing.Event
-	moment moment
-}
-
 // moment is a point in the client's part of an acquire.
 type moment uint8
 
@@ -37,26 +29,29 @@ const (
 // spans lists the timestamps of an acquire in order, with the names of the spans that they end. Each
 // span begins at the previous timestamp, so the spans add up to the whole acquire.
 var spans = [...]struct {
-	timestamp
-	name string
+	place place
+	// event is set for timestamps of a node, moment for those of the client.
+	event  tracing.Event
+	moment moment
+	name   string
 }{
-	{timestamp{atClient, 0, called}, ""},
-	{timestamp{atClient, 0, wrote}, "client: encode, queue, begin to write"},
-	{timestamp{atLeader, tracing.Arrived, 0}, "network to the leader: QUIC, decode, check"},
-	{timestamp{atLeader, tracing.Closed, 0}, "leader: wait for the batch to close"},
-	{timestamp{atLeader, tracing.Writing, 0}, "leader: through Raft's loop to the log"},
-	{timestamp{atLeader, tracing.Written, 0}, "leader: write and sync"},
-	{timestamp{atLeader, tracing.Sending, 0}, "leader: Raft wakes the senders"},
-	{timestamp{atFollower, tracing.Received, 0}, "network to the follower: QUIC, decode"},
-	{timestamp{atFollower, tracing.Writing, 0}, "follower: through Raft's loop to the log"},
-	{timestamp{atFollower, tracing.Written, 0}, "follower: write and sync"},
-	{timestamp{atFollower, tracing.Answering, 0}, "follower: back through Raft's loop"},
-	{timestamp{atLeader, tracing.Agreed, 0}, "network to the leader: QUIC, decode"},
-	{timestamp{atLeader, tracing.Applying, 0}, "leader: commit, hand to the engine"},
-	{timestamp{atLeader, tracing.Applied, 0}, "leader: apply, notify observers"},
-	{timestamp{atLeader, tracing.Decided, 0}, "leader: results back to the proposer"},
-	{timestamp{atClient, 0, read}, "network to the client: encode, QUIC"},
-	{timestamp{atClient, 0, returned}, "client: decode, wake the caller"},
+	{atClient, 0, called, ""},
+	{atClient, 0, wrote, "client: encode, queue, begin to write"},
+	{atLeader, tracing.Arrived, 0, "network to the leader: QUIC, decode, check"},
+	{atLeader, tracing.Closed, 0, "leader: wait for the batch to close"},
+	{atLeader, tracing.Writing, 0, "leader: through Raft's loop to the log"},
+	{atLeader, tracing.Written, 0, "leader: write and sync"},
+	{atLeader, tracing.Sending, 0, "leader: Raft wakes the senders"},
+	{atFollower, tracing.Received, 0, "network to the follower: QUIC, decode"},
+	{atFollower, tracing.Writing, 0, "follower: through Raft's loop to the log"},
+	{atFollower, tracing.Written, 0, "follower: write and sync"},
+	{atFollower, tracing.Answering, 0, "follower: back through Raft's loop"},
+	{atLeader, tracing.Agreed, 0, "network to the leader: QUIC, decode"},
+	{atLeader, tracing.Applying, 0, "leader: commit, hand to the engine"},
+	{atLeader, tracing.Applied, 0, "leader: apply, notify observers"},
+	{atLeader, tracing.Decided, 0, "leader: results back to the proposer"},
+	{atClient, 0, read, "network to the client: encode, QUIC"},
+	{atClient, 0, returned, "client: decode, wake the caller"},
 }
 
 // Span is one part of the latency of an acquire.
@@ -86,14 +81,7 @@ type Breakdown struct {
 type trace [len(spans)]int64
 
 // whole reports whether all timestamps are present and in order.
-func (t *trace) whole() bool {
-	for i, at := range t {
-		if at == 0 || i > 0 && at < t[i-1] {
-			return false
-		}
-	}
-	return true
-}
+func (t *trace) whole() bool { return t[0] > 0 && slices.IsSorted(t[:]) }
 
 // summarize computes the breakdown from the acquires with a complete trace.
 func summarize(traces []trace) Breakdown {

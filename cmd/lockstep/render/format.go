@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
 	"lockstep/client"
@@ -35,28 +34,38 @@ func Formats() []string { return []string{string(Table), string(JSON), string(YA
 
 // OutputFlag adds the flag -o to the command and returns its value.
 func OutputFlag(cmd *cobra.Command) *Format {
-	f := new(Table)
-	cmd.Flags().VarP(f, "output", "o", strings.Join(Formats(), ", "))
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(Formats(), cobra.ShellCompDirectiveNoFileComp))
-	return f
+	f := choice[Format]{value: new(Table), kind: "format", what: "output format", of: Formats()}
+	return f.define(cmd, "output", "o", "")
 }
 
-var _ pflag.Value = (*Format)(nil)
+// choice is a flag for one of several words. kind stands for its value in the help, and what in errors.
+type choice[T ~string] struct {
+	value      *T
+	kind, what string
+	of         []string
+}
+
+// define adds the flag to a command and returns its value. The help lists the words after usage.
+func (c *choice[T]) define(cmd *cobra.Command, name, short, usage string) *T {
+	cmd.Flags().VarP(c, name, short, usage+strings.Join(c.of, ", "))
+	_ = cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(c.of, cobra.ShellCompDirectiveNoFileComp))
+	return c.value
+}
 
 // Set implements pflag.Value.
-func (f *Format) Set(s string) error {
-	if !slices.Contains(Formats(), s) {
-		return fmt.Errorf("no such output format: %q%s; choose one of: %s", s, suggest.Ask(s, Formats()), strings.Join(Formats(), ", "))
+func (c *choice[T]) Set(s string) error {
+	if !slices.Contains(c.of, s) {
+		return fmt.Errorf("no such %s: %q%s; choose one of: %s", c.what, s, suggest.Ask(s, c.of), strings.Join(c.of, ", "))
 	}
-	*f = Format(s)
+	*c.value = T(s)
 	return nil
 }
 
 // String implements pflag.Value.
-func (f *Format) String() string { return string(*f) }
+func (c *choice[T]) String() string { return string(*c.value) }
 
 // Type implements pflag.Value.
-func (f *Format) Type() string { return "format" }
+func (c *choice[T]) Type() string { return c.kind }
 
 // Document writes v as one indented JSON document, or as YAML.
 func Document(w io.Writer, f Format, v any) error {

@@ -6,19 +6,14 @@ import (
 	"lockstep/client"
 )
 
-// Members is the output of `lockstep members`.
-type Members struct {
-	Members []client.MemberInfo `json:"members"`
-}
-
 // WriteMembers prints the members of the cluster.
-func WriteMembers(w io.Writer, f Format, l Members) error {
+func WriteMembers(w io.Writer, f Format, members []client.MemberInfo) error {
 	if f != Table {
-		return Document(w, f, l)
+		return Document(w, f, map[string][]client.MemberInfo{"members": members})
 	}
 	t := newTable("NODE", "ADDRESS", "VOTE", "DISK", "STATE")
 	var plans []string
-	for _, m := range l.Members {
+	for _, m := range members {
 		vote, disk, state := "no", "known", "not connected"
 		switch {
 		case m.Joining:

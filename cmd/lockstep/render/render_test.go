@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -204,7 +205,7 @@ func TestGolden(t *testing.T) {
 			n2 := client.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
 			n3 := client.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
 			n4 := client.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
-			return WriteMembers(w, f, Members{[]client.MemberInfo{n1, n2, n3, n4}})
+			return WriteMembers(w, f, []client.MemberInfo{n1, n2, n3, n4})
 		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
 			n := node("n1", "leader", 98)
@@ -350,12 +351,13 @@ func TestSpan(t *testing.T) {
 }
 
 func TestSetFormat(t *testing.T) {
-	var got Format
+	cmd := new(cobra.Command)
+	got, set := OutputFlag(cmd), cmd.Flag("output").Value.Set
 	for _, f := range Formats() {
-		require.NoError(t, got.Set(f))
-		assert.Equal(t, f, string(got))
+		require.NoError(t, set(f))
+		assert.Equal(t, f, string(*got))
 	}
-	require.ErrorContains(t, got.Set("jsn"), `did you mean "json"?`)
+	require.ErrorContains(t, set("jsn"), `did you mean "json"?`)
 }
 
 // A deposed leader that does not know it yet must not be shown as the leader.

@@ -9,11 +9,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"lockstep/client"
 	"lockstep/cmd/quote"
-	"lockstep/cmd/suggest"
 )
 
 // TopOrder is the order of the locks in `lockstep top`.
@@ -28,32 +27,17 @@ const (
 	ByRequests TopOrder = "requests"
 )
 
-// TopOrders lists all orders.
-func TopOrders() []string {
-	return []string{string(ByQueue), string(ByWait), string(ByHold), string(ByRequests)}
+var topOrders = []string{string(ByQueue), string(ByWait), string(ByHold), string(ByRequests)}
+
+// SortFlag adds the flag --sort to the command and returns its value.
+func SortFlag(cmd *cobra.Command) *TopOrder {
+	f := choice[TopOrder]{value: new(ByQueue), kind: "order", what: "order", of: topOrders}
+	return f.define(cmd, "sort", "", "order: ")
 }
-
-var _ pflag.Value = (*TopOrder)(nil)
-
-// Set implements pflag.Value.
-func (o *TopOrder) Set(s string) error {
-	if !slices.Contains(TopOrders(), s) {
-		return fmt.Errorf("no such order: %q%s; choose one of: %s", s, suggest.Ask(s, TopOrders()), strings.Join(TopOrders(), ", "))
-	}
-	*o = TopOrder(s)
-	return nil
-}
-
-// String implements pflag.Value.
-func (o *TopOrder) String() string { return string(*o) }
-
-// Type implements pflag.Value.
-func (*TopOrder) Type() string { return "order" }
 
 // Next returns the order after this one.
 func (o TopOrder) Next() TopOrder {
-	all := TopOrders()
-	return TopOrder(all[(slices.Index(all, string(o))+1)%len(all)])
+	return TopOrder(topOrders[(slices.Index(topOrders, string(o))+1)%len(topOrders)])
 }
 
 // Top is the output of `lockstep top`.

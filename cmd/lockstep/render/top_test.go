@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -36,12 +37,13 @@ func TestTopOrders(t *testing.T) {
 	}
 	top.Cut(2)
 	assert.Len(t, top.Locks, 2)
-	order := ByQueue
-	require.ErrorContains(t, order.Set("hodl"), `did you mean "hold"?`)
-	for range TopOrders() {
-		require.NoError(t, order.Set(string(order.Next())))
+	cmd := new(cobra.Command)
+	order, set := SortFlag(cmd), cmd.Flag("sort").Value.Set
+	require.ErrorContains(t, set("hodl"), `did you mean "hold"?`)
+	for range topOrders {
+		require.NoError(t, set(string(order.Next())))
 	}
-	assert.Equal(t, ByQueue, order)
+	assert.Equal(t, ByQueue, *order)
 }
 
 func TestTopBeginsWithWhatItIsSortedBy(t *testing.T) {

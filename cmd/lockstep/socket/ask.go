@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"lockstep/client"
@@ -101,12 +102,7 @@ var kinds = []error{
 func failed(err error) Answer {
 	a := Answer{Error: err.Error()}
 	errors.As(err, &a.Reason)
-	for i, kind := range kinds {
-		if errors.Is(err, kind) {
-			a.Kind = i + 1
-			break
-		}
-	}
+	a.Kind = 1 + slices.IndexFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	return a
 }
 
@@ -153,11 +149,7 @@ func Ask(ctx context.Context, q Request) (Answer, error) {
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	q.PID = os.Getpid()
-	line, err := json.Marshal(q)
-	if err != nil {
-		return Answer{}, err
-	}
-	if _, err := conn.Write(append(line, '\n')); err != nil {
+	if err := json.NewEncoder(conn).Encode(q); err != nil {
 		return Answer{}, fmt.Errorf("send a request to the lockstep process that holds the lock: %w", err)
 	}
 	reply, err := bufio.NewReader(io.LimitReader(conn, maxLine)).ReadBytes('\n')

@@ -147,11 +147,7 @@ func (s *Server) serve(conn net.Conn) {
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	})
-	answer := s.answer(ctx, conn, line)
-	data, err := json.Marshal(answer)
-	if err == nil {
-		_, _ = conn.Write(append(data, '\n'))
-	}
+	_ = json.NewEncoder(conn).Encode(s.answer(ctx, conn, line)) // the caller may have gone
 }
 
 func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer {
