@@ -20,16 +20,6 @@ import (
 // standardInput is the file name that stands for standard input.
 const standardInput = "-"
 
-// checking holds the flags of `lockstep-sim check`.
-type checking struct {
-	app    *app
-	cmd    *cobra.Command
-	format *render.Format
-	file   string
-	page   string
-	steps  int
-}
-
 // checked is the JSON or YAML output of `lockstep-sim check`.
 type checked struct {
 	File string `json:"file"`
@@ -76,68 +66,58 @@ such file.`,
 			return usage("%s: unexpected argument %q: check one history at a time", cmd.CommandPath(), args[1])
 		},
 	}
-	c := &checking{app: a, cmd: cmd, format: render.OutputFlag(cmd)}
+	format := render.OutputFlag(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&c.page, "page", "", "draw the run in this HTML file")
-	flags.IntVar(&c.steps, "steps", oracle.DefaultSteps, "maximum steps of the search for a linearization of one lock's operations")
+	page := flags.String("page", "", "draw the run in this HTML file")
+	steps := flags.Int("steps", oracle.DefaultSteps, "maximum steps of the search for a linearization of one lock's operations")
 	_ = cmd.MarkFlagFilename("page", "html")
-	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		c.file = args[0]
-		return c.run()
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if *steps <= 0 {
+			return usage("%s: --steps %v: want at least 1", cmd.CommandPath(), *steps)
+		}
+		return a.check(args[0], *page, *steps, format)
 	}
 	return cmd
 }
 
-func (c *checking) run() error {
-	if c.steps <= 0 {
-		return usage("%s: --steps %v: want at least 1", c.cmd.CommandPath(), c.steps)
-	}
-	log, err := c.read()
+func (a *app) check(file, page string, steps int, format *render.Format) error {
+	log, name, err := readHistory(file)
 	if err != nil {
 		return err
 	}
-	j := judge.Judge(log, plan.Plan{}, program.RunResult{}, judge.Options{Mutants: log.Header().Mutants, Steps: c.steps})
-	if c.page != "" {
+	j := judge.Judge(log, plan.Plan{}, program.RunResult{}, judge.Options{Mutants: log.Header().Mutants, Steps: steps})
+	if page != "" {
 		var text bytes.Buffer
 		if err := picture.Page(&text, j); err != nil {
 			return err
 		}
-		if err := os.WriteFile(c.page, text.Bytes(), 0o644); err != nil {
+		if err := os.WriteFile(page, text.Bytes(), 0o644); err != nil {
 			return err
 		}
 	}
-	result := checked{File: c.file, Report: j.Report(), Page: c.page}
-	if err := c.app.show(c.format, result, func(w io.Writer) error { return result.WriteText(w, c.name()) }); err != nil {
+	result := checked{File: file, Report: j.Report(), Page: page}
+	if err := a.show(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
 		return err
 	}
-	if c.page != "" && *c.format == render.Table {
-		fmt.Fprintf(c.app.stdout, "drawn in %s\n", c.page)
+	if page != "" && *format == render.Table {
+		fmt.Fprintf(a.stdout, "drawn in %s\n", page)
 	}
-	fmt.Fprintf(c.app.told(c.format), "verdict=%v\n", j.Verdict)
+	fmt.Fprintf(a.told(format), "verdict=%v\n", j.Verdict)
 	return came(j.Verdict)
 }
 
-// name returns the file's name for messages.
-func (c *checking) name() string {
-	if c.file == standardInput {
-		return "standard input"
-	}
-	return c.file
-}
-
-func (c *checking) read() (*history.Log, error) {
-	var in io.Reader = os.Stdin
-	if c.file != standardInput {
-		file, err := os.Open(c.file)
-		if err != nil {
-			return nil, err
+// readHistory reads the history in a file, or in standard input. It also returns the file's name for messages.
+func readHistory(file string) (log *history.Log, name string, err error) {
+	in, name := os.Stdin, "standard input"
+	if file != standardInput {
+		if in, err = os.Open(file); err != nil {
+			return nil, "", err
 		}
-		defer file.Close()
-		in = file
+		defer in.Close()
+		name = file
 	}
-	log, err := history.ReadAll(in)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", c.name(), err)
+	if log, err = history.ReadAll(in); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", name, err)
 	}
-	return log, nil
+	return log, name, nil
 }

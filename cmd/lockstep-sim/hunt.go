@@ -21,15 +21,6 @@ const (
 	mostHunted = 1 << 20
 )
 
-// hunt holds the flags of `lockstep-sim hunt`.
-type hunt struct {
-	app     *app
-	time    time.Duration
-	of      string
-	mutants []string
-	format  *render.Format
-}
-
 func (a *app) huntCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "hunt",
@@ -47,42 +38,37 @@ If you interrupt the hunt, it prints its table.`,
   lockstep-sim hunt --time 10m --seeds-of "second hunt"`,
 		Args: noArguments,
 	}
-	h := &hunt{app: a, format: render.OutputFlag(cmd)}
+	format := render.OutputFlag(cmd)
+	var of string
 	cfg := swarm.DefaultConfig(1)
-	cmd.Flags().DurationVar(&h.time, "time", 10*time.Minute, "start no new run after this much real time")
-	cmd.Flags().StringVar(&h.of, "seeds-of", "", "derive the seeds from this text (default: random seeds)")
-	cmd.Flags().StringSliceVar(&h.mutants, "with-mutant", nil,
+	cmd.Flags().DurationVar(&cfg.Within, "time", 10*time.Minute, "start no new run after this much real time")
+	cmd.Flags().StringVar(&of, "seeds-of", "", "derive the seeds from this text (default: random seeds)")
+	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"switch on these mutants, to see how failures are handled; lockstep-sim mutants list shows them")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if h.time < time.Second {
-			return usage("%s: --time %v: want at least 1s", cmd.CommandPath(), h.time)
+		if cfg.Within < time.Second {
+			return usage("%s: --time %v: want at least 1s", cmd.CommandPath(), cfg.Within)
 		}
 		if a.workers < 1 {
 			return usage("%s: --workers %d: want at least 1", cmd.CommandPath(), a.workers)
 		}
-		if err := known(cmd, "with-mutant", h.mutants, mutantNames()); err != nil {
+		if err := known(cmd, "with-mutant", cfg.Mutants, mutantNames()); err != nil {
 			return err
 		}
 		cfg.Workers, cfg.Again, cfg.Shrunk, cfg.Brief = a.workers, 0, mostClasses, true
-		return h.run(cmd, cfg)
+		of = cmp.Or(of, rand.Text())
+		cfg.Seeds, cfg.Full = swarm.SeedsOf(of, mostHunted), inHunts
+		fmt.Fprintf(a.told(format), "hunting for %v with seeds derived from %q\n", cfg.Within, of)
+		return a.playingExactly(cmd.Context(), func(exact swarm.Play) error {
+			deps, err := a.huntingDeps(cmd.Context(), exact, a.told(format))
+			if err != nil {
+				return err
+			}
+			return a.playSwarm(cmd, cfg, deps, format)
+		})
 	}
 	return cmd
-}
-
-func (h *hunt) run(cmd *cobra.Command, cfg swarm.Config) error {
-	of := cmp.Or(h.of, rand.Text())
-	out := h.app.told(h.format)
-	fmt.Fprintf(out, "hunting for %v with seeds derived from %q\n", h.time, of)
-	return h.app.playingExactly(cmd.Context(), func(exact swarm.Play) error {
-		deps, err := h.app.huntingDeps(cmd.Context(), exact, out)
-		if err != nil {
-			return err
-		}
-		cfg.Recipe = swarm.Recipe{Mutants: h.mutants, Full: inHunts}
-		cfg.Seeds, cfg.Within = swarm.SeedsOf(of, mostHunted), h.time
-		return h.app.playSwarm(cmd, cfg, deps, h.format)
-	})
 }
 
 // inHunts reports whether a hunt runs the seed at full depth.

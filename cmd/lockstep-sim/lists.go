@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -15,7 +16,7 @@ import (
 )
 
 // list returns a command that prints a fixed list.
-func (a *app) list(use, short, long string, table func(w *tabwriter.Writer), document func() any) *cobra.Command {
+func (a *app) list(use, short, long string, table func(w io.Writer), document func() any) *cobra.Command {
 	words := strings.Fields(use)
 	cmd := &cobra.Command{
 		Use: words[len(words)-1], Short: short, Long: long, Args: noArguments,
@@ -23,12 +24,11 @@ func (a *app) list(use, short, long string, table func(w *tabwriter.Writer), doc
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		if *format != render.Table {
-			return render.Document(a.stdout, *format, document())
-		}
-		w := tabwriter.NewWriter(a.stdout, 0, 8, 2, ' ', 0)
-		table(w)
-		return w.Flush()
+		return a.show(format, document(), func(out io.Writer) error {
+			w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+			table(w)
+			return w.Flush()
+		})
 	}
 	return cmd
 }
@@ -49,7 +49,7 @@ func (a *app) kindsCommand() *cobra.Command {
 word of a name: "partition" selects all shapes, and "shape=ring" one of them.
 LEAST is the minimum duration of such a fault. With -o json, "needs" is what a target must be
 able to do.`,
-		func(w *tabwriter.Writer) {
+		func(w io.Writer) {
 			fmt.Fprintln(w, "KIND\tFAMILY\tLEAST\tDOES")
 			for _, k := range fault.Kinds() {
 				fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", k.Name, k.Family, k.Least, k.Does)
@@ -68,7 +68,7 @@ func (a *app) catalogCommand() *cobra.Command {
 		`Lists the mutants: faults that are compiled into test programs only, and act when
 --with-mutant names them. CAUGHT BY lists the oracles of which at least one must find the
 mutant. Random runs hardly ever bring a few of them about; a test catches those.`,
-		func(w *tabwriter.Writer) {
+		func(w io.Writer) {
 			fmt.Fprintln(w, "MUTANT\tCAUGHT BY\tDOES")
 			for _, m := range catalog.All() {
 				by := strings.Join(m.Caught, " ")
@@ -81,18 +81,12 @@ mutant. Random runs hardly ever bring a few of them about; a test catches those.
 }
 
 func (a *app) marksCommand() *cobra.Command {
+	var marks []string
+	for _, m := range probe.AllCoverage() {
+		marks = append(marks, m.String())
+	}
 	return a.list("marks", "List the coverage marks that a swarm must reach",
 		`Lists the coverage marks: counters at rare branches of the code. The table of a swarm shows
 which of them no run reached.`,
-		func(w *tabwriter.Writer) {
-			for _, m := range probe.AllCoverage() {
-				fmt.Fprintln(w, m)
-			}
-		}, func() any {
-			var all []string
-			for _, m := range probe.AllCoverage() {
-				all = append(all, m.String())
-			}
-			return all
-		})
+		func(w io.Writer) { fmt.Fprintln(w, strings.Join(marks, "\n")) }, func() any { return marks })
 }

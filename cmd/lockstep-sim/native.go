@@ -26,9 +26,6 @@ const (
 	trialPatience = time.Minute
 )
 
-// errNoNative means that the native program was not built.
-var errNoNative = errors.New("there is no native program")
-
 // huntingDeps returns the dependencies of a hunt. The hunt plays natively, and with exact what it
 // finds. If the native program cannot be used, huntingDeps says so, and the hunt plays everything
 // with exact. The error is that of ctx.
@@ -47,7 +44,7 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) 
 func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
 	program, err := beside(a.native, nativeFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errNoNative
+		return nil, errors.New("there is no native program")
 	}
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
@@ -57,23 +54,15 @@ func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
 		return nil, fmt.Errorf("%s was built by %s, and this program by %s", program, info.GoVersion, runtime.Version())
 	}
 	play := playOn(host.Native{Program: program})
-	if err := try(ctx, play); err != nil {
+	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
+	idle.Settings.Duration = trialTime
+	j, err := play(ctx, idle, judge.Options{Patience: trialPatience})
+	if err == nil && j.Verdict == judge.Crash {
+		reason, _, _ := strings.Cut(j.Findings[0].Says, "\n")
+		err = errors.New(reason)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s does not work: %w", program, err)
 	}
 	return play, nil
-}
-
-// try runs a cluster without clients and returns an error if the run breaks.
-func try(ctx context.Context, play swarm.Play) error {
-	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()}
-	idle.Settings.Duration = trialTime
-	j, err := play(ctx, idle, judge.Options{Patience: trialPatience})
-	if err != nil {
-		return err
-	}
-	if j.Verdict == judge.Crash {
-		reason, _, _ := strings.Cut(j.Findings[0].Says, "\n")
-		return errors.New(reason)
-	}
-	return nil
 }

@@ -40,46 +40,40 @@ then exits with the code of that verdict.
   lockstep-sim swarm --seeds-in ` + seedsFile + ` --coverage`,
 		Args: noArguments,
 	}
-	c := choosing{app: a}
-	var candidates int
+	var candidates, count int
 	var of string
+	var write bool
 	flags := cmd.Flags()
 	flags.IntVar(&candidates, "candidates", 4*batch, "how many seeds to try at most")
-	flags.IntVar(&c.count, "count", 80, "how many of them to choose")
+	flags.IntVar(&count, "count", 80, "how many of them to choose")
 	flags.StringVar(&of, "seeds-of", "lockstep", "derive the candidates from this text")
-	flags.BoolVar(&c.write, "write", false, "write the chosen seeds to "+seedsFile)
+	flags.BoolVar(&write, "write", false, "write the chosen seeds to "+seedsFile)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if candidates < 1 || c.count < 1 {
-			return usage("%s: --candidates %d, --count %d: want at least 1 of each", cmd.CommandPath(), candidates, c.count)
+		if candidates < 1 || count < 1 {
+			return usage("%s: --candidates %d, --count %d: want at least 1 of each", cmd.CommandPath(), candidates, count)
 		}
 		return a.playingExactly(cmd.Context(), func(exact swarm.Play) error {
 			deps, err := a.huntingDeps(cmd.Context(), exact, a.stderr)
 			if err != nil {
 				return err
 			}
-			return c.choose(cmd.Context(), swarm.SeedsOf(of, candidates), deps.Play, exact)
+			return a.chooseSeeds(cmd.Context(), swarm.SeedsOf(of, candidates), count, write, deps.Play, exact)
 		})
 	}
 	return cmd
 }
 
-type choosing struct {
-	app   *app
-	count int
-	write bool
-}
-
-func (c choosing) choose(ctx context.Context, seeds []uint64, fast, exact swarm.Play) error {
-	cfg := swarm.DefaultConfig(c.app.workers)
+func (a *app) chooseSeeds(ctx context.Context, seeds []uint64, count int, write bool, fast, exact swarm.Play) error {
+	cfg := swarm.DefaultConfig(a.workers)
 	cfg.Full = inHunts
 	worst, runs := judge.OK, 0
 	tell := func(one swarm.Covered) {
 		if f := one.Failed; f != nil {
-			fmt.Fprint(c.app.stderr, swarm.Told(*f, cfg.Command(f.Seed)))
+			fmt.Fprint(a.stderr, swarm.Told(*f, cfg.Command(f.Seed)))
 			worst = slices.MinFunc([]judge.Verdict{worst, f.Verdict}, judge.Compare)
 		}
 		if runs++; runs%20 == 0 {
-			fmt.Fprintf(c.app.stderr, "%d runs done\n", runs)
+			fmt.Fprintf(a.stderr, "%d runs done\n", runs)
 		}
 	}
 	var candidates, sure []swarm.Covered
@@ -89,33 +83,32 @@ func (c choosing) choose(ctx context.Context, seeds []uint64, fast, exact swarm.
 			return err
 		}
 		candidates = append(candidates, more...)
-		if sure, err = swarm.Confirm(ctx, cfg, exact, sure, candidates, c.count, tell); err != nil {
+		if sure, err = swarm.Confirm(ctx, cfg, exact, sure, candidates, count, tell); err != nil {
 			return err
 		}
-		chosen := swarm.Choose(sure, c.count)
-		if c.write {
+		chosen := swarm.Choose(sure, count)
+		if write {
 			if err := os.WriteFile(seedsFile, []byte(seedsHead+chosen.String()), 0o644); err != nil {
 				return err
 			}
 		}
 		missing := swarm.NotCovered(sure)
 		if len(missing) == 0 {
-			fmt.Fprint(c.app.stdout, chosen)
+			fmt.Fprint(a.stdout, chosen)
 			return came(worst)
 		}
-		fmt.Fprintf(c.app.stderr, "none of %d candidates covers:\n  %s\n", len(candidates), strings.Join(missing, "\n  "))
+		fmt.Fprintf(a.stderr, "none of %d candidates covers:\n  %s\n", len(candidates), strings.Join(missing, "\n  "))
 	}
 	return errors.Join(errors.New("the chosen seeds do not cover everything"), came(worst))
 }
 
 // readSeeds reads a list of seeds.
 func readSeeds(file string) (swarm.Chosen, error) {
-	f, err := os.Open(file)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return swarm.Chosen{}, err
 	}
-	defer f.Close()
-	chosen, err := swarm.ReadChosen(f)
+	chosen, err := swarm.ReadChosen(string(text))
 	if err != nil {
 		return swarm.Chosen{}, fmt.Errorf("%s: %w", file, err)
 	}

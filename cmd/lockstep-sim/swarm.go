@@ -114,11 +114,7 @@ func failureFlags(cmd *cobra.Command, cfg *swarm.Config) {
 }
 
 func (a *app) playSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, format *render.Format) error {
-	s, err := swarm.New(cfg, deps)
-	if err != nil {
-		return err
-	}
-	r, err := s.Run(cmd.Context())
+	r, err := swarm.PlayAll(cmd.Context(), cfg, deps)
 	if err != nil {
 		return err
 	}

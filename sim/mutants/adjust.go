@@ -20,79 +20,65 @@ func all(adjust ...func(*plan.Plan)) func(*plan.Plan) {
 	}
 }
 
-// acquires calls do for each acquire of the plan. n counts them.
-func acquires(p *plan.Plan, do func(n int, a *plan.Acquire)) {
-	for n, a := range plan.Actions[*plan.Acquire](*p) {
-		do(n, a)
+// acquires calls do for each acquire of a plan. n counts them.
+func acquires(do func(n int, a *plan.Acquire)) func(*plan.Plan) {
+	return func(p *plan.Plan) {
+		for n, a := range plan.Actions[*plan.Acquire](*p) {
+			do(n, a)
+		}
 	}
 }
 
 // hot makes all workers acquire the same two locks exclusively and keep them.
-func hot(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-		a.Mode, a.Wait = plan.Exclusive, plan.Forever
-		a.Keep = max(a.Keep, 200*time.Millisecond)
-		a.Act = a.Keep / 8
-	})
-}
+var hot = acquires(func(n int, a *plan.Acquire) {
+	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
+	a.Mode, a.Wait = plan.Exclusive, plan.Forever
+	a.Keep = max(a.Keep, 200*time.Millisecond)
+	a.Act = a.Keep / 8
+})
 
 // readersAndWriters makes all workers acquire the same two locks for a short time, some shared and
 // some exclusive.
-func readersAndWriters(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-		a.Mode = []plan.Mode{plan.Shared, plan.Shared, plan.Exclusive}[n%3]
-		a.Wait = []time.Duration{plan.Forever, 100 * time.Millisecond, 400 * time.Millisecond, plan.Forever, time.Second}[n%5]
-		a.Keep = max(a.Keep, 100*time.Millisecond)
-	})
-}
+var readersAndWriters = acquires(func(n int, a *plan.Acquire) {
+	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
+	a.Mode = []plan.Mode{plan.Shared, plan.Shared, plan.Exclusive}[n%3]
+	a.Wait = []time.Duration{plan.Forever, 100 * time.Millisecond, 400 * time.Millisecond, plan.Forever, time.Second}[n%5]
+	a.Keep = max(a.Keep, 100*time.Millisecond)
+})
 
 // upgraders makes all workers acquire the same two locks shared, and then upgrade.
-func upgraders(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-		a.Mode, a.Wait, a.Hold, a.End, a.Owner = plan.Shared, plan.Forever, 0, plan.EndRelease, 0
-		a.Become, a.BecomeWait, a.Patience = plan.Exclusive, plan.Forever, 0
-		a.Keep = max(a.Keep, 200*time.Millisecond)
-	})
-}
+var upgraders = acquires(func(n int, a *plan.Acquire) {
+	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
+	a.Mode, a.Wait, a.Hold, a.End, a.Owner = plan.Shared, plan.Forever, 0, plan.EndRelease, 0
+	a.Become, a.BecomeWait, a.Patience = plan.Exclusive, plan.Forever, 0
+	a.Keep = max(a.Keep, 200*time.Millisecond)
+})
 
 // held gives every acquire a maximum hold time, and keeps the lock until it ends.
-func held(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Hold = time.Duration(1+n%4) * 300 * time.Millisecond
-		a.Keep, a.Act = 2*a.Hold, a.Hold/8
-		a.End = plan.EndAbandon
-	})
-}
+var held = acquires(func(n int, a *plan.Acquire) {
+	a.Hold = time.Duration(1+n%4) * 300 * time.Millisecond
+	a.Keep, a.Act = 2*a.Hold, a.Hold/8
+	a.End = plan.EndAbandon
+})
 
 // extended extends every hold early, in turn to less and to more than remains of it. Others get the lock at the new end.
-func extended(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) { a.Keep, a.Extend = a.Hold, a.Hold*time.Duration(1+n%3)/3 })
-}
+var extended = acquires(func(n int, a *plan.Acquire) { a.Keep, a.Extend = a.Hold, a.Hold*time.Duration(1+n%3)/3 })
 
 // delayed gives every acquire a lock delay.
-func delayed(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) { a.Delay = time.Duration(1+n%4) * time.Second })
-}
+var delayed = acquires(func(n int, a *plan.Acquire) { a.Delay = time.Duration(1+n%4) * time.Second })
 
 // impatient makes clients give up acquires when the request may or may not have arrived.
-func impatient(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) { a.Patience = time.Duration(1+n%8) * 40 * time.Millisecond })
-}
+var impatient = acquires(func(n int, a *plan.Acquire) { a.Patience = time.Duration(1+n%8) * 40 * time.Millisecond })
 
 // trying makes all workers try to acquire the same two locks without waiting, and keep them for a
 // moment.
-func trying(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-		a.Mode, a.Wait, a.Keep, a.End = plan.Exclusive, 0, 50*time.Millisecond, plan.EndRelease
-	})
-}
+var trying = acquires(func(n int, a *plan.Acquire) {
+	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
+	a.Mode, a.Wait, a.Keep, a.End = plan.Exclusive, 0, 50*time.Millisecond, plan.EndRelease
+})
 
 // validating makes holders check whether their grants are still valid.
-func validating(p *plan.Plan) { acquires(p, func(_ int, a *plan.Acquire) { a.Validate = true }) }
+var validating = acquires(func(_ int, a *plan.Acquire) { a.Validate = true })
 
 // listing makes every worker ask for a list after each of its other steps.
 func listing(p *plan.Plan, list plan.List) {
@@ -124,14 +110,17 @@ func twoVersions(p *plan.Plan) {
 	p.Settings.Voters, p.Settings.OldVoters, p.Settings.UpgradeAt = 3, 1, time.Hour
 }
 
-// addLines adds decisions, written as in a plan.
-func addLines(p *plan.Plan, lines string) {
-	more, err := plan.Parse(p.String() + lines)
+// parsed returns the plan in a text.
+func parsed(text string) plan.Plan {
+	p, err := plan.Parse(text)
 	if err != nil {
-		panic(fmt.Sprintf("mutants: a hint is no line of a plan: %v", err))
+		panic(fmt.Sprintf("mutants: a hint is no plan: %v", err))
 	}
-	*p = more
+	return p
 }
+
+// addLines adds decisions, written as in a plan.
+func addLines(p *plan.Plan, lines string) { *p = parsed(p.String() + lines) }
 
 // with adds faults, written as in a plan but without their numbers.
 func with(faults ...string) func(*plan.Plan) {
@@ -186,11 +175,9 @@ func busy(p *plan.Plan) {
 }
 
 // longHolds gives every acquire a hold time that outlasts a broken connection.
-func longHolds(p *plan.Plan) {
-	acquires(p, func(_ int, a *plan.Acquire) {
-		a.Hold, a.Keep, a.Act, a.End = 3*time.Second, 6*time.Second, 100*time.Millisecond, plan.EndAbandon
-	})
-}
+var longHolds = acquires(func(_ int, a *plan.Acquire) {
+	a.Hold, a.Keep, a.Act, a.End = 3*time.Second, 6*time.Second, 100*time.Millisecond, plan.EndAbandon
+})
 
 // shared makes all workers of a process use one session.
 func shared(p *plan.Plan) {
@@ -251,10 +238,7 @@ var (
 // replaced replaces the drawn plan by the one in a text, except for the seed.
 func replaced(text string) func(*plan.Plan) {
 	return func(p *plan.Plan) {
-		own, err := plan.Parse(text)
-		if err != nil {
-			panic(fmt.Sprintf("mutants: a hint is no plan: %v", err))
-		}
+		own := parsed(text)
 		own.Seed = p.Seed
 		*p = own
 	}

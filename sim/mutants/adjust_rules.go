@@ -23,29 +23,22 @@ func obeying(rules string) func(*plan.Plan) {
 
 // nested makes all workers request locks that are ancestors, descendants and siblings of each
 // other.
-func nested(p *plan.Plan) {
+var nested = all(acquires(func(n int, a *plan.Acquire) {
 	paths := []string{"/hot/a", "/hot/a/b/c", "/hot/a/bc", "/hot", "/hot/a/b"}
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path, a.Permits, a.Of = paths[n%len(paths)], 0, 0
-		a.Mode, a.Wait, a.Keep = plan.Exclusive, time.Second, max(a.Keep, 50*time.Millisecond)
-		a.Act = a.Keep / 4
-	})
-	obeying("queue=fifo")(p)
-}
+	a.Path, a.Permits, a.Of = paths[n%len(paths)], 0, 0
+	a.Mode, a.Wait, a.Keep = plan.Exclusive, time.Second, max(a.Keep, 50*time.Millisecond)
+	a.Act = a.Keep / 4
+}), obeying("queue=fifo"))
 
 // counted makes all workers request permits of the same two locks.
-func counted(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-		a.Permits, a.Of, a.Wait, a.Become = 1+n%3, 5, plan.Forever, plan.NoMode
-		a.Keep = max(a.Keep, 100*time.Millisecond)
-	})
-}
+var counted = acquires(func(n int, a *plan.Acquire) {
+	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
+	a.Permits, a.Of, a.Wait, a.Become = 1+n%3, 5, plan.Forever, plan.NoMode
+	a.Keep = max(a.Keep, 100*time.Millisecond)
+})
 
 // ranked gives requests different priorities.
-func ranked(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) { a.Priority = n * 7 % 10 })
-}
+var ranked = acquires(func(n int, a *plan.Acquire) { a.Priority = n * 7 % 10 })
 
 // changing makes one worker switch the policy back and forth.
 func changing(p *plan.Plan) {
@@ -85,26 +78,24 @@ func countingSessions(p *plan.Plan) {
 }
 
 // tryingBelow makes workers hold a lock for a while, or try to get the one below it.
-func tryingBelow(p *plan.Plan) {
-	acquires(p, func(n int, a *plan.Acquire) {
-		a.Path, a.Keep = "/hot", time.Second
-		if n%2 == 1 {
-			a.Path, a.Keep = "/hot/1", 20*time.Millisecond
-		}
-		a.Mode, a.Wait, a.End = plan.Exclusive, 0, plan.EndRelease
-	})
-}
+var tryingBelow = acquires(func(n int, a *plan.Acquire) {
+	a.Path, a.Keep = "/hot", time.Second
+	if n%2 == 1 {
+		a.Path, a.Keep = "/hot/1", 20*time.Millisecond
+	}
+	a.Mode, a.Wait, a.End = plan.Exclusive, 0, plan.EndRelease
+})
 
 // revoked makes all workers hold the same two locks for a long time and revoke them in between.
 // Holders release a revoked lock after yield.
 func revoked(yield time.Duration) func(*plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2"}
 	return func(p *plan.Plan) {
-		acquires(p, func(n int, a *plan.Acquire) {
+		acquires(func(n int, a *plan.Acquire) {
 			a.Path, a.Mode, a.Wait, a.Patience = hot[n%2], plan.Exclusive, plan.Forever, 0
 			a.Keep, a.Hold, a.Yield, a.End = time.Second, 0, yield, plan.EndRelease
 			a.Act = a.Keep / 16
-		})
+		})(p)
 		for i := range p.Workers {
 			for j, s := range p.Workers[i].Steps {
 				if r, is := s.Do.(*plan.Revoke); is {
@@ -117,19 +108,17 @@ func revoked(yield time.Duration) func(*plan.Plan) {
 
 // oneOwner makes all workers of a session acquire locks as the same owner, which reenters them
 // again and again.
-func oneOwner(p *plan.Plan) {
-	acquires(p, func(_ int, a *plan.Acquire) { a.Owner = 1 })
-}
+var oneOwner = acquires(func(_ int, a *plan.Acquire) { a.Owner = 1 })
 
 // overlapping makes all workers acquire one or two of the same three locks and keep them for a
 // while. Requests for two locks give up after at most twice patience; 0 means never.
 func overlapping(patience time.Duration) func(*plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2", "/hot/3"}
 	return func(p *plan.Plan) {
-		acquires(p, func(n int, a *plan.Acquire) {
+		acquires(func(n int, a *plan.Acquire) {
 			a.Path, a.Mode, a.Wait, a.Keep = hot[n%3], plan.Exclusive, plan.Forever, 50*time.Millisecond
 			a.Permits, a.Of = 0, 0
-		})
+		})(p)
 		for n, a := range plan.Actions[*plan.AcquireAll](*p) {
 			a.Locks = []plan.LockRequest{{Path: hot[n%3], Mode: plan.Exclusive}, {Path: hot[(n+1)%3], Mode: plan.Exclusive}}
 			a.Wait, a.Keep, a.Act, a.End = plan.Forever, 100*time.Millisecond, 25*time.Millisecond, plan.EndRelease

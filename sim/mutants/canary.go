@@ -28,13 +28,15 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		return r, err
 	}
 	r.Expected = canary.Caught
+	each := swarm.Config{Recipe: RecipeOf(catalog.Canary, canaryUntil), Workers: cfg.Workers, Patience: cfg.Patience}
 	batches := [][]uint64{}
 	if known, is := cfg.Known.Seeds[catalog.Canary]; is {
 		batches = append(batches, swarm.SeedsFrom(known.Seed-min(known.Seed, canaryNeighbours), 2*canaryNeighbours+1))
 	}
 	const batch = 20
 	for i, seeds := range slices.AppendSeq(batches, slices.Chunk(cfg.Fresh, batch)) {
-		report, err := sing(ctx, cfg, deps, seeds)
+		each.Seeds = seeds
+		report, err := swarm.PlayAll(ctx, each, deps)
 		if err != nil {
 			return r, err
 		}
@@ -51,13 +53,4 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		}
 	}
 	return r, nil
-}
-
-func sing(ctx context.Context, cfg Config, deps swarm.Deps, seeds []uint64) (*swarm.Report, error) {
-	recipe := RecipeOf(catalog.Canary, canaryUntil)
-	s, err := swarm.New(swarm.Config{Recipe: recipe, Seeds: seeds, Workers: cfg.Workers, Patience: cfg.Patience}, deps)
-	if err != nil {
-		return nil, err
-	}
-	return s.Run(ctx)
 }

@@ -1,11 +1,9 @@
 package mutants
 
 import (
-	"bufio"
 	_ "embed"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -51,20 +49,19 @@ var ErrKnown = errors.New("mutants: the known seeds make no sense")
 
 // ReadKnown reads lines that consist of a mutant, a seed and maybe a time. The word "only" and an oracle may come first.
 // A # begins a comment.
-func ReadKnown(r io.Reader) (Known, error) {
+func ReadKnown(list string) (Known, error) {
 	k := Known{Seeds: map[string]Reproducer{}, Needs: map[string]Reproducer{}}
-	lines := bufio.NewScanner(r)
-	for number := 1; lines.Scan(); number++ {
-		text, _, _ := strings.Cut(lines.Text(), "#")
+	for i, line := range strings.Split(list, "\n") {
+		text, _, _ := strings.Cut(line, "#")
 		words := strings.Fields(text)
 		if len(words) == 0 {
 			continue
 		}
 		if err := k.line(words); err != nil {
-			return Known{}, fmt.Errorf("%w: line %d: %w", ErrKnown, number, err)
+			return Known{}, fmt.Errorf("%w: line %d: %w", ErrKnown, i+1, err)
 		}
 	}
-	return k, lines.Err()
+	return k, nil
 }
 
 func (k Known) line(words []string) error {
@@ -102,7 +99,7 @@ func (k Known) line(words []string) error {
 }
 
 // TheKnown returns the seeds that are compiled into this build.
-func TheKnown() (Known, error) { return ReadKnown(strings.NewReader(knownText)) }
+func TheKnown() (Known, error) { return ReadKnown(knownText) }
 
 // String prints the format that ReadKnown reads.
 func (k Known) String() string {

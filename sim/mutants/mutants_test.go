@@ -255,14 +255,14 @@ func TestKnownPrintsWhatItReads(t *testing.T) {
 		Seeds: seedsOf(Reproducer{"retry-counts-again", 3, 2 * time.Second}, Reproducer{"guard-accepts-floor", 1 << 40, 0}),
 		Needs: map[string]Reproducer{catalog.WATCH: {"watch-skips-event", 5, time.Minute}},
 	}
-	back, err := ReadKnown(strings.NewReader(k.String()))
+	back, err := ReadKnown(k.String())
 	require.NoError(t, err)
 	assert.Equal(t, k, back)
 	for _, text := range []string{
 		"M99 1", "retry-counts-again", "retry-counts-again x", "only retry-counts-again 1", "only WOT retry-counts-again 1",
 		"only WIT retry-counts-again x", "retry-counts-again 1 2", "retry-counts-again 1 -2s", "retry-counts-again 1 2s 2s",
 	} {
-		_, err := ReadKnown(strings.NewReader(text))
+		_, err := ReadKnown(text)
 		require.ErrorIs(t, err, ErrKnown, text)
 	}
 }

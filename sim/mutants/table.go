@@ -1,6 +1,7 @@
 package mutants
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -113,21 +114,12 @@ func (r Report) WriteTable(w io.Writer) error {
 		return err
 	}
 	caught := len(r.all()) - len(r.Alive())
-	median, worst := r.times()
+	var median, worst time.Duration
+	if n := len(r.Mutants); n > 0 {
+		byTime := slices.SortedFunc(slices.Values(r.Mutants), func(a, b Trial) int { return cmp.Compare(a.Took, b.Took) })
+		median, worst = byTime[n/2].Took, byTime[n-1].Took
+	}
 	_, err := fmt.Fprintf(w, "\n%d of %d mutants caught; real time for each on one core: median %.1fs, worst %.1fs\n",
 		caught, len(r.all()), median.Seconds(), worst.Seconds())
 	return err
-}
-
-// times returns the median and the longest time in which a mutant was caught.
-func (r Report) times() (median, worst time.Duration) {
-	var all []time.Duration
-	for _, m := range r.Mutants {
-		all = append(all, m.Took)
-	}
-	if len(all) == 0 {
-		return 0, 0
-	}
-	slices.Sort(all)
-	return all[len(all)/2], all[len(all)-1]
 }

@@ -1,11 +1,10 @@
 package swarm
 
 import (
-	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,11 +31,10 @@ const fullWord = "full"
 
 // ReadChosen parses the output of Chosen.String: one seed a line, followed by the word "full" if it
 // is played at full depth. A # begins a comment.
-func ReadChosen(r io.Reader) (Chosen, error) {
+func ReadChosen(list string) (Chosen, error) {
 	var c Chosen
-	lines := bufio.NewScanner(r)
-	for number := 1; lines.Scan(); number++ {
-		text, _, _ := strings.Cut(lines.Text(), "#")
+	for i, line := range strings.Split(list, "\n") {
+		text, _, _ := strings.Cut(line, "#")
 		words := strings.Fields(text)
 		if len(words) == 0 {
 			continue
@@ -45,15 +43,12 @@ func ReadChosen(r io.Reader) (Chosen, error) {
 		full := len(words) == 2 && words[1] == fullWord
 		if err != nil || len(words) > 1 && !full || slices.Contains(c.Seeds, seed) {
 			return Chosen{}, fmt.Errorf("%w: line %d, %q: write a seed that is not there yet, and maybe the word %s",
-				ErrChosen, number, text, fullWord)
+				ErrChosen, i+1, text, fullWord)
 		}
 		c.Seeds = append(c.Seeds, seed)
 		if full {
 			c.Full = append(c.Full, seed)
 		}
-	}
-	if err := lines.Err(); err != nil {
-		return Chosen{}, err
 	}
 	if len(c.Seeds) == 0 {
 		return Chosen{}, fmt.Errorf("%w: there is none", ErrChosen)
@@ -151,11 +146,14 @@ func extend(taken, of []Covered, n int) Chosen {
 	var c Chosen
 	have := map[string]int{}
 	rest := slices.Clone(of)
-	for _, t := range taken {
+	take := func(t Covered) {
 		for _, f := range t.Features {
 			have[f]++
 		}
 		rest = slices.DeleteFunc(rest, func(one Covered) bool { return one.Seed == t.Seed })
+	}
+	for _, t := range taken {
+		take(t)
 	}
 	for wanted := 1; (wanted == 1 || len(taken)+len(c.Seeds) < n) && len(rest) > 0 && wanted <= n; {
 		worth := func(one Covered) float64 {
@@ -167,24 +165,16 @@ func extend(taken, of []Covered, n int) Chosen {
 			}
 			return float64(missing) / float64(one.Wall+1)
 		}
-		best := 0
-		for i := range rest {
-			if worth(rest[i]) > worth(rest[best]) {
-				best = i
-			}
-		}
-		if worth(rest[best]) == 0 {
+		best := slices.MaxFunc(rest, func(a, b Covered) int { return cmp.Compare(worth(a), worth(b)) })
+		if worth(best) == 0 {
 			wanted++
 			continue
 		}
-		for _, f := range rest[best].Features {
-			have[f]++
+		take(best)
+		c.Seeds = append(c.Seeds, best.Seed)
+		if best.Full {
+			c.Full = append(c.Full, best.Seed)
 		}
-		c.Seeds = append(c.Seeds, rest[best].Seed)
-		if rest[best].Full {
-			c.Full = append(c.Full, rest[best].Seed)
-		}
-		rest = slices.Delete(rest, best, best+1)
 	}
 	return c
 }

@@ -1,7 +1,6 @@
 package swarm
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 
 func TestChosenSeedsAreReadBack(t *testing.T) {
 	c := Chosen{Seeds: []uint64{7, 5, 9}, Full: []uint64{5}}
-	back, err := ReadChosen(strings.NewReader("# why\n\n" + c.String()))
+	back, err := ReadChosen("# why\n\n" + c.String())
 	require.NoError(t, err)
 	assert.Equal(t, c, back)
 	assert.True(t, back.IsFull(5))
@@ -24,7 +23,7 @@ func TestChosenSeedsAreReadBack(t *testing.T) {
 		"nothing": "# 7\n", "no number": "seven\n", "another word": "7 half\n", "too much": "7 full full\n", "one twice": "7\n8\n7 full\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := ReadChosen(strings.NewReader(text))
+			_, err := ReadChosen(text)
 			require.ErrorIs(t, err, ErrChosen)
 		})
 	}

@@ -50,13 +50,7 @@ func words(text string) string {
 		}
 	}
 	first, _, _ := strings.Cut(text, "\n")
-	first = strings.Map(func(r rune) rune {
-		if unicode.IsDigit(r) {
-			return -1
-		}
-		return r
-	}, first)
-	return fmt.Sprintf("%.60s", first)
+	return fmt.Sprintf("%.60s", strings.Join(strings.FieldsFunc(first, unicode.IsDigit), ""))
 }
 
 // has reports whether a run failed with this class.

@@ -55,7 +55,7 @@ type Case struct {
 }
 
 // lookInto investigates the first failures of each class.
-func (s *Swarm) lookInto(ctx context.Context) {
+func (s *swarm) lookInto(ctx context.Context) {
 	first := s.firstOfEachClass()
 	if s.cfg.Brief && s.cfg.ShrinkRuns > 0 && len(first) > 0 {
 		fmt.Fprintf(s.deps.Out,
@@ -89,7 +89,7 @@ func (s *Swarm) lookInto(ctx context.Context) {
 }
 
 // firstOfEachClass returns the runs to investigate.
-func (s *Swarm) firstOfEachClass() (first []Run) {
+func (s *swarm) firstOfEachClass() (first []Run) {
 	var seen []Class
 	for _, run := range s.report.Failed() {
 		class := ClassOf(run.Verdict, run.Finds)

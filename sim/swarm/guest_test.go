@@ -23,9 +23,8 @@ import (
 func TestSeedIsOneExecution(t *testing.T) {
 	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MostClients: 2, MostRate: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
-		s, err := New(Config{Recipe: recipe, Seeds: seeds, Workers: 2, Again: 3}, Deps{Play: simtest.Play(t), Now: clockwork.NewRealClock().Now})
-		require.NoError(t, err)
-		r, err := s.Run(t.Context())
+		r, err := PlayAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, Again: 3},
+			Deps{Play: simtest.Play(t), Now: clockwork.NewRealClock().Now})
 		require.NoError(t, err)
 		all := map[uint64]Digest{}
 		for _, run := range r.Runs {

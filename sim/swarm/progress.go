@@ -15,7 +15,7 @@ const findingsShown = 3
 const tellEvery = time.Minute
 
 // tell prints the result of a run. The caller holds mu.
-func (s *Swarm) tell(run Run) {
+func (s *swarm) tell(run Run) {
 	if s.cfg.Brief && run.Verdict == judge.OK {
 		if now := s.deps.Now(); now.Sub(s.told) >= tellEvery {
 			s.told = now

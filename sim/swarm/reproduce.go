@@ -27,7 +27,7 @@ var errReproduced = errors.New("swarm: reproduced")
 // Deps.Exact with other seeds, since those runs are repeatable, and then several runs with
 // Deps.Play. It returns the way to play and the plan to play. The way is nil if the
 // failure did not recur.
-func (s *Swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan) {
+func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan) {
 	fmt.Fprintf(s.deps.Out, "\n%v: looking for a play in which it comes back\n", class)
 	if s.deps.Exact != nil {
 		if found, _ := s.firstToFail(ctx, s.deps.Exact, p, class, exactPlays, true); found != nil {
@@ -48,7 +48,7 @@ func (s *Swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, 
 // firstToFail plays a plan up to most times and returns the first run that fails in the same way,
 // with the number of runs that it took. With reseed, each run has its own seed, except that the
 // first one keeps the plan's.
-func (s *Swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, most int, reseed bool) (*plan.Plan, int) {
+func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, most int, reseed bool) (*plan.Plan, int) {
 	found := make([]*plan.Plan, most)
 	playing, ctx := errgroup.WithContext(ctx)
 	playing.SetLimit(s.cfg.Workers)

@@ -32,9 +32,7 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 	if exact != nil {
 		deps.Exact = exact.play
 	}
-	s, err := New(cfg, deps)
-	require.NoError(t, err)
-	r, err := s.Run(t.Context())
+	r, err := PlayAll(t.Context(), cfg, deps)
 	require.NoError(t, err)
 	return r, dir, deps.Out.(*bytes.Buffer).String()
 }

@@ -21,8 +21,8 @@ import (
 	"lockstep/sim/judge"
 )
 
-// Swarm plays the seeds of one Config, once.
-type Swarm struct {
+// swarm plays the seeds of one Config, once.
+type swarm struct {
 	cfg  Config
 	deps Deps
 
@@ -32,20 +32,15 @@ type Swarm struct {
 	report *Report
 }
 
-// New prepares a swarm. If cfg is invalid, the error wraps ErrConfig.
-func New(cfg Config, deps Deps) (*Swarm, error) {
+// PlayAll plays all seeds, then investigates the failures. If ctx ends, PlayAll immediately returns the
+// results so far, and the report is marked as interrupted. If cfg is invalid, the error wraps ErrConfig.
+// Any other error means that a run could not be played at all; the report is valid even then.
+func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	deps.Out = cmp.Or(deps.Out, io.Discard)
-	return &Swarm{cfg: cfg, deps: deps, report: newReport(cfg)}, nil
-}
-
-// Run plays all seeds, then investigates the failures. If ctx ends, Run immediately returns the
-// results so far, and the report is marked as interrupted. An error means that a run could not be
-// played at all; the report is valid even then.
-func (s *Swarm) Run(ctx context.Context) (*Report, error) {
-	s.began = s.deps.Now()
+	s := &swarm{cfg: cfg, deps: deps, report: newReport(cfg), began: deps.Now()}
 	s.told = s.began
 	workers, playing := errgroup.WithContext(ctx)
 	var taken atomic.Int64
@@ -72,11 +67,11 @@ func (s *Swarm) Run(ctx context.Context) (*Report, error) {
 }
 
 // over reports whether the time for new runs is over.
-func (s *Swarm) over() bool { return s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within }
+func (s *swarm) over() bool { return s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within }
 
 // seed plays the seed at a position. It plays it a second time if the run failed or was selected
 // for a repetition.
-func (s *Swarm) seed(ctx context.Context, i int) error {
+func (s *swarm) seed(ctx context.Context, i int) error {
 	seed := s.cfg.Seeds[i]
 	p := s.cfg.Draw(seed)
 	twice := s.cfg.Again > 0 && i%s.cfg.Again == 0
@@ -101,7 +96,7 @@ func (s *Swarm) seed(ctx context.Context, i int) error {
 }
 
 // writeDown saves a failed run that may never fail again, without shrinking it.
-func (s *Swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
+func (s *swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
 	n := len(p.Decisions())
 	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Finds), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
 	if s.deps.Summary != nil {
@@ -116,7 +111,7 @@ func (s *Swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged)
 }
 
 // keep saves the history of a seed.
-func (s *Swarm) keep(seed uint64, history []byte) error {
+func (s *swarm) keep(seed uint64, history []byte) error {
 	if err := os.MkdirAll(s.cfg.Histories, 0o755); err != nil {
 		return err
 	}

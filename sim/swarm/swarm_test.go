@@ -88,13 +88,11 @@ func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
 	t.Helper()
 	var out bytes.Buffer
 	cfg.Workers = max(cfg.Workers, 2)
-	s, err := New(cfg, Deps{
+	r, err := PlayAll(t.Context(), cfg, Deps{
 		Play: w.play, Now: clockwork.NewRealClock().Now, Out: &out,
 		Page:    func(w io.Writer, _ *judge.Judged) error { _, err := io.WriteString(w, "<html>"); return err },
 		Summary: func(*judge.Judged) []string { return []string{"Once upon a time."} },
 	})
-	require.NoError(t, err)
-	r, err := s.Run(t.Context())
 	require.NoError(t, err)
 	return r, out.String()
 }
@@ -328,15 +326,13 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	w := newWorld(nil)
 	n := 0
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
+	r, err := PlayAll(ctx, Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
 		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o judge.Options) (*judge.Judged, error) {
 			if n++; n == 5 {
 				cancel()
 			}
 			return w.play(ctx, p, o)
 		}})
-	require.NoError(t, err)
-	r, err := s.Run(ctx)
 	require.NoError(t, err)
 	assert.True(t, r.Interrupted)
 	assert.Len(t, r.Runs, 4)
@@ -345,22 +341,18 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 
 func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 	broken := errors.New("broken")
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 2},
+	_, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 2},
 		Deps{Now: clockwork.NewRealClock().Now, Play: func(context.Context, plan.Plan, judge.Options) (*judge.Judged, error) {
 			return nil, broken
 		}})
-	require.NoError(t, err)
-	_, err = s.Run(t.Context())
 	require.ErrorIs(t, err, broken)
 }
 
 func TestNoRunBeginsAfterTheTime(t *testing.T) {
 	now := time.Unix(0, 0)
 	w := newWorld(func(*judge.Judged, int) { now = now.Add(time.Second) })
-	s, err := New(Config{Seeds: SeedsFrom(1, 50), Workers: 1, Within: 3 * time.Second},
+	r, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, Within: 3 * time.Second},
 		Deps{Now: func() time.Time { return now }, Play: w.play})
-	require.NoError(t, err)
-	r, err := s.Run(t.Context())
 	require.NoError(t, err)
 	assert.Len(t, r.Runs, 3)
 	assert.Equal(t, 50, r.Planned)

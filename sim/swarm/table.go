@@ -52,8 +52,7 @@ func (r *Report) writeRuns(b *strings.Builder) {
 }
 
 func (r *Report) writeKinds(b *strings.Builder) {
-	t := columns{}
-	t.add("FAULT", "POSSIBLE", "FIRED IN", "SHARE", "TIMES", "MISSED")
+	t := columns{{"FAULT", "POSSIBLE", "FIRED IN", "SHARE", "TIMES", "MISSED"}}
 	for _, k := range r.Kinds {
 		t.add(k.Kind, number(k.Possible), number(k.Fired), percent(k.Share()), number(k.Times), number(k.Missed))
 	}
@@ -61,8 +60,7 @@ func (r *Report) writeKinds(b *strings.Builder) {
 }
 
 func (r *Report) writeOracles(b *strings.Builder) {
-	t := columns{}
-	t.add("ORACLE", "CHECKS", "FINDINGS", "TOOK", "SHARE", "SLOWEST", "IN SEED")
+	t := columns{{"ORACLE", "CHECKS", "FINDINGS", "TOOK", "SHARE", "SLOWEST", "IN SEED"}}
 	for _, o := range r.Oracles {
 		slowest, seed := "-", "-"
 		if o.Slowest > 0 {
@@ -97,8 +95,7 @@ func (r *Report) writeFailed(b *strings.Builder) {
 	for _, f := range r.Failures {
 		dirs[f.Seed] = f.Dir // the last failure of a seed has the most details
 	}
-	t := columns{}
-	t.add("FAILED SEED", "VERDICT", "BY", "WRITTEN DOWN IN")
+	t := columns{{"FAILED SEED", "VERDICT", "BY", "WRITTEN DOWN IN"}}
 	for _, run := range r.Failed() {
 		t.add(fmt.Sprint(run.Seed), run.Verdict.String(), strings.Join(Oracles(run.Finds), " "), cmp.Or(dirs[run.Seed], "-"))
 	}

@@ -90,17 +90,14 @@ var patches embed.FS
 
 // All returns the mutants in the order of their names.
 func All() []Mutant {
-	names, err := fs.Glob(patches, "*.patch")
-	if err != nil {
-		panic(err)
-	}
+	names, _ := fs.Glob(patches, "*.patch") // the pattern is valid
 	all := make([]Mutant, len(names))
 	for i, name := range names {
 		text, err := patches.ReadFile(name)
-		if err != nil {
-			panic(err)
+		if err == nil {
+			all[i], err = parse(strings.TrimSuffix(name, ".patch"), string(text))
 		}
-		if all[i], err = parse(strings.TrimSuffix(name, ".patch"), string(text)); err != nil {
+		if err != nil {
 			panic(err) // TestPatchesApply finds it first
 		}
 	}

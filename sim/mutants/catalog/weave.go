@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"go/ast"
@@ -131,15 +130,11 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 			c.mutant, text, path.Base(file), set.Position(f.Body.Lbrace).Line)})
 	}
 	slices.SortStableFunc(inserted, func(a, b insertion) int { return a.at - b.at })
-	woven := bytes.Buffer{}
-	last := 0
-	for _, i := range inserted {
-		woven.Write(source[last:i.at])
-		woven.WriteString(i.text)
-		last = i.at
+	woven := slices.Clone(source)
+	for _, i := range slices.Backward(inserted) { // the earlier offsets stay true
+		woven = slices.Insert(woven, i.at, []byte(i.text)...)
 	}
-	woven.Write(source[last:])
-	return woven.Bytes(), nil
+	return woven, nil
 }
 
 // apply changes the text of a function.
