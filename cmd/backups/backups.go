@@ -119,10 +119,7 @@ func fill(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
 	if saved.Bytes, err = f.Seek(0, io.SeekEnd); err != nil {
 		return saved, err
 	}
-	if _, err = f.Seek(0, io.SeekStart); err != nil {
-		return saved, err
-	}
-	saved.Backup, err = backup.Check(f)
+	saved.Backup, err = backup.Check(io.NewSectionReader(f, 0, saved.Bytes))
 	return saved, err
 }
 
