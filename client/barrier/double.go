@@ -25,7 +25,7 @@ type Inside struct {
 	grant *client.Grant
 	c     *client.Client
 	// present holds the participants that were there when the barrier opened, as of position at.
-	present map[client.Token]struct{}
+	present map[client.Token]bool
 	at      client.Position
 }
 
@@ -44,7 +44,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 	// all are there.
 	listen, stop := context.WithCancel(ctx)
 	defer stop()
-	in := &Inside{c: c}
+	in := &Inside{c: c, present: map[client.Token]bool{}}
 	for e, err := range c.Watch(listen, d.path, client.WatchExact(), client.WatchListing()) {
 		if err != nil {
 			return nil, errors.Join(err, in.away(ctx))
@@ -55,7 +55,7 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 				return nil, err
 			}
 		}
-		if _, there := in.present[in.grant.Token()]; there && len(in.present) >= d.n {
+		if in.present[in.grant.Token()] && len(in.present) >= d.n {
 			return in, nil
 		}
 	}
@@ -82,7 +82,7 @@ func (in *Inside) Leave(ctx context.Context) error {
 		return err
 	}
 	// Leave does not wait for participants of the next round.
-	mine := in.present
+	mine := maps.Clone(in.present)
 	for e, err := range in.c.Watch(ctx, in.grant.Path(), client.WatchExact(), client.WatchAfter(in.at)) {
 		var gone *client.CompactedError
 		switch {
@@ -92,7 +92,8 @@ func (in *Inside) Leave(ctx context.Context) error {
 			return err
 		}
 		in.follow(e)
-		if !meet(mine, in.present) {
+		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !in.present[t] })
+		if len(mine) == 0 {
 			return nil
 		}
 	}
@@ -101,30 +102,18 @@ func (in *Inside) Leave(ctx context.Context) error {
 
 // follow updates the set of participants.
 func (in *Inside) follow(e client.Event) {
-	present := map[client.Token]struct{}{}
-	maps.Copy(present, in.present)
 	switch e.Kind { //nolint:exhaustive // the others change nobody's presence
 	case client.EventListing:
-		clear(present)
+		clear(in.present)
 		for _, l := range e.Locks {
 			for _, h := range l.Holders {
-				present[h.Token] = struct{}{}
+				in.present[h.Token] = true
 			}
 		}
 	case client.EventGranted:
-		present[e.Token] = struct{}{}
+		in.present[e.Token] = true
 	case client.EventGrantEnded:
-		delete(present, e.Token)
+		delete(in.present, e.Token)
 	}
-	in.present, in.at = present, e.Position
-}
-
-// meet reports whether two sets have a token in common.
-func meet(a, b map[client.Token]struct{}) bool {
-	for t := range a {
-		if _, both := b[t]; both {
-			return true
-		}
-	}
-	return false
+	in.at = e.Position
 }

@@ -3,6 +3,7 @@ package rwlock
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"lockstep/client"
 )
@@ -33,11 +34,7 @@ func (rw *RW) Write(ctx context.Context, fn Func) error {
 }
 
 func (rw *RW) do(ctx context.Context, m client.Mode, fn Func) error {
-	return rw.lock(m).Do(ctx, fn)
-}
-
-func (rw *RW) lock(m client.Mode) *client.Lock {
-	return rw.session.Lock(rw.path, append(rw.options[:len(rw.options):len(rw.options)], client.WithMode(m))...)
+	return rw.session.Lock(rw.path, append(slices.Clip(rw.options), client.WithMode(m))...).Do(ctx, fn)
 }
 
 // Update runs look as a reader. If look returns true, Update runs write as the only holder. Nobody
