@@ -5,6 +5,8 @@ package main
 
 import (
 	"context"
+	crand "crypto/rand"
+	"encoding/binary"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -12,10 +14,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"sync"
 	"time"
-
-	crand "crypto/rand"
-	"encoding/binary"
 
 	"github.com/jonboulle/clockwork"
 
@@ -27,41 +27,24 @@ import (
 )
 
 func main() {
-	if err := run(os.Args[1], os.Args[2]); err != nil {
+	trips, idle := must(strconv.Atoi(os.Args[1])), must(time.ParseDuration(os.Args[2]))
+	w := newWorld()
+	go serve(must(w.server.Listen(":7000")))
+	var talking sync.WaitGroup
+	for _, name := range []string{"alice", "bob"} {
+		talking.Go(func() { w.talk(name, trips, idle) })
+	}
+	talking.Wait()
+	fmt.Printf("%v, trace %x, after %v\n", w.net.Tally(), w.trace.Sum64(), w.clock.Since(w.began))
+}
+
+// must returns a result, or ends the program after an error.
+func must[T any](result T, err error) T {
+	if err != nil {
 		fmt.Println("failed:", err)
 		os.Exit(1)
 	}
-}
-
-func run(rounds, idle string) error {
-	trips, err := strconv.Atoi(rounds)
-	if err != nil {
-		return err
-	}
-	rest, err := time.ParseDuration(idle)
-	if err != nil {
-		return err
-	}
-	w, err := newWorld()
-	if err != nil {
-		return err
-	}
-	listener, err := w.server.Listen(":7000")
-	if err != nil {
-		return err
-	}
-	go serve(listener)
-	done := make(chan error)
-	for _, name := range []string{"alice", "bob"} {
-		go func() { done <- w.talk(name, trips, rest) }()
-	}
-	for range 2 {
-		if err := <-done; err != nil {
-			return err
-		}
-	}
-	fmt.Printf("%v, trace %x, after %v\n", w.net.Tally(), w.trace.Sum64(), w.clock.Since(w.began))
-	return nil
+	return result
 }
 
 // world is a server and two clients on a network that loses one packet in twenty.
@@ -75,7 +58,7 @@ type world struct {
 	client map[string]*quic.Network
 }
 
-func newWorld() (*world, error) {
+func newWorld() *world {
 	w := &world{clock: clockwork.NewRealClock(), client: map[string]*quic.Network{}}
 	w.began = w.clock.Now()
 	var seed [16]byte
@@ -89,46 +72,28 @@ func newWorld() (*world, error) {
 	}, datagrams.DefaultConfig())
 
 	valid := certs.Validity{Now: w.began, For: 1000 * time.Hour}
-	authority, err := certs.NewAuthority("guest", valid)
-	if err != nil {
-		return nil, err
-	}
-	root, err := authority.Pair()
-	if err != nil {
-		return nil, err
-	}
-	host := func(name string, pair certs.Pair, err error) (*quic.Network, error) {
-		if err != nil {
-			return nil, err
-		}
-		own, err := certs.Load(root.Cert, pair, w.clock.Now)
-		if err != nil {
-			return nil, err
-		}
+	authority := must(certs.NewAuthority("guest", valid))
+	root := must(authority.Pair())
+	host := func(name string, pair certs.Pair) *quic.Network {
+		own := must(certs.Load(root.Cert, pair, w.clock.Now))
 		h := w.net.Host(name)
 		h.SetResetKey(own.ResetKey())
 		w.at = h.Address(7000)
-		return quic.New(quic.DefaultConfig(), quic.Deps{
+		return must(quic.New(quic.DefaultConfig(), quic.Deps{
 			Sockets: h.Sockets, Credentials: func() *certs.Credentials { return own },
 			Logger: slog.New(slog.NewTextHandler(os.Stdout, nil)),
-		})
+		}))
 	}
 	for _, name := range []string{"alice", "bob"} {
-		pair, err := authority.IssueClient(name, valid)
-		if w.client[name], err = host(name, pair, err); err != nil {
-			return nil, err
-		}
+		w.client[name] = host(name, must(authority.IssueClient(name, valid)))
 	}
-	pair, err := authority.IssueNode("n1", nil, valid)
-	if w.server, err = host("n1", pair, err); err != nil {
-		return nil, err
-	}
+	w.server = host("n1", must(authority.IssueNode("n1", nil, valid)))
 	q := simnet.Quality{Latency: 500 * time.Microsecond, Jitter: time.Millisecond, Loss: 0.05, Reorder: 0.02, Duplicate: 0.02}
 	for name := range w.client {
 		w.net.SetLink(name, "n1", q)
 		w.net.SetLink("n1", name, q)
 	}
-	return w, nil
+	return w
 }
 
 func serve(l transport.Listener) {
@@ -151,32 +116,20 @@ func serve(l transport.Listener) {
 }
 
 // talk makes a number of round trips, pauses for the idle time, and makes one more.
-func (w *world) talk(name string, trips int, idle time.Duration) error {
-	conn, err := w.client[name].Dial(context.Background(), w.at)
-	if err != nil {
-		return err
-	}
+func (w *world) talk(name string, trips int, idle time.Duration) {
+	conn := must(w.client[name].Dial(context.Background(), w.at))
 	fmt.Println(name, "connected to", conn.Peer(), "after", w.clock.Since(w.began))
-	stream, err := conn.OpenStream(context.Background(), transport.PurposeOps)
-	if err != nil {
-		return err
-	}
+	stream := must(conn.OpenStream(context.Background(), transport.PurposeOps))
 	message := make([]byte, 100)
-	trip := func() error {
-		if _, err := stream.Write(message); err != nil {
-			return err
-		}
-		_, err := io.ReadFull(stream, message)
-		return err
+	trip := func() {
+		must(stream.Write(message))
+		must(io.ReadFull(stream, message))
 	}
 	for range trips {
-		if err := trip(); err != nil {
-			return err
-		}
+		trip()
 	}
 	fmt.Println(name, "talked", trips, "times after", w.clock.Since(w.began))
 	w.clock.Sleep(idle)
-	err = trip()
-	fmt.Println(name, "was idle", idle, "until", w.clock.Since(w.began), err)
-	return err
+	trip()
+	fmt.Println(name, "was idle", idle, "until", w.clock.Since(w.began))
 }
