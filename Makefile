@@ -307,12 +307,11 @@ tla: $(CHECKER) ## check every specification, and that each of its mutants is fo
 tla-large: $(CHECKER) ## the larger configurations, which take hours (RUN=Module chooses)
 	@node tla/run.mjs --large yes $(if $(RUN),--only '$(RUN)')
 
-# Runs that are recorded already are not played again: those of sim-ci are enough. A tenth more events than are
-# needed are looked for, because the traces leave some of them out.
+# Runs that are recorded already are not played again: those of sim-ci are enough.
 TRACE_LEAST ?= 200
 .PHONY: tla-trace
 tla-trace: build guest $(CHECKER) ## recorded runs are behaviours of the specifications, and those of mutants are not
-	@node tla/record.mjs --sim $(SIM) --out "$(HISTORIES)" --events $$(( 550 * $(TRACE_LEAST) )) > $(BIN)/traces.txt
+	@node tla/record.mjs --sim $(SIM) --out "$(HISTORIES)" --events $$(( 500 * $(TRACE_LEAST) )) > $(BIN)/traces.txt
 	@xargs node tla/trace.mjs --least $(TRACE_LEAST) < $(BIN)/traces.txt
 	@node tla/mutants.mjs --sim $(SIM) --out $(BIN)/tla-mutants
 

@@ -17,3 +17,9 @@ export function history(file) {
   for (const line of lines) of(known, line.kind, 'the event');
   return lines;
 }
+
+// The specifications describe one epoch, so a trace ends where the cluster is restored.
+export function firstEpoch(lines) {
+  const next = lines.findIndex((l) => l.kind === 'epoch');
+  return next < 0 ? lines : lines.slice(0, next);
+}

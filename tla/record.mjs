@@ -13,7 +13,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { history } from './history.mjs';
+import { firstEpoch, history } from './history.mjs';
 import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
 
@@ -56,7 +56,8 @@ export function allKinds(sim) {
 function look(file) {
   const lines = history(file);
   const kinds = new Set(lines.filter((l) => l.kind === 'fault' && l.edge === 'begin').map((l) => l.name));
-  return { file, kinds, events: [locks, sessions].flatMap((k) => k.tracesOf(lines)).reduce((n, t) => n + t.events.length, 0) };
+  const traces = [locks, sessions].flatMap((k) => k.tracesOf(firstEpoch(lines)));
+  return { file, kinds, events: traces.reduce((n, t) => n + t.events.length, 0) };
 }
 
 // drawn returns the flags of the next runs. These runs request the missing kinds of faults. If none

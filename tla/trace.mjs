@@ -12,7 +12,7 @@
 //   64  wrong usage
 //   65  a file is not a history, or contains something that tla/projection.mjs does not know
 
-import { history } from './history.mjs';
+import { firstEpoch, history } from './history.mjs';
 import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
 import { Unplayable } from './projection.mjs';
@@ -53,12 +53,6 @@ function played(kind, file, trace) {
   console.log(`!!! ${file}: ${trace.name}: event ${result.played + 1} ${result.why}:`);
   console.log(JSON.stringify(trace.events[result.played], (_, v) => (v instanceof Set ? [...v] : v)));
   console.log(`behind the states\n${result.before}`);
-}
-
-// The specifications describe one epoch, so a trace ends where the cluster is restored.
-function firstEpoch(lines) {
-  const next = lines.findIndex((l) => l.kind === 'epoch');
-  return next < 0 ? lines : lines.slice(0, next);
 }
 
 function playAll(file) {
