@@ -22,23 +22,23 @@ const most = 8; // the number of rounds: a fault that was drawn may still find n
 const together = 4; // the number of kinds of faults that are requested for one run
 
 // seeds derives n seeds of 40 bits from a word.
-export function seeds(word, n) {
+function seeds(word, n) {
   return Array.from({ length: n }, (_, i) => createHash('sha256').update(`${word} ${i}`).digest().readUIntBE(0, 5));
 }
 
 const vacuous = 14; // exit code: too little happened; the trace still counts
 
-// record simulates one run and resolves to the file of its history, or to null if there is none. It
+// record simulates the run of a seed or of a plan, and resolves to the file of its history, or to null if there is none. It
 // ignores the verdict of runs with a mutant.
-export function record({ sim, out, seed, more = [], name = `seed-${seed}` }) {
+export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` }) {
   const file = join(out, `${name}.jsonl`);
   rmSync(file, { force: true });
-  const args = ['run', '--seed', String(seed), '--once', '--no-shrink', '--history', file, '--out', join(out, 'failures'), ...more];
+  const args = ['run', ...(plan ? ['--plan', plan] : ['--seed', String(seed)]), '--once', '--no-shrink', '--history', file, '--out', join(out, 'failures'), ...more];
   return new Promise((resolve, reject) => {
     const child = spawn(sim, args, { stdio: 'ignore' });
     child.on('error', reject);
     child.on('close', (code) => {
-      const mutated = more.includes('--with-mutant') || more.includes('--mutant');
+      const mutated = more.includes('--with-mutant');
       if (!mutated && code !== 0 && code !== vacuous) reject(new Error(`${sim} ${args.join(' ')}: exit code ${code}`));
       else resolve(existsSync(file) && statSync(file).size > 0 ? file : null);
     });
