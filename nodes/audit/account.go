@@ -46,7 +46,11 @@ func accountOf(action Action, principal, by string) Account {
 // field returns the text after a key such as `"path":"`, as the line spells it. No text of a client can look like a key,
 // because its quotation marks are escaped.
 func field(line []byte, key string) []byte {
-	_, text, _ := bytes.Cut(line, []byte(key))
+	// A search that begins with a quotation mark takes twice as long, because a line has so many.
+	before, text, found := bytes.Cut(line, []byte(key[1:]))
+	for found && !bytes.HasSuffix(before, []byte(key[:1])) {
+		before, text, found = bytes.Cut(text, []byte(key[1:]))
+	}
 	for end := 0; end < len(text); end++ {
 		switch text[end] {
 		case '\\':

@@ -333,6 +333,8 @@ func TestLinesHaveTheAccountsOfTheirRecords(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "lines.jsonl"))
 	require.NoError(t, err)
 	text = audit.AppendLine(text, &audit.Record{Action: audit.Granted, Time: noon, Path: `/,"by":"x"`, Principal: "ci", Client: `\","by":"x"`})
+	// A later version may have keys that end like those of today.
+	text = append(text, `{"time":"2026-01-01T12:00:00Z","reaction":"broken","action":"granted","held_by":"x","principal":"ci"}`+"\n"...)
 	for line := range bytes.Lines(text) {
 		r, err := audit.ParseLine(line)
 		require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -132,13 +133,16 @@ const MaxLine = 32 << 10
 func AppendLine(dst []byte, r *Record) []byte { return encode(dst, r) }
 
 func encode(dst []byte, v any) []byte {
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
+	b := bytes.NewBuffer(dst)
+	encoder := json.NewEncoder(b)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(v); err != nil {
 		panic("audit: " + err.Error()) // the only possible cause is a year beyond 9999, which clocks do not have
 	}
-	return escape(dst, b.Bytes())
+	if line := b.Bytes()[len(dst):]; slices.Max(line) >= 0x7f {
+		return escape(dst, bytes.Clone(line))
+	}
+	return b.Bytes()
 }
 
 // escape appends JSON, and escapes the characters that encoding/json leaves as they are although they

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -46,20 +45,28 @@ type extent struct {
 
 // extentOf describes lines. It calls each, if that is not nil, for every line.
 func extentOf(text []byte, each func(line []byte, of audit.Account, gap bool)) extent {
-	e, of := extent{First: audit.First(text).Position}, map[audit.Action]bool{}
+	e := extent{First: audit.First(text).Position}
 	for line := range bytes.Lines(text) {
 		account, gap := audit.AccountOf(line)
-		of[account.Of] = true
-		e.Gaps = e.Gaps || gap
-		if at := audit.TimeOf(line); at.After(e.End) {
-			e.End = at
-		}
+		e.add(extent{End: audit.TimeOf(line), Of: []audit.Action{account.Of}, Gaps: gap})
 		if each != nil {
 			each(line, account, gap)
 		}
 	}
-	e.Of = slices.Sorted(maps.Keys(of))
 	return e
+}
+
+// add extends the extent by that of the lines which follow.
+func (e *extent) add(next extent) {
+	if next.End.After(e.End) {
+		e.End = next.End
+	}
+	e.Gaps = e.Gaps || next.Gaps
+	for _, of := range next.Of {
+		if i, has := slices.BinarySearch(e.Of, of); !has {
+			e.Of = slices.Insert(e.Of, i, of)
+		}
+	}
 }
 
 // mayHave reports whether a query may select records of the file or the block, or records that it lacks.
@@ -74,6 +81,8 @@ type block struct {
 	// Keys has what the lines are found by.
 	Keys keySet `json:"keys"`
 
+	// text has the lines of a block that is being packed. Other blocks have a place in a file.
+	text     []byte
 	file     *os.File
 	at, size int64
 	// old is set for a packed file that does not say what it has.
@@ -148,39 +157,40 @@ func appendField(to []byte, mark string, data []byte) []byte {
 	return append(binary.LittleEndian.AppendUint16(append(to, mark...), uint16(len(data))), data...)
 }
 
-// packBlock packs the first lines of a text into one block, and returns the others. fields begin the header.
-func packBlock(to *bytes.Buffer, packer *gzip.Writer, fields, text []byte, work *effort) (rest []byte, err error) {
-	n := min(blockBytes, len(text))
-	if end := bytes.IndexByte(text[n:], '\n'); end >= 0 {
-		n += end + 1
-	} else {
-		n = len(text)
-	}
+// describe describes the lines of a block, and adds their lengths to their accounts.
+func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 	keys := map[uint64]bool{}
-	b := block{extent: extentOf(text[:n], func(line []byte, _ audit.Account, _ bool) {
+	e := extentOf(text, func(line []byte, account audit.Account, gap bool) {
+		if !gap {
+			accounts[account] += len(line)
+		}
 		audit.KeysOf(line, func(key []byte) { keys[hash(key)] = true })
 		work.did(line)
-	})}
-	b.Keys = newKeySet(keys)
+	})
+	return block{extent: e, Keys: newKeySet(keys), text: text}
+}
+
+// pack replaces the contents of a buffer with the packed block. fields begin the header.
+func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work *effort) error {
 	about, err := json.Marshal(b)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	to.Reset()
 	packer.Reset(to)
 	packer.Extra = appendField(slices.Clip(fields), blockMark, append(make([]byte, 4), about...))
-	for part := range slices.Chunk(text[:n], stintBytes) {
+	for part := range slices.Chunk(b.text, stintBytes) {
 		if _, err := packer.Write(part); err != nil {
-			return nil, err
+			return err
 		}
 		work.did(part)
 	}
 	if err := packer.Close(); err != nil {
-		return nil, err
+		return err
 	}
 	// The length is known only now. The checksum does not cover the header.
 	binary.LittleEndian.PutUint32(to.Bytes()[12+len(fields)+4:], uint32(to.Len()))
-	return text[n:], nil
+	return work.err
 }
 
 // unpacked returns the lines of a file, or of a part of one, which may be packed. A damaged file may have none.

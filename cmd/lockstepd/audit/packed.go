@@ -50,21 +50,26 @@ func hash[T string | []byte](text T) uint64 {
 	return h
 }
 
-func summarize(text []byte, work *effort) *summary {
-	s, all := &summary{Format: format, Begin: audit.First(text).Time, Bytes: len(text), Accounts: map[accountID]int{}}, map[audit.Account]int{}
-	s.extent = extentOf(text, func(line []byte, a audit.Account, gap bool) {
-		work.did(line)
-		if !gap {
-			all[a] += len(line)
+// summarize divides lines into blocks, and describes these and the whole. It reads each line once.
+func summarize(text []byte, work *effort) (s *summary, blocks []block) {
+	first, all := audit.First(text), map[audit.Account]int{}
+	s = &summary{Format: format, extent: extent{First: first.Position}, Begin: first.Time, Bytes: len(text), Accounts: map[accountID]int{}}
+	for rest := text; len(rest) > 0; {
+		n := len(rest)
+		if end := bytes.IndexByte(rest[min(blockBytes, n):], '\n'); end >= 0 {
+			n = blockBytes + end + 1
 		}
-	})
+		b := describe(rest[:n], all, work)
+		s.add(b.extent)
+		blocks, rest = append(blocks, b), rest[n:]
+	}
 	for a, n := range all {
 		if n < len(text)/little {
 			a.Principal = ""
 		}
 		s.Accounts[idOf(a)] += n
 	}
-	return s
+	return s, blocks
 }
 
 // summaryMark marks the summary in the header of a packed file.
@@ -78,22 +83,22 @@ func (f *files) pack(path string, text []byte) (err error) {
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
 	work := f.newEffort()
-	about, err := json.Marshal(summarize(text, work))
+	s, blocks := summarize(text, work)
+	about, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
-	var block bytes.Buffer
+	var member bytes.Buffer
 	packer, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	for fields := appendField(nil, summaryMark, about); len(text) > 0; fields = nil {
-		if text, err = packBlock(&block, packer, fields, text, work); err != nil {
+	fields := appendField(nil, summaryMark, about)
+	for _, b := range blocks {
+		if err := b.pack(&member, packer, fields, work); err != nil {
 			return err
 		}
-		if _, err := to.Write(block.Bytes()); err != nil {
+		if _, err := to.Write(member.Bytes()); err != nil {
 			return err
 		}
-		if work.err != nil {
-			return work.err
-		}
+		fields = nil
 	}
 	return to.Sync()
 }

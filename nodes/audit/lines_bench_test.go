@@ -1,0 +1,30 @@
+package audit
+
+import (
+	"testing"
+	"time"
+)
+
+// everyday is a record of the kind that every node writes twice for each lock.
+var everyday = Record{
+	Time: time.Unix(1_767_225_600, 123e6).UTC(), Action: Released, Path: "/bench/lock-17", Principal: "deploy", Host: "web-3",
+	Client: "lockstep lock on web-3, pid 4711", Session: 4242, Mode: "exclusive", Token: 1<<40 + 7, HeldMS: 12,
+	Position: Position{Epoch: 1, Index: 1_000_000, N: 3},
+}
+
+func BenchmarkAppendLine(b *testing.B) {
+	var line []byte
+	for b.Loop() {
+		line = AppendLine(line[:0], &everyday)
+	}
+}
+
+// A node reads this from each line when it packs a file.
+func BenchmarkIndexLine(b *testing.B) {
+	line := AppendLine(nil, &everyday)
+	for b.Loop() {
+		AccountOf(line)
+		TimeOf(line)
+		KeysOf(line, func([]byte) {})
+	}
+}
