@@ -16,16 +16,9 @@ import (
 // its token, that token would become the floor of every grant made beside it, because of the writes
 // made with the stronger rights. Resources would then reject the weakened holder.
 func (e *Engine) convert(s *session, c *Convert) Result {
-	l, found := e.findLock(c.Path)
-	if !found {
-		return e.refuse(ReasonNotHolder)
-	}
-	g, found := l.named(s, c.Owner, c.Token)
-	if !found || logtime.Passed(g.until, e.time) {
-		return e.refuse(ReasonNotHolder)
-	}
-	if g.revocation != 0 {
-		return e.refuse(ReasonRevoked)
+	l, g, refusal := e.changeable(s, c.Path, c.Owner, c.Token)
+	if refusal != nil {
+		return refusal
 	}
 	if s.asks(c.Owner) {
 		return e.refuse(ReasonAlreadyWaiting)
@@ -46,6 +39,22 @@ func (e *Engine) convert(s *session, c *Convert) Result {
 		return e.swapNow(s, l, g.token, c.Mode)
 	}
 	return e.strengthen(s, l, g, c)
+}
+
+// changeable returns a grant that its holder may convert or extend, or else a refusal. A hold that is over stays over, even if no
+// entry has had the time to end its grant yet.
+func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token) (l *lock, g *grant, refusal Result) {
+	l, found := e.findLock(path)
+	if found {
+		g, found = l.named(s, owner, token)
+	}
+	switch {
+	case !found || logtime.Passed(g.until, e.time):
+		return nil, nil, e.refuse(ReasonNotHolder)
+	case g.revocation != 0:
+		return nil, nil, e.refuse(ReasonRevoked)
+	}
+	return l, g, nil
 }
 
 // strengthen converts a grant to a mode that it does not cover.

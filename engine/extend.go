@@ -31,18 +31,11 @@ func (c *Extend) check() string {
 	)
 }
 
-// extend moves the end of a hold. A hold that is over stays over, even if no entry has had the time to end its grant yet.
+// extend moves the end of a hold.
 func (e *Engine) extend(s *session, c *Extend) Result {
-	l, found := e.findLock(c.Path)
-	if !found {
-		return e.refuse(ReasonNotHolder)
-	}
-	g, found := l.named(s, c.Owner, c.Token)
-	if !found || logtime.Passed(g.until, e.time) {
-		return e.refuse(ReasonNotHolder)
-	}
-	if g.revocation != 0 {
-		return e.refuse(ReasonRevoked)
+	l, g, refusal := e.changeable(s, c.Path, c.Owner, c.Token)
+	if refusal != nil {
+		return refusal
 	}
 	if until := logtime.Add(e.time, c.Hold); g.until != 0 && until > g.until {
 		l = e.touchLock(l)
