@@ -61,7 +61,7 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	inside.Logged(e.Epoch(), entry)
 	if e.Level() > w.level {
 		w.level = e.Level()
-		inside.LevelRose(index, w.oldMembers())
+		inside.LevelRose(index, w.oldMembers(s.node.process))
 	}
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)
@@ -75,11 +75,17 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 }
 
-// oldMembers returns the members of an earlier version. The caller holds world.mu.
-func (w *World) oldMembers() (names []string) {
+// oldMembers returns the members of an earlier version. It asks the process that applies an entry, whose log has all changes of
+// members before it: w.configuration may be some moments old. The caller holds world.mu.
+func (w *World) oldMembers(asked *nodes.Node) (names []string) {
 	for _, n := range w.nodes {
-		if _, member := w.configuration[n.name]; member && n.old {
-			names = append(names, n.name)
+		if !n.old || asked == nil {
+			continue
+		}
+		for _, member := range asked.Members() {
+			if member.Node == n.name {
+				names = append(names, n.name)
+			}
 		}
 	}
 	return names
