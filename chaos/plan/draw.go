@@ -105,7 +105,9 @@ func Draw(seed uint64, limits Limits) Plan {
 	if !limits.Calm && limits.Scene == SceneMixed {
 		d.faults(random.New(seed, random.DrawFaults, 0))
 	}
+	late := d.setUpTime() - time.Second
 	d.directed(random.New(seed, random.DrawDirected, 0))
+	d.postpone(late)
 	d.plan.Settings.LiveWithin = d.liveWithin()
 	return d.plan
 }

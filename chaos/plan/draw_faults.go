@@ -37,6 +37,27 @@ func (d *drawing) faults(r *rand.Rand) {
 	d.plan.Faults = all
 }
 
+// setUpTime returns how long clients may need for their first grants. Each first sets the rules of each namespace.
+func (d *drawing) setUpTime() time.Duration {
+	const others = 8 // entries that open and end sessions, and acquire
+	entries := len(d.plan.Clients())*len(d.plan.Namespaces) + others
+	return (time.Duration(entries) * d.plan.Settings.entryTime()).Round(time.Millisecond)
+}
+
+// postpone lets all faults begin later. A run would prove nothing if they took the quorum away before the first grant.
+func (d *drawing) postpone(late time.Duration) {
+	s := &d.plan.Settings
+	if late <= 0 || d.limits.Scene != SceneMixed || d.limits.Duration > 0 {
+		return
+	}
+	for i := range d.plan.Faults {
+		d.plan.Faults[i].At += late
+	}
+	if s.Duration += late; s.OldVoters > 0 {
+		s.UpgradeAt += late
+	}
+}
+
 // series draws faults of these kinds for the whole safety phase. busy is the average number of concurrent ones, in tenths.
 func (d *drawing) series(r *rand.Rand, kinds []fault.Kind, busy int) []Fault {
 	if len(kinds) == 0 {

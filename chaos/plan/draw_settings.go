@@ -66,9 +66,11 @@ func (s *Settings) bearable() {
 	s.SyncTime = min(s.SyncTime, s.HeartbeatTimeout/16)
 	// Only one entry is in flight at a time. If an entry takes long, it must carry enough commands
 	// to keep sessions alive besides the other work.
-	entry := 2*(s.Latency+s.Jitter) + 2*s.SyncTime
-	s.BatchCommands = max(s.BatchCommands, int(leastCommands*entry/time.Second))
+	s.BatchCommands = max(s.BatchCommands, int(leastCommands*s.entryTime()/time.Second))
 }
+
+// entryTime is how long a healthy cluster may take to commit an entry.
+func (s *Settings) entryTime() time.Duration { return 2*(s.Latency+s.Jitter) + 2*s.SyncTime }
 
 // leastCommands is the minimum number of commands a second that a healthy cluster must sustain.
 const leastCommands = 60

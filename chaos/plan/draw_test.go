@@ -309,3 +309,12 @@ func TestEventsAreProvoked(t *testing.T) {
 	assert.NotZero(t, twice)
 	assert.NotZero(t, delayed)
 }
+
+// With 70 ms for an entry, the five clients of this seed set rules for 1.3 s. Its faults left no quorum from 1.5 s on.
+func TestFaultsWaitForSlowClients(t *testing.T) {
+	p := Draw(943854942777, Limits{})
+	require.NotEmpty(t, p.Faults)
+	for _, f := range p.Faults {
+		require.Greater(t, f.At, 2*time.Second)
+	}
+}
