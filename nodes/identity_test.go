@@ -312,3 +312,24 @@ func TestSecondProcessOnACopyOfADiskIsRefused(t *testing.T) {
 		holdsStill(t, g, "/held", token)
 	})
 }
+
+// A machine starts without its disk for a moment. A copy of that disk, which runs elsewhere, must not use the moment.
+func TestCopyDoesNotReplaceADiskThatIsNotMounted(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		original := c.Followers()[0]
+		own := c.Store(original)
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: own.Clone()})
+		c.Crash(original)
+		c.Exchange(original, nil)
+		c.Restart(original)
+		c.Restart("elsewhere")
+		settle(c, 2*time.Second)
+		require.Error(t, c.Node("elsewhere").Ready())
+		c.Crash(original)
+		c.Exchange(original, own)
+		c.Restart(original)
+		settle(c, 10*time.Second)
+		require.NoError(t, c.Node(original).Ready())
+		require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+	})
+}

@@ -139,8 +139,8 @@ func (m *Manager) introduced(conn transport.Conn) bool {
 // keeping them.
 //
 // The other process should be at the address that the members list for the node, so another asks
-// there. If nothing has answered at that address for some time, and no earlier process has returned
-// in the meantime, another accepts the new process as the only one.
+// there. If nothing but an empty disk has answered at that address for some time, and no earlier
+// process has returned in the meantime, another accepts the new process as the only one.
 func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lockstepv1.Problem {
 	l.mu.Lock()
 	known, address := l.process, l.address
@@ -159,6 +159,9 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.whoAnswers(asking, address)
+	if found.GetClusterId() == "" && said.GetClusterId() != "" {
+		found = nil // the original may be about to return, for example when its disk is mounted
+	}
 	switch {
 	case ctx.Err() != nil, found == nil && (l.current() != nil || !l.alone(said.GetProcess())):
 		return problem(lockstepv1.Code_CODE_NO_LEADER,
