@@ -72,14 +72,16 @@ func (w *witness) changedNothing(l history.Line, op *operation) {
 	}
 }
 
-// isOver checks that a grant has ended if its caller was told ErrNotHeld.
+// isOver checks that a grant has ended if its caller was told ErrNotHeld. A hold is over when log time reaches its end, even if
+// no entry has had the time to end the grant yet.
 func (w *witness) isOver(l history.Line, op *operation) {
 	if op.result.Error != "ErrNotHeld" || w.diverged {
 		return
 	}
 	w.checked()
 	c := op.call
-	if g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token); stands && g.Token == c.Token {
+	g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token)
+	if overdue := g.Until != 0 && g.Until <= w.model.Now(); stands && g.Token == c.Token && !overdue {
 		w.broke([]uint64{op.seq, l.Seq}, "%s is told ErrNotHeld for its %v of %s; by the log token %d still stands",
 			c.Worker, c.Operation, c.Path, c.Token)
 	}
