@@ -8,6 +8,7 @@ ignore ./bin
 require (
 	charm.land/bubbletea/v2 v2.3.0
 	github.com/anishathalye/porcupine v1.3.1
+	github.com/bytecodealliance/wasmtime-go/v48 v48.0.0
 	github.com/cockroachdb/datadriven v1.0.3
 	github.com/coreos/go-systemd/v22 v22.8.0
 	github.com/creack/pty v1.1.24

@@ -34,7 +34,7 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) 
 	if fast, err := a.fastPlay(ctx); err == nil {
 		deps.Play, deps.Exact = fast, exact
 	} else if ctx.Err() == nil {
-		fmt.Fprintf(out, "running in the guest: %v; `make native` builds a program that is ten times as fast\n", err)
+		fmt.Fprintf(out, "running in the guest: %v; `make native` builds a program that is several times as fast\n", err)
 	}
 	return deps, ctx.Err()
 }

@@ -11,28 +11,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
+	"strings"
 	"time"
-
-	"github.com/tetratelabs/wazero"
-	"github.com/tetratelabs/wazero/experimental"
-	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
-	"github.com/tetratelabs/wazero/sys"
 )
 
-const (
-	// tick is the virtual time that passes with each reading of the clock, so that a loop that
-	// polls the clock terminates.
-	tick = 100 * time.Nanosecond
-	// dawn is the clock's reading when a world begins.
-	dawn = int64(time.Second)
-	// epoch is the wall clock's reading at dawn, in seconds since 1970.
-	epoch = 1_767_225_600
-	// pageBytes is the size of a WebAssembly memory page.
-	pageBytes = 64 << 10
-	// maxMemory bounds a guest's memory, in bytes.
-	maxMemory = 2 << 30
-)
+// maxMemory bounds a guest's memory, in bytes.
+const maxMemory = 2 << 30
 
 // ErrCrashed means that a guest did not exit by itself with status 0.
 var ErrCrashed = errors.New("host: the guest crashed")
@@ -43,9 +27,7 @@ var ErrStopped = errors.New("host: the guest was stopped")
 // Host is a compiled guest that can be run any number of times. Run may be called from any
 // goroutine; each run occupies one core.
 type Host struct {
-	runtime wazero.Runtime
-	cache   wazero.CompilationCache
-	module  wazero.CompiledModule
+	guest *compiled
 }
 
 // CacheDir returns the user's directory for compiled guests, or "" if the user has no cache directory.
@@ -57,36 +39,28 @@ func CacheDir() string {
 	return filepath.Join(dir, "lockstep-sim")
 }
 
-// New compiles a guest. cacheDir keeps compiled guests between processes. If it is empty, the cache is in memory only.
+// New compiles a guest, which must be a Go program for wasip1. cacheDir keeps compiled guests between processes. If it is
+// empty, nothing is kept. If ctx ends first, New returns and the compiler goes on in the background.
 func New(ctx context.Context, guest []byte, cacheDir string) (*Host, error) {
-	cache := wazero.NewCompilationCache()
-	if cacheDir != "" {
+	h, done := new(Host), make(chan error, 1)
+	go func() {
 		var err error
-		if cache, err = wazero.NewCompilationCacheWithDir(cacheDir); err != nil {
-			return nil, fmt.Errorf("host: the cache in %s: %w", cacheDir, err)
+		h.guest, err = compile(ctx, guest, cacheDir)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if err != nil {
+			return nil, fmt.Errorf("host: compile the guest: %w", err)
 		}
+		return h, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
 	}
-	h := &Host{cache: cache}
-	h.runtime = wazero.NewRuntimeWithConfig(ctx, wazero.NewRuntimeConfig().
-		WithCompilationCache(cache).
-		WithMemoryLimitPages(maxMemory/pageBytes))
-	if _, err := wasi_snapshot_preview1.Instantiate(ctx, h.runtime); err != nil {
-		return nil, errors.Join(fmt.Errorf("host: %w", err), h.Close())
-	}
-	var err error
-	// Compilation takes most of the time before the first run.
-	compiling := experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0))
-	if h.module, err = h.runtime.CompileModule(compiling, guest); err != nil {
-		return nil, errors.Join(fmt.Errorf("host: compile the guest: %w", err), h.Close())
-	}
-	return h, nil
 }
 
-// Close stops all runs.
-func (h *Host) Close() error {
-	err := h.runtime.Close(context.Background())
-	return errors.Join(err, h.cache.Close(context.Background()))
-}
+// Close frees the compiled guest. All runs must have returned.
+func (h *Host) Close() error { return h.guest.close() }
 
 // Run is the input of a guest.
 type Run struct {
@@ -108,79 +82,27 @@ type Outcome struct {
 // Run runs the guest once. If the guest exits with a status other than 0, Run returns the Outcome
 // so far and an error that wraps ErrCrashed.
 func (h *Host) Run(ctx context.Context, r Run) (Outcome, error) {
-	w := &world{now: dawn, over: ctx.Done()}
+	var key [32]byte
+	binary.LittleEndian.PutUint64(key[:], r.Seed)
 	sum := sha256.New()
-	cfg := wazero.NewModuleConfig().
-		WithName("").
-		WithArgs(append([]string{"guest"}, r.Args...)...).
-		WithStdin(r.Stdin).WithStdout(io.MultiWriter(sum, cmp.Or(r.Stdout, io.Discard))).WithStderr(r.Stderr).
-		WithRandSource(rand.NewChaCha8(key(r.Seed))).
-		WithNanotime(w.nanotime, sys.ClockResolution(1)).
-		WithWalltime(w.walltime, sys.ClockResolution(1)).
-		WithNanosleep(w.nanosleep)
-	ctx, free := withMemory(ctx)
-	defer free()
-	module, err := h.runtime.InstantiateModule(ctx, h.module, cfg)
-	if module != nil {
-		defer module.Close(context.Background())
+	s := &system{
+		args:   append([]string{"guest"}, r.Args...),
+		stdin:  cmp.Or[io.Reader](r.Stdin, strings.NewReader("")),
+		stdout: io.MultiWriter(sum, cmp.Or(r.Stdout, io.Discard)),
+		stderr: cmp.Or(r.Stderr, io.Discard),
+		random: rand.NewChaCha8(key),
+		over:   ctx.Done(),
 	}
-	o := Outcome{Virtual: time.Duration(w.now - dawn)}
+	err := h.guest.run(ctx, s)
+	o := Outcome{Virtual: s.elapsed}
 	sum.Sum(o.Digest[:0])
-	var exit *sys.ExitError
 	switch {
 	case ctx.Err() != nil:
 		return o, fmt.Errorf("%w: %w", ErrStopped, context.Cause(ctx))
-	case errors.As(err, &exit) && exit.ExitCode() == 0, err == nil:
-		return o, nil
-	case errors.As(err, &exit):
-		return o, fmt.Errorf("%w: exit status %d", ErrCrashed, exit.ExitCode())
-	default:
+	case s.status != 0:
+		return o, fmt.Errorf("%w: exit status %d", ErrCrashed, s.status)
+	case err != nil && !s.ended:
 		return o, fmt.Errorf("%w: %w", ErrCrashed, err)
 	}
-}
-
-// world is the virtual clock of one guest, and the condition that ends it.
-type world struct {
-	now      int64
-	readings uint32
-	over     <-chan struct{}
-}
-
-// lookEvery is the number of clock readings between two checks whether the guest must end. Every
-// guest keeps reading the clock.
-const lookEvery = 256
-
-func (w *world) nanotime() int64 {
-	w.now += int64(tick)
-	if w.readings++; w.readings%lookEvery == 0 {
-		w.look()
-	}
-	return w.now
-}
-
-// look ends the guest from within if it must end, in the same way as the guest's own exit.
-func (w *world) look() {
-	select {
-	case <-w.over:
-		panic(sys.NewExitError(sys.ExitCodeContextCanceled))
-	default:
-	}
-}
-
-func (w *world) walltime() (int64, int32) {
-	t := w.nanotime() - dawn
-	return epoch + t/int64(time.Second), int32(t % int64(time.Second))
-}
-
-func (w *world) nanosleep(ns int64) {
-	if ns > 0 {
-		w.now += ns
-	}
-	w.look()
-}
-
-// key returns a 32-byte key made of the seed and zeros.
-func key(seed uint64) (k [32]byte) {
-	binary.LittleEndian.PutUint64(k[:], seed)
-	return k
+	return o, nil
 }

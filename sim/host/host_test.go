@@ -1,0 +1,91 @@
+package host_test
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/sim/host"
+)
+
+// With -tags wazero this tests the other runtime.
+func TestHost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: compiles a guest")
+	}
+	code, cache := buildGuest(t), t.TempDir()
+	h := open(t, code, cache)
+	tell := func(h *host.Host, seed uint64) (o host.Outcome, printed, random string) {
+		var out, log bytes.Buffer
+		o, err := h.Run(t.Context(), host.Run{Seed: seed, Args: []string{"tell", "", "ä b"}, Stdin: strings.NewReader("plan"), Stdout: &out, Stderr: &log})
+		require.NoError(t, err)
+		return o, out.String(), log.String()
+	}
+	first, printed, random := tell(h, 1)
+
+	t.Run("a guest gets its input and virtual time, and no files", func(t *testing.T) {
+		assert.Equal(t, `["" "ä b"] "plan" 2026-01-01 01:00:00 true`+"\n", printed)
+		assert.InDelta(t, time.Hour, first.Virtual, float64(time.Millisecond))
+	})
+	t.Run("randomness comes from the seed, also in a guest from the cache", func(t *testing.T) {
+		again, _, same := tell(open(t, code, cache), 1)
+		assert.Equal(t, first, again)
+		assert.Equal(t, random, same)
+		_, _, other := tell(h, 2)
+		assert.NotEqual(t, random, other)
+	})
+	for action, says := range map[string]string{"exit": "exit status 3", "panic": "panic: on purpose", "grow": "out of memory"} {
+		t.Run(action+" is a crash", func(t *testing.T) {
+			var log bytes.Buffer
+			_, err := h.Run(t.Context(), host.Run{Args: []string{action}, Stderr: &log})
+			require.ErrorIs(t, err, host.ErrCrashed)
+			assert.Contains(t, err.Error()+log.String(), says)
+		})
+	}
+	t.Run("the context ends a guest", func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		_, err := h.Run(ctx, host.Run{Args: []string{"spin"}, Stdout: canceller(cancel)})
+		require.ErrorIs(t, err, host.ErrStopped)
+	})
+	t.Run("other files are refused", func(t *testing.T) {
+		_, err := host.New(t.Context(), code[:len(code)/2], cache)
+		require.ErrorContains(t, err, "host: compile the guest")
+	})
+}
+
+// canceller is called when something is written to it.
+type canceller func()
+
+func (c canceller) Write(p []byte) (int, error) {
+	c()
+	return len(p), nil
+}
+
+func buildGuest(t *testing.T) []byte {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "guest.wasm")
+	// The same flags as for the simulated world, which shares packages.
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", path, "./testdata/guest")
+	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	code, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return code
+}
+
+func open(t *testing.T, code []byte, cache string) *host.Host {
+	t.Helper()
+	h, err := host.New(t.Context(), code, cache)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, h.Close()) })
+	return h
+}

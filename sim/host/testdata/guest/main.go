@@ -1,0 +1,35 @@
+// Command guest does what its first argument says.
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io"
+	"os"
+	"time"
+)
+
+var kept [][]byte
+
+func main() {
+	switch os.Args[1] {
+	case "tell":
+		input, _ := io.ReadAll(os.Stdin)
+		time.Sleep(time.Hour)
+		_, err := os.Open("/etc/hostname")
+		fmt.Printf("%q %q %s %t\n", os.Args[2:], input, time.Now().UTC().Format(time.DateTime), err != nil)
+		fmt.Fprint(os.Stderr, rand.Text())
+	case "exit":
+		os.Exit(3)
+	case "panic":
+		panic("on purpose")
+	case "spin":
+		fmt.Println("spinning")
+		for !time.Now().IsZero() {
+		}
+	case "grow":
+		for {
+			kept = append(kept, make([]byte, 512<<20))
+		}
+	}
+}

@@ -1,0 +1,69 @@
+//go:build wazero || !cgo || !(linux || darwin) || !(amd64 || arm64)
+
+package host
+
+import (
+	"context"
+	"errors"
+	"runtime"
+
+	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
+	"github.com/tetratelabs/wazero/experimental"
+)
+
+// compiled is a guest in wazero, which needs nothing but Go.
+type compiled struct {
+	runtime wazero.Runtime
+	module  wazero.CompiledModule
+}
+
+// systemKey is the key of a run's system in its context.
+type systemKey struct{}
+
+func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, err error) {
+	const pageBytes = 64 << 10
+	cfg := wazero.NewRuntimeConfig().WithMemoryLimitPages(maxMemory / pageBytes)
+	if cacheDir != "" {
+		cache, err := wazero.NewCompilationCacheWithDir(cacheDir)
+		if err != nil {
+			return nil, err
+		}
+		cfg = cfg.WithCompilationCache(cache)
+	}
+	c := &compiled{runtime: wazero.NewRuntimeWithConfig(ctx, cfg)}
+	if c.module, err = c.runtime.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), guest); err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	wasi := c.runtime.NewHostModuleBuilder("wasi_snapshot_preview1")
+	for _, f := range c.module.ImportedFunctions() {
+		_, name, _ := f.Import()
+		call := func(ctx context.Context, m api.Module, stack []uint64) {
+			s := ctx.Value(systemKey{}).(*system)
+			for i, kind := range f.ParamTypes() {
+				if kind == api.ValueTypeI32 {
+					stack[i] = uint64(api.DecodeU32(stack[i]))
+				}
+			}
+			memory, _ := m.Memory().Read(0, m.Memory().Size())
+			if stack[0] = api.EncodeI32(s.call(name, memory, stack)); s.ended {
+				panic(errEnded)
+			}
+		}
+		wasi.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(call), f.ParamTypes(), f.ResultTypes()).Export(name)
+	}
+	if _, err := wasi.Instantiate(ctx); err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	return c, nil
+}
+
+func (c *compiled) run(ctx context.Context, s *system) error {
+	module, err := c.runtime.InstantiateModule(context.WithValue(ctx, systemKey{}, s), c.module, wazero.NewModuleConfig().WithName(""))
+	if err != nil {
+		return err
+	}
+	return module.Close(ctx)
+}
+
+func (c *compiled) close() error { return c.runtime.Close(context.Background()) }
