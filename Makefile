@@ -25,6 +25,10 @@ GO_BUILD := $(GO) build -ldflags '$(LDFLAGS)'
 ifdef CI
 export RAPID_SEED := 1
 endif
+# A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. Large tools that
+# run for a moment are not optimized, which saves a third of their compilation. They share the standard library with the rest.
+UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -gcflags='std=$(NO_DWARF)'
+BUF := $(GO) run -modfile=internal/tools/go.mod $(UNOPTIMIZED) github.com/bufbuild/buf/cmd/buf
 # `make lint` does what `go test` would do with go vet.
 GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # gotestsum prints what `go test` writes into a pipe. Package skips fails if no test ran, and in CI for tests that are
@@ -89,7 +93,7 @@ guest: woven ## compile the simulated world into bin/guest.wasm
 # compiles the whole standard library.
 NATIVE := $(BIN)/world.test
 .PHONY: native
-native: ## compile the simulated world for this processor: ten times as fast, but no run is repeatable (lockstep-sim --native)
+native: ## compile the simulated world for this processor: several times as fast, but no run is repeatable (lockstep-sim --native)
 	@mkdir -p $(BIN) && rm -f $(NATIVE) # an old program must not pass for this one
 	@$(GO) run ./sim/mutants/weave --out $(BIN)/native --runtime "$$($(GO) env GOROOT)"
 	$(GO) test -c -overlay $(BIN)/native/overlay.json -tags probes -o $(NATIVE) ./sim/program
@@ -167,7 +171,7 @@ wasip1: woven ## everything the simulator runs compiles without files and socket
 
 .PHONY: alerts
 alerts: ## the alert rules fire for what they describe, and the dashboard asks for metrics that exist
-	@cd internal/tools/alerts && $(GO_TEST) -count=1 ./... | (cd $(CURDIR) && $(REPORT))
+	@cd internal/tools/alerts && $(GO_TEST) $(UNOPTIMIZED) -count=1 ./... | (cd $(CURDIR) && $(REPORT))
 
 COVERED := ./engine/...
 .PHONY: cover
@@ -385,12 +389,12 @@ package: deb ## install the Debian package under systemd, in a namespace, and do
 .PHONY: lint
 lint: tidy-check ## golangci-lint (formatting too), buf lint and tidy-check
 	$(TOOL) golangci-lint run --allow-parallel-runners ./...
-	$(TOOL) buf lint
+	$(BUF) lint
 
 .PHONY: fmt
 fmt: ## format Go and protobuf
 	$(TOOL) golangci-lint fmt ./...
-	$(TOOL) buf format -w
+	$(BUF) format -w
 
 # The guest's module is the project's with replacements; a test in sim/disk compares them.
 MODULES = $(call some,modules,$(dir $(shell git ls-files '*go.mod')))
@@ -406,7 +410,7 @@ tidy-check: ## fail when `make tidy` would change a go.mod
 
 .PHONY: generate
 generate: ## regenerate the protobuf code with the pinned tools, and what repeats its nouns (internal/generate)
-	$(TOOL) buf generate
+	$(BUF) generate
 	$(GO) run ./internal/generate
 
 .PHONY: generate-check
