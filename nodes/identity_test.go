@@ -313,23 +313,49 @@ func TestSecondProcessOnACopyOfADiskIsRefused(t *testing.T) {
 	})
 }
 
-// A machine starts without its disk for a moment. A copy of that disk, which runs elsewhere, must not use the moment.
+// A machine starts with the wrong disk for a moment. A copy of its own, which runs elsewhere, must not use the moment.
 func TestCopyDoesNotReplaceADiskThatIsNotMounted(t *testing.T) {
+	for _, foreign := range []bool{false, true} {
+		t.Run(fmt.Sprint("disk of another cluster: ", foreign), func(t *testing.T) {
+			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+				original := c.Followers()[0]
+				own := c.Store(original)
+				c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: own.Clone()})
+				c.Crash(original)
+				c.Exchange(original, nil)
+				if foreign {
+					c.Prepare(nodestest.Extra{Host: "alone", Node: original, Members: []string{"alone"}})
+					c.Restart("alone")
+					settle(c, 5*time.Second)
+					require.NoError(t, c.Node("alone").Ready())
+					c.Crash("alone")
+					c.Exchange(original, c.Store("alone"))
+				}
+				c.Restart(original)
+				c.Restart("elsewhere")
+				settle(c, 2*time.Second)
+				require.Error(t, c.Node("elsewhere").Ready())
+				c.Crash(original)
+				c.Exchange(original, own)
+				c.Restart(original)
+				settle(c, 10*time.Second)
+				require.NoError(t, c.Node(original).Ready())
+				require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+			})
+		})
+	}
+}
+
+// A disk has moved to another machine, and the old machine goes on with an empty one.
+func TestMovedDiskIsAcceptedBesideAnEmptyOne(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		original := c.Followers()[0]
-		own := c.Store(original)
-		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: original, Disk: own.Clone()})
-		c.Crash(original)
-		c.Exchange(original, nil)
-		c.Restart(original)
+		moved := c.Followers()[0]
+		c.Crash(moved)
+		c.Prepare(nodestest.Extra{Host: "elsewhere", Node: moved, Disk: c.Store(moved).Clone()})
+		c.Exchange(moved, nil)
+		c.Restart(moved)
 		c.Restart("elsewhere")
-		settle(c, 2*time.Second)
-		require.Error(t, c.Node("elsewhere").Ready())
-		c.Crash(original)
-		c.Exchange(original, own)
-		c.Restart(original)
-		settle(c, 10*time.Second)
-		require.NoError(t, c.Node(original).Ready())
-		require.ErrorContains(t, c.Node("elsewhere").Ready(), "runs already, at "+c.Address(original))
+		settle(c, 20*time.Second)
+		require.NoError(t, c.Node("elsewhere").Ready())
 	})
 }

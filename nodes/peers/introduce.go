@@ -40,9 +40,7 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	if refused != nil {
 		return &RefusedError{Node: l.node, Problem: refused}
 	}
-	l.mu.Lock()
-	l.process, l.newcomer = said.GetProcess(), 0
-	l.mu.Unlock()
+	l.admitted(said)
 	return nil
 }
 
@@ -98,6 +96,7 @@ func (m *Manager) receive(
 		return other, nil
 	}
 	if refused = m.identity.Admit(node, said); refused == nil {
+		l.admitted(said)
 		m.hear(said.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {
 			refused = problem(lockstepv1.Code_CODE_NO_MEMBER, "%s and %s are connected already", node, m.cfg.Node)
@@ -139,8 +138,9 @@ func (m *Manager) introduced(conn transport.Conn) bool {
 // keeping them.
 //
 // The other process should be at the address that the members list for the node, so another asks
-// there. If nothing but an empty disk has answered at that address for some time, and no earlier
-// process has returned in the meantime, another accepts the new process as the only one.
+// there. If nothing has answered at that address for some time, and no earlier process has returned
+// in the meantime, another accepts the new process as the only one. A process with another disk is no
+// answer, unless this node has accepted it: then the configuration says which disk is the member's.
 func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lockstepv1.Problem {
 	l.mu.Lock()
 	known, address := l.process, l.address
@@ -159,23 +159,28 @@ func (l *link) another(ctx context.Context, said *lockstepv1.Introduction) *lock
 	asking, cancel := l.m.within(ctx, dialTimeout/2)
 	defer cancel()
 	found := l.whoAnswers(asking, address)
-	if found.GetClusterId() == "" && said.GetClusterId() != "" {
+	connected := l.current() != nil
+	if found.GetDisk() != said.GetDisk() && said.GetClusterId() != "" && (!connected || found.GetProcess() != known) {
 		found = nil // the original may be about to return, for example when its disk is mounted
 	}
 	switch {
-	case ctx.Err() != nil, found == nil && (l.current() != nil || !l.alone(said.GetProcess())):
+	case ctx.Err() != nil, found == nil && (connected || !l.alone(said.GetProcess())):
 		return problem(lockstepv1.Code_CODE_NO_LEADER,
-			"nobody answers at %s, where %s should be: %s waits a few seconds for another process of it",
+			"nobody answers at %s with this disk, where %s should be: %s waits a few seconds for another process of it",
 			address, l.node, l.m.cfg.Node)
 	case found.GetDisk() == said.GetDisk() && found.GetProcess() != said.GetProcess():
 		probe.Reached(probe.PeersFoundACopy)
 		return problem(lockstepv1.Code_CODE_NO_MEMBER, "%s runs already, at %s, on a disk with the same identity: "+
 			"one of the two data directories is a copy of the other; stop this process and delete its data directory", l.node, address)
 	}
+	return nil
+}
+
+// admitted records the process that this node has accepted. Any other has to wait anew.
+func (l *link) admitted(said *lockstepv1.Introduction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.process = said.GetProcess()
-	return nil
+	l.process, l.newcomer = said.GetProcess(), 0
 }
 
 // alone reports whether a new process has long enough been the only one that this node can find.
