@@ -96,7 +96,7 @@ NATIVE := $(BIN)/world.test
 native: ## compile the simulated world for this processor: several times as fast, but no run is repeatable (lockstep-sim --native)
 	@mkdir -p $(BIN) && rm -f $(NATIVE) # an old program must not pass for this one
 	@$(GO) run ./sim/mutants/weave --out $(BIN)/native --runtime "$$($(GO) env GOROOT)"
-	$(GO) test -c -overlay $(BIN)/native/overlay.json -tags probes -o $(NATIVE) ./sim/program
+	$(GO) test -c -overlay $(BIN)/native/overlay.json -tags probes,wazero -o $(NATIVE) ./sim/program
 
 .PHONY: run
 run: service ## start a cluster on loopback in DATA (./data), NODES=3; Ctrl-C stops it

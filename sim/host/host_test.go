@@ -42,6 +42,20 @@ func TestHost(t *testing.T) {
 		_, _, other := tell(h, 2)
 		assert.NotEqual(t, random, other)
 	})
+	t.Run("a cache that is damaged or cannot be written does no harm", func(t *testing.T) {
+		files, _ := filepath.Glob(filepath.Join(cache, "*.cwasm"))
+		if len(files) == 0 {
+			return // wazero keeps its own cache
+		}
+		stored, err := os.ReadFile(files[0])
+		require.NoError(t, err)
+		clear(stored[len(stored)/8 : len(stored)/4])
+		require.NoError(t, os.WriteFile(files[0], stored, 0o600))
+		for _, dir := range []string{cache, filepath.Join(files[0], "below a file")} {
+			again, _, _ := tell(open(t, code, dir), 1)
+			assert.Equal(t, first, again)
+		}
+	})
 	for action, says := range map[string]string{"exit": "exit status 3", "panic": "panic: on purpose", "grow": "out of memory"} {
 		t.Run(action+" is a crash", func(t *testing.T) {
 			var log bytes.Buffer
@@ -58,6 +72,11 @@ func TestHost(t *testing.T) {
 	t.Run("other files are refused", func(t *testing.T) {
 		_, err := host.New(t.Context(), code[:len(code)/2], cache)
 		require.ErrorContains(t, err, "host: compile the guest")
+		empty, err := host.New(t.Context(), code[:8], "")
+		if err == nil {
+			_, err = empty.Run(t.Context(), host.Run{})
+		}
+		require.Error(t, err)
 	})
 }
 

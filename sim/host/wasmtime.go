@@ -3,13 +3,15 @@
 package host
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"unsafe"
 
 	"github.com/bytecodealliance/wasmtime-go/v48"
@@ -26,38 +28,32 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 	cfg := wasmtime.NewConfig()
 	cfg.SetNativeUnwindInfo(false) // only native debuggers read it
 	c := &compiled{engine: wasmtime.NewEngineWithConfig(cfg)}
-	// Wasmtime refuses a file that another version or another processor has made.
-	cached := filepath.Join(cacheDir, fmt.Sprintf("%x.cwasm", sha256.Sum256(guest)))
-	if cacheDir != "" {
-		if c.module, err = wasmtime.NewModuleDeserializeFile(c.engine, cached); err == nil {
+	// The cache has 16 files at most. Each begins with a checksum of the guest and the machine code. Wasmtime itself refuses
+	// the code of another version or another processor.
+	id := sha256.Sum256(guest)
+	path := filepath.Join(cacheDir, fmt.Sprintf("%x.cwasm", id[0]%16))
+	checksum := func(code []byte) []byte { return le.AppendUint32(id[:], crc32.ChecksumIEEE(code)) }
+	const head = sha256.Size + crc32.Size
+	if file, _ := os.ReadFile(path); cacheDir != "" && len(file) > head && bytes.Equal(file[:head], checksum(file[head:])) {
+		if c.module, err = wasmtime.NewModuleDeserialize(c.engine, file[head:]); err == nil {
 			return c, nil
 		}
 	}
 	if c.module, err = wasmtime.NewModule(c.engine, guest); err != nil || cacheDir == "" {
 		return c, err
 	}
-	return c, c.store(cached)
+	if code, err := c.module.Serialize(); err == nil && os.MkdirAll(cacheDir, 0o700) == nil {
+		_ = os.WriteFile(path, append(checksum(code), code...), 0o600) // without it, the next process compiles again
+	}
+	return c, nil
 }
 
-// store writes the machine code to a file. Other processes may be running the file, so store replaces it as a whole.
-func (c *compiled) store(path string) error {
-	code, err := c.module.Serialize()
-	if err := errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(filepath.Dir(path), "unfinished")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(code)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
-}
-
-func (c *compiled) run(_ context.Context, s *system) error {
+func (c *compiled) run(_ context.Context, s *system) (err error) {
+	defer func() {
+		if wrong := recover(); wrong != nil {
+			err = fmt.Errorf("it is no Go program for wasip1: %v", wrong)
+		}
+	}()
 	store := wasmtime.NewStore(c.engine)
 	defer store.Close()
 	store.Limiter(maxMemory, -1, -1, -1, -1)
@@ -85,17 +81,14 @@ func (c *compiled) run(_ context.Context, s *system) error {
 	if err != nil {
 		return err
 	}
-	exported, start := instance.GetExport(store, "memory"), instance.GetFunc(store, "_start")
-	if exported == nil || start == nil {
-		return errors.New("the module is no program")
-	}
-	// Wasmtime reserves 4 GiB of addresses for a memory, which therefore never moves.
-	memory = unsafe.Slice((*byte)(exported.Memory().Data(store)), maxMemory)
+	// Wasmtime reserves all addresses into which a memory can grow, so it never moves.
+	memory = unsafe.Slice((*byte)(instance.GetExport(store, "memory").Memory().Data(store)), maxMemory)
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	if runtime.GOOS == "linux" {
 		const hugePages = 14                // MADV_HUGEPAGE
 		_ = unix.Madvise(memory, hugePages) // small pages are only slower
 	}
-	_, err = start.Call(store)
+	_, err = instance.GetFunc(store, "_start").Call(store)
 	return err
 }
 
