@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -58,53 +59,37 @@ With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl loa
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		file, err := backupFile(args[0])
+		saved, state, err := readBackup(args[0])
 		if err != nil {
 			return err
 		}
-		h, state, size, err := readBackup(file)
-		if err != nil {
-			return err
-		}
-		return render.WriteBackup(a.stdout, *format, render.NewBackup(file, size, h, state.Engine.View()), inspectRows, time.Now())
+		contents := render.NewBackup(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
+		return render.WriteBackup(a.stdout, *format, contents, inspectRows, time.Now())
 	}
 	return cmd
 }
 
-// backupFile returns the file that is meant: in a directory, the newest backup.
-func backupFile(name string) (string, error) {
-	if info, err := os.Stat(name); err == nil && info.IsDir() {
-		return backups.Newest(name)
+// readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
+func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
+	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
+		if file, err = backups.Newest(file); err != nil {
+			return saved, s, err
+		}
 	}
-	return name, nil
-}
-
-// readBackup reads and verifies a backup file.
-func readBackup(file string) (h backup.Header, s epoch.State, size int64, err error) {
 	in := os.Stdin
 	if file != "-" {
 		if in, err = os.Open(file); err != nil {
-			return h, s, 0, err
+			return saved, s, err
 		}
 		defer in.Close()
 	}
-	counted := &counter{from: bufio.NewReaderSize(in, 256<<10)}
+	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe does not tell its size
 	h, state, err := backup.Read(counted)
 	if err != nil {
-		return h, s, 0, fmt.Errorf("%s: %w", file, err)
+		return saved, s, fmt.Errorf("%s: %w", file, err)
 	}
-	return h, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, counted.bytes, nil
-}
-
-type counter struct {
-	from  io.Reader
-	bytes int64
-}
-
-func (c *counter) Read(p []byte) (int, error) {
-	n, err := c.from.Read(p)
-	c.bytes += int64(n)
-	return n, err
+	saved = backups.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
 }
 
 type restoreFlags struct {
@@ -208,17 +193,14 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return directoryError(err)
 		}
 		_, missing := os.Stat(s.Data)
-		file, err := backupFile(args[0])
+		saved, state, err := readBackup(args[0])
 		if err != nil {
 			return err
 		}
-		h, state, _, err := readBackup(file)
-		if err != nil {
-			return err
-		}
+		h := saved.Backup
 		if h.Cluster != s.Cluster && !f.rename {
 			return usage("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
-				file, h.Cluster, f.config, s.Cluster)
+				saved.File, h.Cluster, f.config, s.Cluster)
 		}
 		members, err := f.membersOf(s, h)
 		if err != nil {
