@@ -126,21 +126,17 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 // quota describes a quota in the words of `lockstep acl`.
 func quota(q client.Quota) string {
 	var parts []string
-	for _, bound := range []struct {
-		name string
-		most uint32
-	}{
-		{"sessions", q.Sessions},
-		{"locks", q.Locks},
-		{"waiters", q.Waiters},
-		{"watches", q.Watches},
-		{"requests/s", q.Requests},
-		{"priority below", q.PriorityBelow},
-	} {
-		if bound.most > 0 {
-			parts = append(parts, bound.name+" "+number(bound.most))
+	bound := func(name string, most uint32) {
+		if most > 0 {
+			parts = append(parts, name+" "+number(most))
 		}
 	}
+	bound("sessions", q.Sessions)
+	bound("locks", q.Locks)
+	bound("waiters", q.Waiters)
+	bound("watches", q.Watches)
+	bound("requests/s", q.Requests)
+	bound("priority below", q.PriorityBelow)
 	return fmt.Sprintf("quota of %s: %s", quote.Text(q.Principal+q.Namespace), strings.Join(parts, ", "))
 }
 

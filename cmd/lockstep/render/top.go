@@ -148,17 +148,13 @@ func (t *Top) Sort(by TopOrder) {
 	slices.SortStableFunc(t.Locks, func(a, b TopLock) int {
 		return cmp.Or(cmp.Compare(key(&b), key(&a)), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(b.Held, a.Held), cmp.Compare(a.Path, b.Path))
 	})
-	requests := func(n float64) float64 {
-		if by == ByRequests {
-			return n
-		}
-		return 0
-	}
-	slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(requests(b.Requests), requests(a.Requests)) })
 	slices.SortStableFunc(t.Sessions, func(a, b TopSession) int {
-		return cmp.Or(cmp.Compare(requests(b.Requests), requests(a.Requests)),
-			cmp.Compare(b.Grants+b.Waiters, a.Grants+a.Waiters), cmp.Compare(a.Session, b.Session))
+		return cmp.Or(cmp.Compare(b.Grants+b.Waiters, a.Grants+a.Waiters), cmp.Compare(a.Session, b.Session))
 	})
+	if by == ByRequests {
+		slices.SortStableFunc(t.Sessions, func(a, b TopSession) int { return cmp.Compare(b.Requests, a.Requests) })
+		slices.SortStableFunc(t.Principals, func(a, b PrincipalUsage) int { return cmp.Compare(b.Requests, a.Requests) })
+	}
 }
 
 // Cut keeps the first locks and sessions, at most most of each.

@@ -1,10 +1,7 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 )
 
@@ -47,12 +44,8 @@ func (c *Cluster) Troubles() []string {
 
 // tooFar says which nodes are too far apart for their timeouts, and what to change, or returns "".
 func (c *Cluster) tooFar() string {
-	type pair struct {
-		names string
-		trip  time.Duration
-	}
-	var pairs []pair
-	var timeout time.Duration
+	var pair string // the nodes that are farthest apart
+	var trip, timeout time.Duration
 	for _, n := range c.Nodes {
 		if n.Status == nil {
 			continue
@@ -62,17 +55,17 @@ func (c *Cluster) tooFar() string {
 				continue
 			}
 			timeout = max(timeout, n.Status.HeartbeatTimeout)
-			names := []string{n.Node, d.Node}
-			slices.Sort(names)
-			pairs = append(pairs, pair{strings.Join(names, " and "), d.RoundTrip})
+			names := min(n.Node, d.Node) + " and " + max(n.Node, d.Node)
+			if d.RoundTrip > trip || d.RoundTrip == trip && names < pair {
+				pair, trip = names, d.RoundTrip
+			}
 		}
 	}
-	if len(pairs) == 0 {
+	if pair == "" {
 		return ""
 	}
-	slices.SortFunc(pairs, func(a, b pair) int { return cmp.Or(cmp.Compare(b.trip, a.trip), cmp.Compare(a.names, b.names)) })
-	need := (reserve*pairs[0].trip + time.Second - 1).Truncate(time.Second)
+	need := (reserve*trip + time.Second - 1).Truncate(time.Second)
 	return fmt.Sprintf("%s are too far apart for their timeouts: a message and its answer take %s, and raft.heartbeat-timeout is %s; "+
 		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other",
-		pairs[0].names, span(pairs[0].trip), span(timeout), need)
+		pair, span(trip), span(timeout), need)
 }
