@@ -174,7 +174,7 @@ func (a *app) startCluster(ctx context.Context, binary string) (stop func(), err
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		err := a.works(ctx)
+		err := a.with(ctx, works)
 		if err == nil {
 			return stop, nil
 		}
@@ -197,13 +197,8 @@ func startDaemon(binary, data string, log *os.File) (*procgroup.Process, error) 
 	})
 }
 
-// works reports whether a session can be opened and ended.
-func (a *app) works(ctx context.Context) error {
-	c, err := a.open(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = c.Close() }()
+// works returns an error unless a session can be opened and ended.
+func works(ctx context.Context, c *client.Client) error {
 	s, err := c.NewSession(ctx)
 	if err != nil {
 		return err

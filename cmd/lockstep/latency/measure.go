@@ -71,7 +71,14 @@ func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 
 // acquire runs the acquires and releases, and returns the client's timestamps of each acquire.
 func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes, error) {
-	c, noted, err := open(ctx, cfg, plan)
+	network, err := launch.Layout{Root: cfg.Data}.Network("", slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	defer network.Close()
+	noted, settings := &tap{Network: network}, client.DefaultConfig(plan.Addresses()...)
+	settings.Agent = cfg.Agent
+	c, err := client.New(ctx, settings, client.Deps{Network: noted, Clocks: system.Clocks(), Rand: random()})
 	if err != nil {
 		return nil, err
 	}
@@ -99,24 +106,6 @@ func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes,
 		}
 	}
 	return calls, nil
-}
-
-// open connects to the cluster through a tap.
-func open(ctx context.Context, cfg Config, plan *launch.Plan) (*client.Client, *tap, error) {
-	network, err := launch.Layout{Root: cfg.Data}.Network("", slog.New(slog.DiscardHandler))
-	if err != nil {
-		return nil, nil, err
-	}
-	noted := &tap{Network: network}
-	clientConfig := client.DefaultConfig(plan.Addresses()...)
-	clientConfig.Agent = cfg.Agent
-	release := func() { _ = network.Close() } // every connection is closed already
-	c, err := client.New(ctx, clientConfig, client.Deps{Network: noted, Clocks: system.Clocks(), Rand: random(), Closed: release})
-	if err != nil {
-		release()
-		return nil, nil, err
-	}
-	return c, noted, nil
 }
 
 // random returns an unpredictable generator: session secrets come from it.
