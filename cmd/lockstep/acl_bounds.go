@@ -109,10 +109,7 @@ it has a new one, so that needs --yes.`,
 			if before != "" {
 				return usage("lockstep acl revoke: --serial names one certificate, whenever it was issued: leave out --before")
 			}
-			_, digits, found := strings.Cut(serial, "=")
-			if !found {
-				digits = serial
-			}
+			digits := serial[strings.IndexByte(serial, '=')+1:] // openssl prints serial=5F0A91
 			r.Serial, r.Before = strings.TrimLeft(strings.ToLower(strings.ReplaceAll(digits, ":", "")), "0"), time.Time{}
 			if r.Serial == "" || strings.Trim(r.Serial, "0123456789abcdef") != "" {
 				return usage("lockstep acl revoke: --serial %s: want hexadecimal digits", serial)

@@ -38,14 +38,10 @@ func (a *app) readable(cmd *cobra.Command) *readFlags {
 }
 
 func (r *readFlags) options() []client.ReadOption {
-	switch {
-	case !r.cmd.Flags().Changed("stale"):
+	if !r.cmd.Flags().Changed("stale") {
 		return nil
-	case r.stale < 0:
-		return []client.ReadOption{client.ReadStale(client.AnyAge)}
-	default:
-		return []client.ReadOption{client.ReadStale(r.stale)}
 	}
+	return []client.ReadOption{client.ReadStale(max(r.stale, client.AnyAge))} // every negative time means any age
 }
 
 // collect returns all items of a listing, and stores which node answered in read.

@@ -297,14 +297,10 @@ func (a *app) acquire(
 	if f.persistent {
 		options = append(options, client.WithPersistence())
 	}
-	if f.shared {
-		options = append(options, client.WithMode(client.ModeShared))
-	}
-	if mode, err := client.ParseMode(f.mode); err == nil {
-		options = append(options, client.WithMode(mode))
-	}
-	if n, of, err := permits(f.permits); err == nil {
-		options = append(options, client.WithPermits(n, of))
+	if r := f.completed(client.LockRequest{}); r.Permits > 0 {
+		options = append(options, client.WithPermits(r.Permits, r.Of))
+	} else if f.shared || f.mode != "" {
+		options = append(options, client.WithMode(r.Mode))
 	}
 	if f.hold > 0 {
 		options = append(options, client.WithHold(f.hold))

@@ -105,13 +105,10 @@ func explainMoves(ctx context.Context, c *client.Client, cluster render.Cluster)
 
 // explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has given them up.
 func (a *app) explainSilence(nodes []render.Node) {
-	found := a.located()
-	if found.DataDir == "" {
-		return
-	}
-	for i := range nodes {
-		if why := (launch.Layout{Root: found.DataDir}).Down(nodes[i].Node); why != "" && nodes[i].Status == nil {
-			nodes[i].Problem = why
+	layout := launch.Layout{Root: a.located().DataDir}
+	for i, n := range nodes {
+		if layout.Root != "" && n.Status == nil {
+			nodes[i].Problem = cmp.Or(layout.Down(n.Node), n.Problem)
 		}
 	}
 }
@@ -180,12 +177,9 @@ func askAll(ctx context.Context, c *client.Client, members []client.Member, pati
 // answered combines a member with the status that came from its address. If another node answers there, its status
 // would mislead: it asks for a new disk, while the disks of both nodes may be fine.
 func answered(m client.Member, status *client.Status) render.Node {
-	n := render.Node{Node: m.Node, Address: m.Address}
-	if status.Node != m.Node {
-		n.Problem = fmt.Sprintf("%s answers at this address: "+
-			"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)
-		return n
+	if status.Node == m.Node {
+		return render.Node{Node: m.Node, Address: m.Address, Status: status}
 	}
-	n.Status = status
-	return n
+	return render.Node{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s answers at this address: "+
+		"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)}
 }

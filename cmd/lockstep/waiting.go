@@ -141,17 +141,15 @@ func (w *patience) ask(ctx context.Context) {
 		asking, cancel := context.WithDeadline(ctx, heard.Add(w.most()))
 		_, err := w.client.Explain(asking, w.paths[0], 1)
 		cancel()
-		pause := max(w.most()/2, time.Second)
-		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
-			pause = 0
-		} else {
-			heard = asked
+		pause := 50 * time.Millisecond
+		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
+			heard, pause = asked, max(w.most()/2, time.Second)
 		}
 		if time.Since(heard) >= w.most() {
 			w.giveUp(w.silence())
 			return
 		}
-		if !sleep(ctx, max(pause, 50*time.Millisecond)) {
+		if !sleep(ctx, pause) {
 			return
 		}
 	}

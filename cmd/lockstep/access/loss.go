@@ -50,11 +50,8 @@ func Losses(before, after client.ACL, sessions []client.SessionInfo, locks []cli
 		}
 	}
 	for _, w := range waiters {
-		paths := []string{w.Path}
-		for _, more := range w.And {
-			paths = append(paths, more.Path)
-		}
-		if p := principals[w.Session]; p != "" && slices.ContainsFunc(paths, func(path string) bool { return loses(p, path) }) {
+		p := principals[w.Session]
+		if p != "" && (loses(p, w.Path) || slices.ContainsFunc(w.And, func(more client.LockRequest) bool { return loses(p, more.Path) })) {
 			of(p).Waiting = append(of(p).Waiting, w.Path)
 		}
 	}

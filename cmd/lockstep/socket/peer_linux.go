@@ -18,13 +18,10 @@ func peer(conn net.Conn, said int) int {
 		return 0
 	}
 	pid := 0
-	err = raw.Control(func(fd uintptr) {
+	_ = raw.Control(func(fd uintptr) { // if it fails, pid stays 0
 		if who, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
 			pid = int(who.Pid)
 		}
 	})
-	if err != nil {
-		return 0
-	}
 	return pid
 }

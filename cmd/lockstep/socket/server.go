@@ -229,11 +229,8 @@ func (s *Server) validate(ctx context.Context, q Request) (err error) {
 
 // named returns the grant that a request refers to.
 func (s *Server) named(path string) (Grant, error) {
-	if path == "" && len(s.grants) == 1 {
-		return s.grants[0], nil
-	}
 	for _, g := range s.grants {
-		if g.Path() == path {
+		if g.Path() == path || path == "" && len(s.grants) == 1 {
 			return g, nil
 		}
 	}
