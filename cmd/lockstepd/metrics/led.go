@@ -24,7 +24,6 @@ type led struct {
 	acquired, held, queued     *prometheus.HistogramVec
 	waitsFailed, grantsEnded   *prometheus.CounterVec
 	namespaces                 map[string]*namespace
-	others                     *namespace
 }
 
 var _ nodes.Observer = (*Metrics)(nil)

@@ -32,15 +32,14 @@ func (l *led) namespace(path string) *namespace {
 	if n := l.namespaces[name]; n != nil {
 		return n
 	}
-	if len(l.namespaces) < MaxNamespaces {
+	if len(l.namespaces) >= MaxNamespaces {
+		name = otherNamespaces
+	}
+	if l.namespaces[name] == nil {
 		name = strings.Clone(name)
 		l.namespaces[name] = l.newNamespace(name)
-		return l.namespaces[name]
 	}
-	if l.others == nil {
-		l.others = l.newNamespace(otherNamespaces)
-	}
-	return l.others
+	return l.namespaces[name]
 }
 
 func (l *led) newNamespace(name string) *namespace {
