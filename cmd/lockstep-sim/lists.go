@@ -16,7 +16,7 @@ import (
 )
 
 // list returns a command that prints a fixed list.
-func (a *app) list(use, short, long string, table func(w io.Writer), document func() any) *cobra.Command {
+func (a *app) list(use, short, long string, table func(w io.Writer), document any) *cobra.Command {
 	words := strings.Fields(use)
 	cmd := &cobra.Command{
 		Use: words[len(words)-1], Short: short, Long: long, Args: noArguments,
@@ -24,7 +24,7 @@ func (a *app) list(use, short, long string, table func(w io.Writer), document fu
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		return a.show(format, document(), func(out io.Writer) error {
+		return a.show(format, document, func(out io.Writer) error {
 			w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 			table(w)
 			return w.Flush()
@@ -44,6 +44,10 @@ type kind struct {
 }
 
 func (a *app) kindsCommand() *cobra.Command {
+	var all []kind
+	for _, k := range fault.Kinds() {
+		all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.Least})
+	}
 	return a.list("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that can occur in a run, by the names used in plans. --kinds takes any
 word of a name: "partition" selects all shapes, and "shape=ring" one of them.
@@ -51,16 +55,10 @@ LEAST is the minimum duration of such a fault. With -o json, "needs" is what a t
 able to do.`,
 		func(w io.Writer) {
 			fmt.Fprintln(w, "KIND\tFAMILY\tLEAST\tDOES")
-			for _, k := range fault.Kinds() {
+			for _, k := range all {
 				fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", k.Name, k.Family, k.Least, k.Does)
 			}
-		}, func() any {
-			var all []kind
-			for _, k := range fault.Kinds() {
-				all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.Least})
-			}
-			return all
-		})
+		}, all)
 }
 
 func (a *app) catalogCommand() *cobra.Command {
@@ -77,7 +75,7 @@ mutant. Random runs hardly ever bring a few of them about; a test catches those.
 				}
 				fmt.Fprintf(w, "%s\t%s\t%s\n", m.Name, by, m.Does)
 			}
-		}, func() any { return catalog.All() })
+		}, catalog.All())
 }
 
 func (a *app) marksCommand() *cobra.Command {
@@ -88,5 +86,5 @@ func (a *app) marksCommand() *cobra.Command {
 	return a.list("marks", "List the coverage marks that a swarm must reach",
 		`Lists the coverage marks: counters at rare branches of the code. The table of a swarm shows
 which of them no run reached.`,
-		func(w io.Writer) { fmt.Fprintln(w, strings.Join(marks, "\n")) }, func() any { return marks })
+		func(w io.Writer) { fmt.Fprintln(w, strings.Join(marks, "\n")) }, marks)
 }

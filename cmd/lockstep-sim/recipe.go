@@ -3,7 +3,6 @@ package main
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,27 +16,24 @@ import (
 
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
-	full, calm             bool
-	scene                  string
-	duration               time.Duration
-	kinds, mutants, silent []string
-	clients, rate, steps   int
-	mutant                 string
+	given         swarm.Recipe
+	full          bool
+	scene, mutant string
 }
 
 func drawn(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
-	flags := cmd.Flags()
+	flags, limits := cmd.Flags(), &r.given.Limits
 	flags.BoolVar(&r.full, "full", false, "use the production transport over simulated datagrams")
 	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default mixed)")
-	flags.DurationVar(&r.duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
-	flags.StringSliceVar(&r.kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
-	flags.BoolVar(&r.calm, "calm", false, "inject no faults")
-	flags.IntVar(&r.clients, "clients", 0, "maximum number of client processes (default: set by the scene)")
-	flags.IntVar(&r.rate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
-	flags.StringSliceVar(&r.mutants, "with-mutant", nil, "switch on these mutants; lockstep-sim mutants list shows them")
-	flags.StringSliceVar(&r.silent, "silent", nil, "disable these oracles")
-	flags.IntVar(&r.steps, "steps", 0,
+	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
+	flags.StringSliceVar(&limits.Kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
+	flags.BoolVar(&limits.Calm, "calm", false, "inject no faults")
+	flags.IntVar(&limits.MostClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
+	flags.IntVar(&limits.MostRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
+	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "switch on these mutants; lockstep-sim mutants list shows them")
+	flags.StringSliceVar(&r.given.Silent, "silent", nil, "disable these oracles")
+	flags.IntVar(&r.given.Steps, "steps", 0,
 		"maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
 	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
@@ -51,28 +47,29 @@ func drawn(cmd *cobra.Command) *recipeFlags {
 
 // recipe returns the recipe that the flags describe.
 func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
+	recipe := r.given
+	l := &recipe.Limits
 	for flag, c := range map[string]struct{ words, of []string }{
-		"kinds": {r.kinds, kindNames()}, "with-mutant": {r.mutants, mutantNames()}, "silent": {r.silent, catalog.Oracles()},
+		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "silent": {recipe.Silent, catalog.Oracles()},
 	} {
 		if err := known(cmd, flag, c.words, c.of); err != nil {
 			return swarm.Recipe{}, err
 		}
 	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
-	for flag, few := range map[string]bool{"time": r.duration <= 0, "clients": r.clients <= 0, "rate": r.rate <= 0, "steps": r.steps <= 0} {
-		if few && cmd.Flags().Changed(flag) {
+	for flag, n := range map[string]int64{
+		"time": int64(l.Duration), "clients": int64(l.MostClients), "rate": int64(l.MostRate), "steps": int64(recipe.Steps),
+	} {
+		if n <= 0 && cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --%s %v: want more than 0, or leave it out", cmd.CommandPath(), flag, cmd.Flag(flag).Value)
 		}
 	}
 	if r.mutant != "" {
 		return r.ofMutant(cmd)
 	}
-	recipe := swarm.Recipe{Mutants: r.mutants, Silent: r.silent, Steps: r.steps}
-	l := &recipe.Limits
 	if r.full {
 		l.Network = plan.Datagrams
 	}
-	l.Duration, l.Kinds, l.Calm, l.MostClients, l.MostRate = r.duration, r.kinds, r.calm, r.clients, r.rate
 	if r.scene != "" {
 		var err error
 		if l.Scene, err = plan.ParseScene(r.scene); err != nil {
@@ -94,8 +91,8 @@ func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 			return swarm.Recipe{}, usage("%s: --mutant already sets --%s: leave out one of them", cmd.CommandPath(), flag)
 		}
 	}
-	recipe := mutants.RecipeOf(mutant.Name, r.duration)
-	recipe.Silent, recipe.Steps = r.silent, r.steps
+	recipe := mutants.RecipeOf(mutant.Name, r.given.Limits.Duration)
+	recipe.Silent, recipe.Steps = r.given.Silent, r.given.Steps
 	return recipe, nil
 }
 
