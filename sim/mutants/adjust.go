@@ -219,13 +219,7 @@ func rereading(p *plan.Plan) {
 func usualLatency(p *plan.Plan) { p.Settings.Latency = plan.DefaultSettings().Latency }
 
 // directed replaces the drawn plan by a directed plan, except for the seed.
-func directed(name string) func(*plan.Plan) {
-	return func(p *plan.Plan) {
-		seed := p.Seed
-		*p = plan.Directed(name)
-		p.Seed = seed
-	}
-}
+func directed(name string) func(*plan.Plan) { return replaced(plan.Directed(name)) }
 
 // These plans serve one mutant each. Random runs never draw them.
 var (
@@ -235,10 +229,10 @@ var (
 	lateAnswers string
 )
 
-// replaced replaces the drawn plan by the one in a text, except for the seed.
-func replaced(text string) func(*plan.Plan) {
+// replaced replaces the drawn plan by another one, except for the seed.
+func replaced(by plan.Plan) func(*plan.Plan) {
 	return func(p *plan.Plan) {
-		own := parsed(text)
+		own := by.Clone()
 		own.Seed = p.Seed
 		*p = own
 	}

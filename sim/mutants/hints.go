@@ -157,8 +157,8 @@ var hints = map[string]hint{
 	"read-index-too-early":           {adjust: all(directed("arrivals"), usualLatency)},
 	"stamp-of-old-term":              {adjust: directed("belated")},
 	"lock-delay-not-inherited":       {adjust: directed("closed")},
-	"answers-acknowledged-unseen":    {adjust: replaced(overtaking)},
-	"validity-from-answer":           {adjust: replaced(lateAnswers)},
+	"answers-acknowledged-unseen":    {adjust: replaced(parsed(overtaking))},
+	"validity-from-answer":           {adjust: replaced(parsed(lateAnswers))},
 }
 
 // RecipeOf returns a recipe whose runs often contain what a mutant needs to take effect. Their safety phase is cut off after
