@@ -2,7 +2,6 @@ package judge
 
 import (
 	"lockstep/linearizability/history"
-	"lockstep/linearizability/oracle"
 )
 
 // Counts summarizes the events of a run.
@@ -41,12 +40,6 @@ func (c *Counts) Add(o Counts) {
 	c.Stale += o.Stale
 	c.Overlaps += o.Overlaps
 	c.Faults += o.Faults
-}
-
-func count(log *history.Log) Counts {
-	c := countEvents(log.Lines)
-	c.Overlaps = oracle.Overlaps(log)
-	return c
 }
 
 // countEvents counts the events of a history.

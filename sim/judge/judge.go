@@ -70,7 +70,9 @@ type Judged struct {
 // are zero. The oracles do not judge a broken run.
 func Judge(log *history.Log, p plan.Plan, known program.RunResult, opts Options) *Judged {
 	began := time.Now() //nolint:forbidigo // how long oracles take is measured on the real clock
-	j := &Judged{Plan: p, Mutants: opts.Mutants, History: log, Result: known, Counts: count(log), Oracles: map[string]oracle.Judgement{}}
+	j := &Judged{Plan: p, Mutants: opts.Mutants, History: log, Result: known, Oracles: map[string]oracle.Judgement{}}
+	j.Counts = countEvents(log.Lines)
+	j.Counts.Overlaps = oracle.Overlaps(log)
 	if known.Broken != "" {
 		j.Verdict, j.Findings = Crash, []Finding{{Oracle: Program, Says: known.Broken}}
 		return j

@@ -2,6 +2,7 @@ package judge
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,10 +38,7 @@ func Play(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Judged, e
 		defer cancel()
 	}
 	var printed, logged bytes.Buffer
-	var stderr io.Writer = &logged
-	if opts.Log != nil {
-		stderr = io.MultiWriter(&logged, opts.Log)
-	}
+	stderr := io.MultiWriter(&logged, cmp.Or(opts.Log, io.Discard))
 	args := []string{"-mutants=" + strings.Join(opts.Mutants, ","), "-silent=" + strings.Join(opts.Silent, ",")}
 	outcome, err := m.Run(playing, host.Run{
 		Seed: p.Seed, Args: args, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: stderr,
@@ -49,10 +47,8 @@ func Play(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Judged, e
 		return nil, context.Cause(ctx)
 	}
 	text, report := apart(printed.Bytes())
-	if opts.Keep != nil {
-		if _, err := opts.Keep.Write(text); err != nil {
-			return nil, fmt.Errorf("judge: keep the history: %w", err)
-		}
+	if _, err := cmp.Or(opts.Keep, io.Discard).Write(text); err != nil {
+		return nil, fmt.Errorf("judge: keep the history: %w", err)
 	}
 	log, known, broken := read(text, report)
 	stopped := errors.Is(err, host.ErrStopped)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"lockstep/linearizability/history"
 	"lockstep/linearizability/oracle"
@@ -173,22 +174,15 @@ func (a Asked) text(b *strings.Builder) {
 // wrapped writes text wrapped to the width. The first line begins with head, and the others are
 // indented.
 func wrapped(b *strings.Builder, head, text string) {
-	at := 0
-	for i, word := range strings.Fields(text) {
-		n := len([]rune(word))
-		switch {
-		case i == 0:
-			b.WriteString(head + word)
-			at = len(head) + n
-		case at+1+n > width:
-			b.WriteString("\n" + strings.Repeat(" ", len(head)) + word)
-			at = len(head) + n
-		default:
-			b.WriteString(" " + word)
-			at += 1 + n
+	line, gap := head, ""
+	for _, word := range strings.Fields(text) {
+		if gap != "" && utf8.RuneCountInString(line+gap+word) > width {
+			fmt.Fprintln(b, line)
+			line, gap = strings.Repeat(" ", len(head)), ""
 		}
+		line, gap = line+gap+word, " "
 	}
-	b.WriteByte('\n')
+	fmt.Fprintln(b, line)
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.3f s", d.Seconds()) }

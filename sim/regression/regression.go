@@ -1,6 +1,7 @@
 package regression
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,14 +70,11 @@ func Read(folder fs.FS) ([]Plan, error) {
 // "mutant" is followed by mutants, and "expect" by a verdict, by oracles that must have a finding,
 // or by both. A comment that begins with "reaches" names a coverage mark that must be reached.
 func Parse(name, text string) (Plan, error) {
-	p := Plan{Name: name}
-	var err error
-	if p.Plan, err = plan.Parse(text); err != nil {
+	parsed, err := plan.Parse(text)
+	if err := cmp.Or(err, parsed.Validate()); err != nil {
 		return Plan{}, err
 	}
-	if err := p.Plan.Validate(); err != nil {
-		return Plan{}, err
-	}
+	p := Plan{Name: name, Plan: parsed}
 	for line := range strings.Lines(text) {
 		_, comment, found := strings.Cut(line, "#")
 		words := strings.Fields(comment)

@@ -139,11 +139,6 @@ func shrink(ctx context.Context, deps Deps, cfg Config, c Case, f *Failure) plan
 		shrinking, enough = context.WithTimeout(ctx, cfg.ShrinkFor)
 		defer enough()
 	}
-	defer func() {
-		if shrinking.Err() != nil && ctx.Err() == nil {
-			fmt.Fprintf(deps.Out, "    it might get smaller: %v were over; --shrink-for allows more\n", cfg.ShrinkFor)
-		}
-	}()
 	told := deps.Now()
 	budget := plan.Budget{Runs: cfg.ShrinkRuns, Parallel: cfg.Workers, Progress: func(p plan.Progress) {
 		f.Runs = p.Runs
@@ -152,7 +147,11 @@ func shrink(ctx context.Context, deps Deps, cfg Config, c Case, f *Failure) plan
 			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.Decisions, p.Runs)
 		}
 	}}
-	return Shrink(shrinking, deps.Play, c.Plan, c.Class, c.Options, budget)
+	small := Shrink(shrinking, deps.Play, c.Plan, c.Class, c.Options, budget)
+	if shrinking.Err() != nil && ctx.Err() == nil {
+		fmt.Fprintf(deps.Out, "    it might get smaller: %v were over; --shrink-for allows more\n", cfg.ShrinkFor)
+	}
+	return small
 }
 
 // shrinkTold is the interval between two progress reports while shrinking.

@@ -2,9 +2,11 @@ package swarm
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"golang.org/x/sync/errgroup"
 
@@ -84,21 +86,16 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 // only the last run's history.
 func patient(play Play, class Class, most int) Play {
 	return func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		keep := opts.Keep
+		keep := cmp.Or(opts.Keep, io.Discard)
 		for n := 1; ; n++ {
 			var history bytes.Buffer
-			if keep != nil {
-				opts.Keep = &history
-			}
+			opts.Keep = &history
 			j, err := play(ctx, p, opts)
 			if err == nil && !class.has(j) && n < most {
 				continue
 			}
-			if keep != nil {
-				_, kept := keep.Write(history.Bytes())
-				err = errors.Join(err, kept)
-			}
-			return j, err
+			_, kept := keep.Write(history.Bytes())
+			return j, errors.Join(err, kept)
 		}
 	}
 }

@@ -80,7 +80,8 @@ func (s *swarm) seed(ctx context.Context, i int) error {
 	opts.Keep = &history
 	j, run, err := PlayOne(ctx, s.deps.Play, seed, p, opts, twice)
 	if err == nil && s.cfg.Histories != "" {
-		err = s.keep(seed, history.Bytes())
+		file := filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed))
+		err = cmp.Or(os.MkdirAll(s.cfg.Histories, 0o755), os.WriteFile(file, history.Bytes(), 0o644))
 	}
 	if err != nil {
 		return err
@@ -108,14 +109,6 @@ func (s *swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged)
 	}
 	s.report.Failures = append(s.report.Failures, f)
 	return err
-}
-
-// keep saves the history of a seed.
-func (s *swarm) keep(seed uint64, history []byte) error {
-	if err := os.MkdirAll(s.cfg.Histories, 0o755); err != nil {
-		return err
-	}
-	return os.WriteFile(filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed)), history, 0o644)
 }
 
 // PlayOne plays the plan of a seed. It plays the plan a second time if the run failed or if twice
