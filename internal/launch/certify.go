@@ -25,7 +25,7 @@ const renewBefore = 60 * 24 * time.Hour
 // clients. It renews those that expire soon.
 func (l Layout) certify(p *Plan) error {
 	now := system.Clocks().Wall()
-	if missing(l.pki(), pki.CAFile) {
+	if missing(filepath.Join(l.pki(), pki.CAFile)) {
 		if err := pki.Init(l.pki(), p.Cluster, certs.Validity{Now: now, For: pki.AuthorityValidity}); err != nil {
 			return fmt.Errorf("create the certificate authority: %w", err)
 		}
@@ -36,8 +36,8 @@ func (l Layout) certify(p *Plan) error {
 	}
 	leaf := certs.Validity{Now: now, For: pki.LeafValidity}
 	for _, m := range p.Members {
-		if !missing(l.NodeDir(m.Node), pki.NodeFile) {
-			if err := renew(authority, l.NodeDir(m.Node), leaf); err != nil {
+		if file := filepath.Join(l.NodeDir(m.Node), pki.NodeFile); !missing(file) {
+			if err := renew(authority, file, leaf); err != nil {
 				return err
 			}
 			continue
@@ -50,8 +50,8 @@ func (l Layout) certify(p *Plan) error {
 			return fmt.Errorf("issue the certificate of %s: %w", m.Node, err)
 		}
 	}
-	if !missing(l.ClientDir(), pki.ClientFile) {
-		return renew(authority, l.ClientDir(), leaf)
+	if file := filepath.Join(l.ClientDir(), pki.ClientFile); !missing(file) {
+		return renew(authority, file, leaf)
 	}
 	if err := pki.IssueClient(authority, l.ClientDir(), Principal, leaf); err != nil {
 		return fmt.Errorf("issue the certificate for clients: %w", err)
@@ -78,9 +78,11 @@ func (l Layout) Network(from string, logger *slog.Logger) (*quic.Network, error)
 	return quic.New(cfg, quic.Deps{Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: logger})
 }
 
-func renew(authority *certs.Authority, dir string, validity certs.Validity) error {
-	soon, err := pki.ExpiresBefore(dir, validity.Now.Add(renewBefore))
-	if err == nil && soon {
+// renew renews the certificate in a file if it expires soon.
+func renew(authority *certs.Authority, file string, validity certs.Validity) error {
+	dir := filepath.Dir(file)
+	old, err := pki.Certificate(file)
+	if err == nil && old.NotAfter.Before(validity.Now.Add(renewBefore)) {
 		_, err = pki.Renew(authority, dir, validity)
 	}
 	if err != nil {
@@ -89,7 +91,7 @@ func renew(authority *certs.Authority, dir string, validity certs.Validity) erro
 	return nil
 }
 
-func missing(dir, name string) bool {
-	_, err := os.Stat(filepath.Join(dir, name))
+func missing(file string) bool {
+	_, err := os.Stat(file)
 	return errors.Is(err, os.ErrNotExist)
 }

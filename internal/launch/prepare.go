@@ -3,9 +3,7 @@ package launch
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 )
@@ -42,7 +40,7 @@ func (l Layout) Write(p *Plan) error {
 		return err
 	}
 	for _, m := range p.Members {
-		if _, err := os.Stat(l.Config(m.Node)); errors.Is(err, os.ErrNotExist) {
+		if missing(l.Config(m.Node)) {
 			if err := write(l.Config(m.Node), l.nodeConfig(p, m), 0o600); err != nil {
 				return fmt.Errorf("%w: %w", ErrPlan, err)
 			}

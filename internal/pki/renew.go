@@ -31,7 +31,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, 
 	var all []Renewed
 	for _, names := range []files{{NodeFile, NodeKeyFile}, {ClientFile, ClientKeyFile}} {
 		path := filepath.Join(dir, names.cert)
-		old, err := read(path)
+		old, err := Certificate(path)
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
@@ -81,21 +81,8 @@ func again(a *certs.Authority, old *x509.Certificate, validity certs.Validity) (
 	return a.IssueNode(node, hosts, validity)
 }
 
-// ExpiresBefore reports whether a certificate in dir expires before a time.
-func ExpiresBefore(dir string, limit time.Time) (bool, error) {
-	for _, name := range []string{NodeFile, ClientFile} {
-		cert, err := read(filepath.Join(dir, name))
-		if errors.Is(err, os.ErrNotExist) {
-			continue
-		}
-		if err != nil || cert.NotAfter.Before(limit) {
-			return err == nil, err
-		}
-	}
-	return false, nil
-}
-
-func read(path string) (*x509.Certificate, error) {
+// Certificate reads the certificate of a node or a client from its file.
+func Certificate(path string) (*x509.Certificate, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err

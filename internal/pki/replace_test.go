@@ -56,7 +56,7 @@ func TestReplaceAuthority(t *testing.T) {
 			require.Equal(t, "node/n1", renewed[0].Principal)
 		}
 		own := folder(t, node, NodeFile, NodeKeyFile)
-		cert, err := read(filepath.Join(node, NodeFile))
+		cert, err := Certificate(filepath.Join(node, NodeFile))
 		require.NoError(t, err)
 		assert.Equal(t, []string{certs.NodeServerName, "n1.example.org"}, cert.DNSNames)
 		assert.Equal(t, "10.0.0.1", cert.IPAddresses[0].String())
