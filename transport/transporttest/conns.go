@@ -124,8 +124,7 @@ func closesWith(reason, want string) func(*testing.T, *pair) {
 			_, err = side.conn.AcceptStream(p.ctx)
 			require.ErrorIs(t, err, transport.ErrClosed)
 			require.ErrorIs(t, readErr(side.stream), transport.ErrClosed)
-			_, err = side.stream.Write([]byte("x"))
-			require.ErrorIs(t, err, transport.ErrClosed)
+			require.ErrorIs(t, writeErr(side.stream), transport.ErrClosed)
 		}
 		require.NoError(t, p.client.Close("twice is fine"))
 	}

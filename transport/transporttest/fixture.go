@@ -159,6 +159,11 @@ func read(t *testing.T, s transport.Stream, size int) string {
 	return string(buf)
 }
 
+func writeErr(s transport.Stream) error {
+	_, err := s.Write([]byte("x"))
+	return err
+}
+
 func readErr(s transport.Stream) error {
 	_, err := s.Read(make([]byte, 1))
 	return err

@@ -140,8 +140,7 @@ func testWriteDeadline(t *testing.T, p *pair) {
 
 	require.NoError(t, client.SetWriteDeadline(time.Time{}))
 	go func() { _, _ = io.Copy(io.Discard, server) }()
-	_, err := client.Write([]byte("x"))
-	require.NoError(t, err)
+	require.NoError(t, writeErr(client))
 }
 
 // fill writes until a write fails.
@@ -166,16 +165,11 @@ func testResetMidFrame(t *testing.T, p *pair) {
 	client.Reset()
 	_, err = frames.Read()
 	require.ErrorIs(t, err, transport.ErrReset)
-	p.eventually(t, func() bool {
-		_, err := server.Write([]byte("x"))
-		return err != nil
-	}, "the other direction is reset, too")
-	_, err = server.Write([]byte("x"))
-	require.ErrorIs(t, err, transport.ErrReset)
+	p.eventually(t, func() bool { return writeErr(server) != nil }, "the other direction is reset, too")
+	require.ErrorIs(t, writeErr(server), transport.ErrReset)
 
 	require.ErrorIs(t, readErr(client), transport.ErrReset)
-	_, err = client.Write([]byte("x"))
-	require.ErrorIs(t, err, transport.ErrReset)
+	require.ErrorIs(t, writeErr(client), transport.ErrReset)
 	p.stream(t) // the connection still works
 }
 
@@ -209,12 +203,8 @@ func testResetByReader(t *testing.T, p *pair) {
 	client, server := p.stream(t)
 	write(t, client, "nobody wants this")
 	server.Reset()
-	p.eventually(t, func() bool {
-		_, err := client.Write([]byte("x"))
-		return err != nil
-	}, "the writer notices")
-	_, err := client.Write([]byte("x"))
-	require.ErrorIs(t, err, transport.ErrReset)
+	p.eventually(t, func() bool { return writeErr(client) != nil }, "the writer notices")
+	require.ErrorIs(t, writeErr(client), transport.ErrReset)
 	require.ErrorIs(t, readErr(client), transport.ErrReset)
 	require.ErrorIs(t, readErr(server), transport.ErrReset)
 	p.stream(t)
@@ -243,8 +233,7 @@ func testResetUnseen(t *testing.T, p *pair) {
 		s, err := p.client.OpenStream(p.ctx, transport.PurposeBulk)
 		require.NoError(t, err)
 		s.Reset()
-		_, err = s.Write([]byte("x"))
-		require.ErrorIs(t, err, transport.ErrReset)
+		require.ErrorIs(t, writeErr(s), transport.ErrReset)
 	}
 	p.stream(t)
 }
