@@ -75,10 +75,7 @@ func (s *Store) IsMonotonic() bool { return true }
 func (s *Store) FirstIndex() (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.entries) == 0 {
-		return 0, nil
-	}
-	return s.first, nil
+	return min(s.first, s.last()), nil
 }
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"runtime"
 	"sync"
 	"testing"
@@ -136,16 +137,11 @@ func testNewEnd(t *testing.T, s *disk) {
 func testReadsBesideAppends(t *testing.T, s *disk) {
 	store(t, s, entries(1, 10, 1))
 	var readers sync.WaitGroup
-	stop := make(chan struct{})
+	reading, stop := context.WithCancel(t.Context())
 	for range 2 {
 		readers.Go(func() {
-			for {
-				select {
-				case <-stop:
-					return
-				default:
-					runtime.Gosched() // on a single thread, nothing else yields
-				}
+			for reading.Err() == nil {
+				runtime.Gosched() // on a single thread, nothing else yields
 				last, err := s.Log.LastIndex()
 				if err != nil {
 					t.Error(err)
@@ -162,6 +158,6 @@ func testReadsBesideAppends(t *testing.T, s *disk) {
 	for index := uint64(11); index <= 300; index++ {
 		require.NoError(t, s.Log.StoreLog(entry(index, 1)))
 	}
-	close(stop)
+	stop()
 	readers.Wait()
 }
