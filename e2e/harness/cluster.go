@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -182,11 +183,7 @@ func (c *Cluster) dump(t testing.TB) {
 // Start starts the node's process and returns at once.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	program := n.Program
-	if program == "" {
-		program = Binary(t, "lockstepd")
-	}
-	command := slices.Concat(n.Enter, []string{program}, n.args)
+	command := slices.Concat(n.Enter, []string{cmp.Or(n.Program, Binary(t, "lockstepd"))}, n.args)
 	n.Process = Start(t, Command{Path: command[0], Args: command[1:]})
 }
 
