@@ -26,8 +26,8 @@ func (a *app) huntCommand() *cobra.Command {
 		Use:   "hunt",
 		Short: "Run new seeds for a given time and shrink the failures",
 		Long: `Runs new random seeds until --time is up. If ` + "`make native`" + ` has built the native program, the
-runs use it, which is several times as fast as the guest. If that program is missing or does not work,
-the hunt says so and uses the guest. A native run cannot be repeated exactly, so the command
+runs use it, which is several times as fast as the guest. If that program is missing or does not
+work, the hunt says so and uses the guest. A native run cannot be repeated exactly, so the command
 reproduces each failure in the guest, where a seed determines the run, and shrinks it there.
 
 Each failure gets a directory below --out, with a plan that can serve as a regression test: copy
