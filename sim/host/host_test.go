@@ -25,7 +25,9 @@ func TestHost(t *testing.T) {
 	h := open(t, code, cache)
 	tell := func(h *host.Host, seed uint64) (o host.Outcome, printed, random string) {
 		var out, log bytes.Buffer
-		o, err := h.Run(t.Context(), host.Run{Seed: seed, Args: []string{"tell", "", "ä b"}, Stdin: strings.NewReader("plan"), Stdout: &out, Stderr: &log})
+		o, err := h.Run(t.Context(), host.Run{
+			Seed: seed, Args: []string{"tell", "", "ä b"}, Stdin: strings.NewReader("plan"), Stdout: &out, Stderr: &log,
+		})
 		require.NoError(t, err)
 		return o, out.String(), log.String()
 	}
