@@ -216,8 +216,31 @@ func (l *link) reach(n *conn, g goal) *conn {
 	return better
 }
 
+// drain waits for the answers to the heartbeats that have been sent on n, which a move would lose. On a slow network, sessions
+// would then be in jeopardy although nothing has failed.
+func (l *link) drain(n *conn) {
+	const look, longest = 10 * time.Millisecond, time.Second
+	mono := l.client.mono()
+	for began := mono.Now(); mono.Since(began) < longest; {
+		l.mu.Lock()
+		sent, owed := n.beats.oldest()
+		l.mu.Unlock()
+		if !owed || sent.After(began) {
+			return
+		}
+		select {
+		case <-mono.After(look):
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
 func (l *link) search(n *conn, g goal) {
 	better := l.reach(n, g)
+	if better != nil && g.leader != "" {
+		l.drain(n)
+	}
 	l.mu.Lock()
 	if better != nil && g.alive && !n.ping.open() {
 		probe.Reached(probe.ClientNodeWasOnlySlow)

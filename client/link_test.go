@@ -69,6 +69,27 @@ func TestClientFollowsTheLeader(t *testing.T) {
 	}
 }
 
+// The move to the leader comes at each moment between two heartbeats, also while one is under way.
+func TestMoveToTheLeaderLosesNoHeartbeat(t *testing.T) {
+	for phase := time.Duration(0); phase < 600*time.Millisecond; phase += 50 * time.Millisecond {
+		run(t, func(t *testing.T) {
+			s := newService(t, "n1", "n2")
+			c := s.connect(t, "c")
+			pass(time.Second + phase)
+			require.Equal(t, "n1", c.connected(t))
+			ctx := acquired(t, c.session(t, WithTTL(3*time.Second), WithGrace(1900*time.Millisecond)).Lock("/a")).Context()
+			for _, node := range []string{"n1", "n2"} {
+				s.net.SetLatency("c", node, 120*time.Millisecond)
+				s.net.SetLatency(node, "c", 120*time.Millisecond)
+			}
+			s.with(func() { s.leader = "n2" })
+			pass(3 * leaderCheckInterval)
+			require.Equal(t, "n2", c.connected(t))
+			assert.NoError(t, ctx.Err(), "at phase %v", phase)
+		})
+	}
+}
+
 func TestUnreachableLeaderIsReachedThroughAnotherNode(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1", "n2")
