@@ -10,8 +10,6 @@ import (
 const (
 	// MaxEntries bounds the rules of a list, its quotas and its revoked certificates.
 	MaxEntries = 1024
-	// Anybody is the pattern that matches every principal.
-	Anybody = "*"
 	// root is the path of everything.
 	root = "/"
 )
