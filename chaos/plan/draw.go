@@ -125,6 +125,7 @@ func (d *drawing) mixed() {
 	d.catchUp(random.New(d.seed, random.DrawCluster, 3))
 	d.workload(random.New(d.seed, random.DrawWorkload, 0))
 	d.rules(random.New(d.seed, random.DrawWorkload, 1))
+	d.anchor()
 	d.room()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)

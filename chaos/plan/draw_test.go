@@ -318,3 +318,8 @@ func TestFaultsWaitForSlowClients(t *testing.T) {
 		require.Greater(t, f.At, 2*time.Second)
 	}
 }
+
+// The only step of this seed that acts under a lock gives up before an entry can be committed.
+func TestSomeStepSurelyActs(t *testing.T) {
+	require.Contains(t, Draw(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+}
