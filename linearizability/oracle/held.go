@@ -19,12 +19,11 @@ var Held = Oracle{"HELD", "No client gives a session, a grant or a wait up befor
 func checkHeld(log *history.Log) Judgement {
 	h := log.Header()
 	k := keeping{
-		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100,
+		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, patience: h.RequestTimeout,
 		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{},
 		gaveUp: map[tenant]bool{}, grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
-		calls: map[uint64]history.Line{}, asked: map[requestKey]asking{}, closed: map[string][]time.Duration{},
+		calls: map[uint64]history.Line{}, asked: map[callName]asking{}, closed: map[string][]time.Duration{},
 	}
-	k.patience = h.RequestTimeout
 	for _, l := range log.Lines {
 		k.line(l)
 	}
@@ -59,7 +58,7 @@ type keeping struct {
 	grants  map[uint64]*keptGrant
 	origins map[uint64]uint64
 	calls   map[uint64]history.Line
-	asked   map[requestKey]asking
+	asked   map[callName]asking
 	quiet   quiet
 	// hasty holds calls that ended too early, unless their process was being stopped. closed holds
 	// when clients were closed.
@@ -89,12 +88,6 @@ type tenant struct {
 	session uint64
 }
 
-// requestKey identifies a request of a client.
-type requestKey struct {
-	client string
-	call   uint64
-}
-
 // asking is when a request was first sent, its kind, and whether it asks for the rest of a hold.
 type asking struct {
 	seq     uint64
@@ -118,7 +111,7 @@ func (k *keeping) line(l history.Line) {
 	case history.Return:
 		k.returned(l, e)
 	case history.Request:
-		q := requestKey{e.Client, e.Call}
+		q := callName{e.Client, e.Call}
 		if _, again := k.asked[q]; !again {
 			k.asked[q] = asking{l.Seq, l.At, e.Command.Kind, e.Command.ForHold}
 		}

@@ -67,7 +67,7 @@ func wholeOf(worker string) string {
 
 // answered records what a client was told about its remaining holds.
 func (k *keeping) answered(l history.Line, e history.Answer) {
-	q := k.asked[requestKey{e.Client, e.Call}]
+	q := k.asked[callName{e.Client, e.Call}]
 	note := func(g history.Grant, remaining time.Duration) {
 		if g.Until == 0 {
 			return
