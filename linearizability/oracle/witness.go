@@ -181,6 +181,7 @@ func (w *witness) entry(l history.Line, e history.Entry) {
 	w.readsUpTo(e.Index)
 	w.entries = append(w.entries, entryAt{l, e.Index})
 	results, changes := w.replay(l, e)
+	results = append(results, make([]history.Result, max(0, len(e.Commands)-len(results)))...) // a wrong entry may lack some
 	for i := range e.Commands {
 		w.executed(l, e.Index, &e.Commands[i], results[i])
 	}
@@ -217,7 +218,7 @@ func (w *witness) overtakenListings(index uint64) {
 // if they are known.
 func (w *witness) replay(l history.Line, e history.Entry) ([]history.Result, []history.Change) {
 	if w.diverged {
-		return padded(e.Results, len(e.Commands)), e.Changes
+		return e.Results, e.Changes
 	}
 	results, changes := w.model.Apply(e)
 	if e.Unknown {
@@ -225,7 +226,7 @@ func (w *witness) replay(l history.Line, e history.Entry) ([]history.Result, []h
 	}
 	if len(e.Results) != len(e.Commands) {
 		w.diverge(l, "entry %d has %d commands and %d answers", e.Index, len(e.Commands), len(e.Results))
-		return padded(e.Results, len(e.Commands)), e.Changes
+		return e.Results, e.Changes
 	}
 	for i, got := range e.Results {
 		w.checked()
@@ -259,13 +260,6 @@ func (w *witness) stands(l history.Line, c history.Change, counts *tallies) {
 func (w *witness) diverge(l history.Line, format string, args ...any) {
 	w.diverged = true
 	w.broke([]uint64{l.Seq}, format, args...)
-}
-
-func padded(results []history.Result, n int) []history.Result {
-	for len(results) < n {
-		results = append(results, history.Result{})
-	}
-	return results
 }
 
 // changed tracks grants and sessions through the log.

@@ -113,17 +113,14 @@ func (w *witness) underWay(o history.Operation) map[ownerName][]*operation {
 // attach assigns the request of an acquire, a conversion or a change of rules to the operation that sent it.
 func (w *witness) attach(a *asked, e history.Request) {
 	c := &e.Command
-	operation := history.OpAcquire
+	var under map[ownerName][]*operation
 	switch c.Kind { //nolint:exhaustive // the other requests need not be told apart
 	case history.CommandAcquire:
-	case history.CommandConvert:
-		operation = history.OpConvert
-	case history.CommandSetRules:
-		operation = history.OpSetRules
-	default:
-		return
+		under = w.open
+	case history.CommandConvert, history.CommandSetRules:
+		under = w.changing
 	}
-	if ops := w.underWay(operation)[whoAsks(e.Client, c)]; len(ops) > 0 {
+	if ops := under[whoAsks(e.Client, c)]; len(ops) > 0 {
 		op := ops[len(ops)-1]
 		op.requests = append(op.requests, a)
 		a.op = op
