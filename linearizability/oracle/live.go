@@ -104,9 +104,7 @@ func (l *living) phase(line history.Line, e history.Phase) {
 func (l *living) settled(line history.Line, e history.Phase) {
 	l.Checks += uint64(len(l.core.Nodes) + len(l.core.Clients) + 1)
 	seqs, took := []uint64{l.healed, line.Seq}, (line.At - l.at).Round(time.Millisecond)
-	late := map[string]bool{}
 	for _, c := range e.Clients {
-		late[c] = true
 		if first, found := l.first(c); found {
 			l.broke([]uint64{first.seq, l.healed, line.Seq},
 				"%s has not come to its end within %v of the healing of %v: %v of %s by %s has not returned",
@@ -116,7 +114,7 @@ func (l *living) settled(line history.Line, e history.Phase) {
 		l.broke(seqs, "%s has not come to its end within %v of the healing of %v", c, took, l.core.Nodes)
 	}
 	for _, c := range l.core.Clients {
-		if first, found := l.first(c); found && !late[c] {
+		if first, found := l.first(c); found && !slices.Contains(e.Clients, c) {
 			l.broke([]uint64{first.seq, line.Seq}, "%s has come to its end, but %v of %s by %s has never returned",
 				c, first.call.Operation, first.call.Path, first.call.Worker)
 		}

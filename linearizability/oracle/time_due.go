@@ -126,18 +126,14 @@ func (d *delays) ended(l history.Line, c history.Change) {
 
 // notIntoALockDelay checks that no lock is granted during its lock delay.
 func (d *delays) notIntoALockDelay(l history.Line, c history.Change) {
-	active := d.closed[c.Path][:0]
+	d.closed[c.Path] = slices.DeleteFunc(d.closed[c.Path], func(g deadGrant) bool { return g.until <= d.now })
 	for _, g := range d.closed[c.Path] {
-		if g.until > d.now {
-			active = append(active, g)
-			d.checked()
-			if !history.Compatible(g.mode, c.Mode) {
-				d.broke([]uint64{g.seq, l.Seq}, "%s is granted %v with token %d at log time %v, although the lock-delay of token %d lasts until %v",
-					c.Path, c.Mode, c.Token, d.now, g.token, g.until)
-			}
+		d.checked()
+		if !history.Compatible(g.mode, c.Mode) {
+			d.broke([]uint64{g.seq, l.Seq}, "%s is granted %v with token %d at log time %v, although the lock-delay of token %d lasts until %v",
+				c.Path, c.Mode, c.Token, d.now, g.token, g.until)
 		}
 	}
-	d.closed[c.Path] = active
 }
 
 // nothingIsOverdue checks that an entry first fires what is due, up to its limit.
