@@ -44,9 +44,7 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	w.age = s.ageOf(x, c)
 	w.places = s.places(w.requested...)
 	if s.level >= charged && len(w.places) > maxPlaces {
-		r := s.exhausted(limitPlaces)
-		r.RetryAfter = 0
-		return r
+		return s.refuseFor(history.ReasonResourceExhausted, limitPlaces) // without a hint to try again
 	}
 	w.key = s.keyOf(w, s.lastWaiter+1)
 	now := s.free(w)
