@@ -62,8 +62,8 @@ func Page(w io.Writer, j *judge.Judged) error {
 	p := page{
 		Verdict: j.Verdict, Headline: "Nothing was found.", Command: replay(j, r), PlanFile: PlanFile,
 		Findings: slices.Clone(j.Findings[:min(len(j.Findings), mostFindings)]),
-		Plan:     cmp.Or(r.header().Plan, j.Plan.String()), End: millis(r.end), To: millis(r.end),
-		Facts: fmt.Sprintf("%s, %d events, target %s, seed %d", clock(r.end), len(r.lines), r.header().Target, r.header().Seed),
+		Plan:     cmp.Or(r.Header().Plan, j.Plan.String()), End: millis(r.end), To: millis(r.end),
+		Facts: fmt.Sprintf("%s, %d events, target %s, seed %d", clock(r.end), len(r.Lines), r.Header().Target, r.Header().Seed),
 	}
 	p.PlanLink = template.URL("data:text/plain," + url.PathEscape(p.Plan))
 	for _, m := range catalog.All() {
@@ -80,11 +80,11 @@ func Page(w io.Writer, j *judge.Judged) error {
 		p.found(r, first)
 	}
 	until := r.shows(first)
-	for _, l := range r.lines[max(0, int(until)-mostEvents):until] {
+	for _, l := range r.Lines[max(0, int(until)-mostEvents):until] {
 		p.Events = append(p.Events, r.moment(l.Seq, r.say(l.Event), first))
 	}
 	p.draw(r, first)
-	for name, order := range (oracle.Porcupine{}).Pages(&history.Log{Lines: r.lines}) {
+	for name, order := range (oracle.Porcupine{}).Pages(&r.Log) {
 		p.Unordered, p.Orders = append(p.Unordered, name), append(p.Orders, order)
 		if len(p.Orders) == mostOrders {
 			break
@@ -99,7 +99,7 @@ func Page(w io.Writer, j *judge.Judged) error {
 // found fills in the first finding.
 func (p *page) found(r *run, f judge.Finding) {
 	p.Oracle = f.Oracle
-	for _, o := range append(oracle.Within(0), oracle.States) {
+	for _, o := range append(oracle.All(), oracle.States) {
 		if o.Name == f.Oracle {
 			p.Promise = o.Claim
 		}
@@ -140,7 +140,7 @@ func (p *page) draw(r *run, f judge.Finding) {
 // processes the result may differ.
 func replay(j *judge.Judged, r *run) string {
 	command := "bin/lockstep-sim run --plan " + PlanFile
-	if r.header().Target == history.TargetProcess {
+	if r.Header().Target == history.TargetProcess {
 		command = "bin/lockstep-sim chaos --plan " + PlanFile
 	}
 	if len(j.Mutants) > 0 {

@@ -13,7 +13,7 @@ import (
 
 // run is a history with an index of facts that single events do not contain.
 type run struct {
-	lines []history.Line
+	history.Log
 	end   time.Duration
 	calls map[uint64]history.Call
 	// returned contains the operations that returned.
@@ -27,8 +27,8 @@ func newRun(log *history.Log) *run {
 	if log == nil {
 		return r
 	}
-	r.lines = log.Lines
-	for _, l := range r.lines {
+	r.Log = *log
+	for _, l := range r.Lines {
 		r.end = max(r.end, l.At)
 		switch e := l.Event.(type) {
 		case history.Call:
@@ -50,14 +50,12 @@ func (r *run) belongs(session uint64, client string) {
 	}
 }
 
-func (r *run) header() history.Header { return (&history.Log{Lines: r.lines}).Header() }
-
 // line returns the event with a number, or nil.
 func (r *run) line(seq uint64) *history.Line {
-	if seq == 0 || seq > uint64(len(r.lines)) {
+	if seq == 0 || seq > uint64(len(r.Lines)) {
 		return nil
 	}
-	return &r.lines[seq-1]
+	return &r.Lines[seq-1]
 }
 
 // session describes a session and its clients.

@@ -43,7 +43,7 @@ type moment struct {
 }
 
 func (r *run) moment(seq uint64, says string, f judge.Finding) moment {
-	at := r.lines[seq-1].At
+	at := r.Lines[seq-1].At
 	return moment{seq, clock(at), millis(at), says, slices.Contains(f.Seqs, seq)}
 }
 
@@ -107,7 +107,7 @@ func (r *run) candidates(f judge.Finding) (all []candidate, about []string) {
 		first = slices.Min(f.Seqs)
 	}
 	inSafety := false
-	for _, l := range r.lines[:last] {
+	for _, l := range r.Lines[:last] {
 		phase, is := l.Event.(history.Phase)
 		inSafety = inSafety || is && phase.Name == history.PhaseSafety
 		for _, part := range parts(l.Event) {
@@ -157,7 +157,7 @@ func weigh(all []candidate, about []string) {
 
 // shows returns the last event that can explain a finding.
 func (r *run) shows(f judge.Finding) uint64 {
-	end := uint64(len(r.lines))
+	end := uint64(len(r.Lines))
 	switch {
 	case f.Liveness: // a missing event shows at the end
 		return end

@@ -78,16 +78,16 @@ var lanesOf = map[string][]string{
 func newTimeline(r *run, found []uint64) *timeline {
 	t := &timeline{run: r, found: found, open: map[string]*bar{}}
 	t.lane(faults, "phases")
-	for _, n := range r.header().Nodes {
+	for _, n := range r.Header().Nodes {
 		t.lane(nodes, n)
 	}
-	for _, t.line = range r.lines {
+	for _, t.line = range r.Lines {
 		t.take(t.line.Event)
 	}
-	for _, b := range oracle.Validities(&history.Log{Lines: r.lines}) {
-		t.line = r.lines[b.First-1]
+	for _, b := range oracle.Validities(&r.Log) {
+		t.line = r.Lines[b.First-1]
 		t.begin("validity", locks+b.Path, "clients may act", "valid", fmt.Sprintf("%s #%d", b.Client, b.Token), t.line)
-		t.line = r.lines[b.Last-1]
+		t.line = r.Lines[b.Last-1]
 		t.end("validity", t.line)
 	}
 	for _, g := range t.groups {
@@ -199,7 +199,7 @@ func (t *timeline) take(e history.Event) {
 // process draws the periods in which a process does not run, and ends the bars that end with it.
 func (t *timeline) process(e history.Process) {
 	title, label := nodes, e.Name
-	if slices.Contains(t.header().Clients, e.Name) {
+	if slices.Contains(t.Header().Clients, e.Name) {
 		title, label = clients+e.Name, "process"
 	}
 	t.end("process "+e.Name, e)
