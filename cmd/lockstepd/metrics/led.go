@@ -16,7 +16,7 @@ import (
 // led measures the entries that the node applies as leader. Only the goroutine that applies entries uses its
 // maps.
 type led struct {
-	commits, batches, handoffs prometheus.Histogram
+	commits, batches, handoffs prometheus.Observer
 	commands                   counts[reflect.Type]
 	refusals                   counts[engine.Reason]
 	stale                      *prometheus.CounterVec
@@ -35,12 +35,11 @@ func newLed(m *Metrics) led {
 	sessions := m.counter("lockstep_sessions_ended_total", "sessions that ended, by reason: `ended` by their client, or `expired`", "reason")
 	l := led{
 		commits: m.histogram("lockstep_commit_duration_seconds",
-			"time from closing a batch of commands until the leader has applied it", fast).WithLabelValues().(prometheus.Histogram),
+			"time from closing a batch of commands until the leader has applied it", fast).WithLabelValues(),
 		batches: m.histogram("lockstep_commit_commands",
-			"commands that one log entry committed together", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues().(prometheus.Histogram),
+			"commands that one log entry committed together", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues(),
 		handoffs: m.histogram("lockstep_handoff_duration_seconds",
-			"time from closing the batch that freed a lock until the next request in its queue got the lock",
-			fast).WithLabelValues().(prometheus.Histogram),
+			"time from closing the batch that freed a lock until the next request in its queue got the lock", fast).WithLabelValues(),
 		commands: countsOf(m.counter("lockstep_commands_total", "commands that the leader applied", "command"), nameOf),
 		refusals: countsOf(m.counter("lockstep_refusals_total", "commands that the leader refused", "reason"), label[engine.Reason]),
 		stale: m.counter("lockstep_rejected_tokens_total",

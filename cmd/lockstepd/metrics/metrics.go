@@ -46,9 +46,9 @@ type Metrics struct {
 	described []Description
 
 	led        led
-	heartbeats prometheus.Histogram
-	expiries   prometheus.Histogram
-	logWrites  prometheus.Histogram
+	heartbeats prometheus.Observer
+	expiries   prometheus.Observer
+	logWrites  prometheus.Observer
 	logEntries prometheus.Counter
 	// backups is nil if the node writes none by itself.
 	backups atomic.Pointer[lockstepv1.ScheduledBackups]
@@ -60,11 +60,11 @@ func New() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.led = newLed(m)
 	m.heartbeats = m.histogram("lockstep_heartbeat_duration_seconds",
-		"time in which the leader acknowledged a heartbeat", fast).WithLabelValues().(prometheus.Histogram)
+		"time in which the leader acknowledged a heartbeat", fast).WithLabelValues()
 	m.expiries = m.histogram("lockstep_expiry_lag_seconds",
-		"how late the leader noticed that a session's deadline had passed", fast).WithLabelValues().(prometheus.Histogram)
+		"how late the leader noticed that a session's deadline had passed", fast).WithLabelValues()
 	m.logWrites = m.histogram("lockstep_log_write_duration_seconds",
-		"duration of a write to the log on disk, including the sync", fast).WithLabelValues().(prometheus.Histogram)
+		"duration of a write to the log on disk, including the sync", fast).WithLabelValues()
 	m.logEntries = m.counter("lockstep_log_written_entries_total", "entries written to the log on disk").WithLabelValues()
 	m.registry.MustRegister(newSnapshot(m), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
