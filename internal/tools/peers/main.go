@@ -61,9 +61,7 @@ func parse(args []string) (options, error) {
 	f.IntVar(&o.runs, "runs", 3, "how often each row is measured")
 	f.DurationVar(&o.duration, "duration", 3*time.Second, "how long one measurement takes")
 	f.DurationVar(&o.warmup, "warmup", time.Second, "what runs before it and is not counted")
-	if err := f.Parse(args); err != nil {
-		return o, err
-	}
+	_ = f.Parse(args) // a wrong flag ends the program
 	for n := range strings.SplitSeq(*clients, ",") {
 		count, err := strconv.Atoi(n)
 		if err != nil || count < 1 {
