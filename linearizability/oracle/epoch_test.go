@@ -191,7 +191,7 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 
 // The network may deliver a listing only after its node has been stopped and the cluster restored.
 func TestListingArrivesInTheNextEpoch(t *testing.T) {
-	arrives := func(spoiled bool) *run {
+	arrives := func(spoiled bool, unrecorded uint64) *run {
 		r := newRun(t)
 		a := r.join("c1")
 		a.acquire(1, "/x", history.Exclusive)
@@ -202,10 +202,13 @@ func TestListingArrivesInTheNextEpoch(t *testing.T) {
 		if spoiled {
 			locks[0].Waiters = 7
 		}
+		r.index += unrecorded // changes of members
 		r.restore(2)
 		r.record(history.Watch{Watcher: "w", Client: "c1", Step: history.WatchListing, After: at, Locks: locks})
 		return r
 	}
-	arrives(false).keeps(oracle.Witness)
-	arrives(true).breaks(oracle.Witness, "where the log has")
+	for unrecorded := range uint64(2) {
+		arrives(false, unrecorded).keeps(oracle.Witness)
+		arrives(true, unrecorded).breaks(oracle.Witness, "where the log has")
+	}
 }

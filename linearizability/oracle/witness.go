@@ -196,6 +196,7 @@ func (w *witness) epoch(l history.Line, e history.Epoch) {
 		w.broke([]uint64{w.entries[n-1].line.Seq, l.Seq}, "epoch %d begins with the state at index %d, although entry %d had been committed",
 			e.Number, e.Index, w.entries[n-1].index)
 	}
+	w.readsUpTo(e.Index) // these are of the epoch that ends, however late they arrive
 	w.readsWhile(func(r *read) bool { return r.view.Position.Index <= e.Index && r.epochs <= w.epochs })
 	w.overtakenListings(e.Index)
 	w.renewed = l.Seq
