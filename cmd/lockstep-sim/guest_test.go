@@ -13,8 +13,8 @@ import (
 	"lockstep/sim/simtest"
 )
 
-// A seed has the same digest in two builds of this program: that of this test, and one that runs the guest in wazero, and
-// draws and hosts without compiler optimizations.
+// A seed has the same digest in two builds of this program: that of this test, and one without compiler optimizations
+// that runs the guest in wazero.
 func TestBuildsOfTheHostAgree(t *testing.T) {
 	guest := simtest.Guest(t)
 	args := []string{"run", "--guest", guest, "--seed", "3", "--time", "2s", "--rate", "20", "--clients", "2", "--no-shrink", "--once"}
@@ -23,8 +23,8 @@ func TestBuildsOfTheHostAgree(t *testing.T) {
 	require.Less(t, code, exitUsage, errs.String())
 
 	other := filepath.Join(t.TempDir(), "lockstep-sim")
-	built, err := exec.Command("go", "build", "-tags=wazero", "-gcflags=lockstep/chaos/...=-N -l", "-gcflags=lockstep/sim/...=-N -l",
-		"-gcflags=-N -l", "-ldflags=-s -w", "-o", other, ".").CombinedOutput()
+	build := exec.Command("go", "build", "-tags=wazero", "-gcflags=lockstep/...=-N -l", "-ldflags=-s -w", "-o", other, ".")
+	built, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", built)
 	again, err := exec.Command(other, args...).Output()
 	if code == 0 {
