@@ -105,9 +105,8 @@ func Draw(seed uint64, limits Limits) Plan {
 	if !limits.Calm && limits.Scene == SceneMixed {
 		d.faults(random.New(seed, random.DrawFaults, 0))
 	}
-	late := d.setUpTime() - time.Second
 	d.directed(random.New(seed, random.DrawDirected, 0))
-	d.postpone(late)
+	d.postpone(d.setUpTime() - time.Second)
 	d.plan.Settings.LiveWithin = d.liveWithin()
 	return d.plan
 }

@@ -323,3 +323,12 @@ func TestFaultsWaitForSlowClients(t *testing.T) {
 func TestSomeStepSurelyActs(t *testing.T) {
 	require.Contains(t, Draw(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
 }
+
+// The directed plan of this seed slows the network, and drops all connections from the first second on.
+func TestFaultsWaitForClientsThatADirectedPlanSlows(t *testing.T) {
+	p := Draw(718588561628, Limits{})
+	require.Equal(t, 40*time.Millisecond, p.Settings.Latency)
+	for _, f := range p.Faults {
+		require.Greater(t, f.At, 2*time.Second)
+	}
+}
