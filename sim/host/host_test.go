@@ -37,6 +37,13 @@ func TestHost(t *testing.T) {
 		assert.Equal(t, `["" "ä b"] "plan" 2026-01-01 01:00:00 true`+"\n", printed)
 		assert.InDelta(t, time.Hour, first.Virtual, float64(time.Millisecond))
 	})
+	t.Run("each reading of either clock takes a tick", func(t *testing.T) {
+		var out bytes.Buffer
+		o, err := h.Run(t.Context(), host.Run{Args: []string{"read"}, Stdout: &out})
+		require.NoError(t, err)
+		assert.Equal(t, "1ms 1ms\n", out.String(), "5,000 times both clocks")
+		assert.Greater(t, o.Virtual, time.Millisecond)
+	})
 	t.Run("randomness comes from the seed, also in a guest from the cache", func(t *testing.T) {
 		again, _, same := tell(open(t, code, cache), 1)
 		assert.Equal(t, first, again)

@@ -6,28 +6,39 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	_ "embed"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"strings"
+	"time"
 	"unsafe"
 
 	"github.com/bytecodealliance/wasmtime-go/v48"
 	"golang.org/x/sys/unix"
 )
 
+//go:embed clock.wat
+var clockText string
+
 // compiled is a guest in Wasmtime.
 type compiled struct {
 	engine *wasmtime.Engine
 	module *wasmtime.Module
+	// clock has the two modules of clock.wat.
+	clock [2]*wasmtime.Module
 }
 
 func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err error) {
 	cfg := wasmtime.NewConfig()
 	cfg.SetNativeUnwindInfo(false) // only native debuggers read it
 	c := &compiled{engine: wasmtime.NewEngineWithConfig(cfg)}
+	for i, text := range strings.Split(fmt.Sprintf(clockText, tick, dawn, epoch), "\n\n") {
+		c.clock[i] = must(wasmtime.NewModule(c.engine, must(wasmtime.Wat2Wasm(text))))
+	}
 	// The cache has 16 files at most. Each begins with a checksum of the guest and the machine code. Wasmtime itself refuses
 	// the code of another version or another processor.
 	id := sha256.Sum256(guest)
@@ -57,8 +68,11 @@ func (c *compiled) run(_ context.Context, s *system) (err error) {
 	store := wasmtime.NewStore(c.engine)
 	defer store.Close()
 	store.Limiter(maxMemory, -1, -1, -1, -1)
+	standIn := must(wasmtime.NewInstance(store, c.clock[0], nil))
+	elapsed := standIn.GetExport(store, "elapsed").Global()
 	var memory []byte
 	var imports []wasmtime.AsExtern
+	var slowClock *wasmtime.Func
 	for _, f := range c.module.Imports() {
 		name, args := *f.Name(), []uint64(nil)
 		call := func(_ *wasmtime.Caller, values []wasmtime.Val) ([]wasmtime.Val, *wasmtime.Trap) {
@@ -70,25 +84,31 @@ func (c *compiled) run(_ context.Context, s *system) (err error) {
 					args = append(args, uint64(uint32(v.I32())))
 				}
 			}
-			if errno := s.call(name, memory, args); !s.ended {
+			s.elapsed = time.Duration(elapsed.Get(store).I64())
+			errno := s.call(name, memory, args)
+			if err := elapsed.Set(store, wasmtime.ValI64(int64(s.elapsed))); err == nil && !s.ended {
 				return []wasmtime.Val{wasmtime.ValI32(errno)}, nil
 			}
 			return nil, wasmtime.NewTrap(errEnded.Error())
 		}
-		imports = append(imports, wasmtime.NewFunc(store, f.Type().FuncType(), call))
+		answer := wasmtime.NewFunc(store, f.Type().FuncType(), call)
+		if name == "clock_time_get" {
+			slowClock, answer = answer, standIn.GetFunc(store, "read")
+		}
+		imports = append(imports, answer)
 	}
-	instance, err := wasmtime.NewInstance(store, c.module, imports)
-	if err != nil {
-		return err
-	}
+	instance := must(wasmtime.NewInstance(store, c.module, imports))
+	exported := instance.GetExport(store, "memory").Memory()
+	must(wasmtime.NewInstance(store, c.clock[1], []wasmtime.AsExtern{standIn.GetExport(store, "table"), elapsed, exported, slowClock}))
 	// Wasmtime reserves all addresses into which a memory can grow, so it never moves.
-	memory = unsafe.Slice((*byte)(instance.GetExport(store, "memory").Memory().Data(store)), maxMemory)
+	memory = unsafe.Slice((*byte)(exported.Data(store)), maxMemory)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	if runtime.GOOS == "linux" {
 		const hugePages = 14                // MADV_HUGEPAGE
 		_ = unix.Madvise(memory, hugePages) // small pages are only slower
 	}
 	_, err = instance.GetFunc(store, "_start").Call(store)
+	s.elapsed = time.Duration(elapsed.Get(store).I64())
 	return err
 }
 
@@ -96,4 +116,12 @@ func (c *compiled) close() error {
 	c.module.Close()
 	c.engine.Close()
 	return nil
+}
+
+// must is for steps that fail only with a guest that is no Go program. Then run recovers.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
 }

@@ -27,6 +27,13 @@ func main() {
 		fmt.Println("spinning")
 		for !time.Now().IsZero() {
 		}
+	case "read":
+		first := time.Now()
+		last := first
+		for range 5000 {
+			last = time.Now()
+		}
+		fmt.Println(last.Sub(first), last.Round(0).Sub(first.Round(0)))
 	case "grow":
 		for {
 			kept = append(kept, make([]byte, 512<<20))
