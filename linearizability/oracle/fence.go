@@ -175,7 +175,7 @@ func (f *fences) floorIsAbovePast(seq uint64, c history.Change) {
 	}
 }
 
-// called records the highest known token at the beginning of an acquire or a conversion.
+// called keeps the call of an acquire or a conversion for its return.
 func (f *fences) called(l history.Line, c history.Call) {
 	if c.Operation == history.OpAcquire || c.Operation == history.OpTry || c.Operation == history.OpConvert {
 		f.calls[c.Op] = l
