@@ -25,10 +25,13 @@ GO_BUILD := $(GO) build -ldflags '$(LDFLAGS)'
 ifdef CI
 export RAPID_SEED := 1
 endif
-# A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. Large tools that
-# run for a moment are not optimized, which saves a third of their compilation. They share the standard library with the rest.
+# A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. A large test that
+# runs for a moment is not optimized, which saves a third of its compilation. It shares the standard library with the rest.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -gcflags='std=$(NO_DWARF)'
-BUF := $(GO) run -modfile=internal/tools/go.mod $(UNOPTIMIZED) github.com/bufbuild/buf/cmd/buf
+# Two large tools are not in internal/tools/go.mod, because they can be had ready-made: see the rule for $(TOOLS).
+TOOLS := $(BIN)/tools
+BUF := $(TOOLS)/buf/1.66.0/bin/buf
+LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
 # `make lint` does what `go test` would do with go vet.
 GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # gotestsum prints what `go test` writes into a pipe. Package skips fails if no test ran, and in CI for tests that are
@@ -96,7 +99,7 @@ NATIVE := $(BIN)/world.test
 native: ## compile the simulated world for this processor: several times as fast, but no run is repeatable (lockstep-sim --native)
 	@mkdir -p $(BIN) && rm -f $(NATIVE) # an old program must not pass for this one
 	@$(GO) run ./sim/mutants/weave --out $(BIN)/native --runtime "$$($(GO) env GOROOT)"
-	$(GO) test -c -overlay $(BIN)/native/overlay.json -tags probes,wazero -o $(NATIVE) ./sim/program
+	$(GO) test -c -vet=off -overlay $(BIN)/native/overlay.json -tags probes,wazero -o $(NATIVE) ./sim/program
 
 .PHONY: run
 run: service ## start a cluster on loopback in DATA (./data), NODES=3; Ctrl-C stops it
@@ -105,7 +108,7 @@ run: service ## start a cluster on loopback in DATA (./data), NODES=3; Ctrl-C st
 ##@ Check it
 
 .PHONY: test
-test: ## what to run before each commit: unit, wasip1, e2e (and `make lint`, which first compiles its linters)
+test: ## what to run before each commit: unit, wasip1, e2e (and `make lint`, which first fetches or compiles its linters)
 	@start=$$SECONDS; \
 	for part in unit wasip1 e2e; do \
 	  began=$$SECONDS; echo "=== $$part"; $(MAKE) $$part; echo "=== $$part: $$((SECONDS - began)) s"; \
@@ -130,15 +133,19 @@ RACE_RAFT := $(BIN)/race/raft
 #
 # The detector finds races between goroutines. `make unit` has made the long random searches of a single goroutine, and has run
 # other programs, into which the detector does not see: -short does less of the former, and leaves out the latter.
+# These packages start no goroutine, and their tests take long under the detector.
+SEQUENTIAL := . cmd/lockstep/render internal/generate internal/skips sim/modeltest sim/picture tla
 .PHONY: race
 race: ## the unit tests under the race detector
+	@! grep -nE '^\s*go [[:alpha:]]|\.Go\(|AfterFunc\(|\.Parallel\(\)' $(SEQUENTIAL:=/*.go) || { echo '!!! this is concurrent: take its package out of SEQUENTIAL'; exit 1; }
 	@rm -rf $(BIN)/race && mkdir -p $(BIN)/race
 	@cp -r --no-preserve=mode "$$($(GO) list -m -f '{{.Dir}}' github.com/hashicorp/raft)" $(RACE_RAFT)
 	@GIT_CEILING_DIRECTORIES='$(abspath $(BIN)/race)' git -C $(RACE_RAFT) apply '$(abspath nodes/group/raftwire/race.patch)' # as if outside this checkout
 	@grep -q 'id := s.peer.ID' $(RACE_RAFT)/replication.go
 	@cp go.mod $(BIN)/race/go.mod && cp go.sum $(BIN)/race/go.sum
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod
-	@$(GO_TEST) -short -race -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) $(UNIT_PACKAGES) | $(REPORT)
+	@$(GO_TEST) -short -race -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) \
+	  $(filter-out $(patsubst %/.,%,$(SEQUENTIAL:%=lockstep/%)),$(UNIT_PACKAGES)) | $(REPORT)
 
 # The last released version. Each release moves this to its own commit, as its last step: the next
 # version is then tested with an upgrade from there. This one speaks version 1 of the protocol, so the upgrade
@@ -177,7 +184,7 @@ COVERED := ./engine/...
 .PHONY: cover
 cover: ## line coverage; fails when the engine is below 90 %
 	@mkdir -p $(BIN)
-	$(GO) test -count=1 -coverprofile=$(BIN)/engine.cover -coverpkg=$(COVERED) $(CHOSEN) $(COVERED)
+	$(GO) test -vet=off -count=1 -coverprofile=$(BIN)/engine.cover -coverpkg=$(COVERED) $(CHOSEN) $(COVERED)
 	@$(GO) tool cover -func=$(BIN)/engine.cover | awk '/^total:/ { share = $$3 + 0 } \
 	  END { printf "engine coverage: %.1f %% of statements (at least 90 %%)\n", share; exit share < 90 }'
 
@@ -386,14 +393,22 @@ package: deb ## install the Debian package under systemd, in a namespace, and do
 
 ##@ Keep it clean
 
+# Compiling the two takes ten minutes of a core. Where micromamba is installed, the same versions come from conda-forge.
+$(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf
+$(LINTER): SOURCE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+$(BUF) $(LINTER):
+	@prefix='$(abspath $(@D)/..)'; version=$${prefix##*/}; rm -rf "$$prefix"; \
+	  { command -v micromamba > /dev/null && micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(@F)==$$version"; } || \
+	  { echo "compiling $(@F) $$version, which takes minutes"; GOBIN="$$prefix/bin" $(GO) install "$(SOURCE)@v$$version"; }
+
 .PHONY: lint
-lint: tidy-check ## golangci-lint (formatting too), buf lint and tidy-check
-	$(TOOL) golangci-lint run --allow-parallel-runners ./...
+lint: tidy-check $(LINTER) $(BUF) ## golangci-lint (formatting too), buf lint and tidy-check
+	$(LINTER) run --allow-parallel-runners ./...
 	$(BUF) lint
 
 .PHONY: fmt
-fmt: ## format Go and protobuf
-	$(TOOL) golangci-lint fmt ./...
+fmt: $(LINTER) $(BUF) ## format Go and protobuf
+	$(LINTER) fmt ./...
 	$(BUF) format -w
 
 # The guest's module is the project's with replacements; a test in sim/disk compares them.
@@ -409,7 +424,7 @@ tidy-check: ## fail when `make tidy` would change a go.mod
 	@for module in $(MODULES); do (cd "$$module" && $(GO) mod tidy -diff) || { echo "!!! $$module is not tidy: run make tidy"; exit 1; }; done
 
 .PHONY: generate
-generate: ## regenerate the protobuf code with the pinned tools, and what repeats its nouns (internal/generate)
+generate: $(BUF) ## regenerate the protobuf code with the pinned tools, and what repeats its nouns (internal/generate)
 	$(BUF) generate
 	$(GO) run ./internal/generate
 

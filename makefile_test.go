@@ -20,8 +20,9 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 		args []string
 		says string
 	}{
-		"nothing is wrong":                  {[]string{"tidy-check", "MODULES=" + tidy}, ""},
-		"a module is required and not used": {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
+		"nothing is wrong":                    {[]string{"tidy-check", "MODULES=" + tidy}, ""},
+		"a module is required and not used":   {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
+		"a sequential package has goroutines": {[]string{"race", "SEQUENTIAL=client"}, "take its package out of SEQUENTIAL"},
 		"the engine's tests are gone": {
 			[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %",
 		},

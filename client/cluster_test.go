@@ -440,7 +440,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 			assert.Equal(t, prefers, list.Read().Node == "n4", name)
 			require.NoError(t, grant.Release(t.Context()))
 			cancel()
-			for range events { // until the watch has ended
+			for range events { //nolint:revive // until the watch has ended
 			}
 			reader.Close()
 			<-mono.After(time.Second) // until the replica knows of the release

@@ -60,7 +60,7 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 	s, h := g.session, g.held
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	refuse := func(err error, reason Reason, detail string, cause error) (*conversion, error) {
+	refuse := func(err error, reason Reason, detail string, cause error) (*conversion, error) { //nolint:unparam // begin's results
 		return nil, &Error{Op: "convert", Path: h.path, Err: err, Reason: reason, Detail: detail, Cause: cause}
 	}
 	over := s.closedLocked("convert", h.path)

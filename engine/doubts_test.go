@@ -68,6 +68,7 @@ func (d teams) circle(principal string, length int) *Acquire {
 
 // A command takes a glance. Later entries find a large deadlock, and refuse a request whose graph exceeds a portion.
 func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
+	searchesLong(t)
 	d := newTeams(t)
 	require.IsType(t, &Queued{}, d.do(d.circle("a", chained)))
 	assert.LessOrEqual(t, d.e.looked["a"], LooksPerEntry/glances)
@@ -90,6 +91,7 @@ func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
 
 // The principals take turns at the searches that are left.
 func TestLongSearchesOfOnePrincipalDelayNoOther(t *testing.T) {
+	searchesLong(t)
 	for _, other := range []string{"a", "z"} {
 		d := newTeams(t)
 		d.busy("eve", 100)
@@ -123,6 +125,7 @@ func TestNobodySpendsTheLooksOfOthers(t *testing.T) {
 
 // The graph of a request can outgrow a portion while it waits. Nothing that another principal does refuses it for that.
 func TestNobodyHasTheWaitsOfOthersRefused(t *testing.T) {
+	searchesLong(t)
 	d := newTeams(t)
 	outer := d.busy("eve", 1)
 	s := d.open("victim", 4)

@@ -78,6 +78,7 @@ func TestManyHoldersIsNotCopied(t *testing.T) {
 // An older owner's upgrade waits only for younger upgrades whose owners were asked to release. So
 // the state is valid even if an entry cannot ask all of them.
 func TestUpgradeThatManyYoungerUpgradesAreInTheWayOf(t *testing.T) {
+	searchesLong(t)
 	for _, n := range []int{3, 1_500, 3_000} {
 		d := newDesk(t, 2, SetRules{Scheme: WoundWait})
 		convert := func(g Grant, m Mode) *Convert {

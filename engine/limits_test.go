@@ -415,6 +415,7 @@ func (*foreign) check() string     { return "" }
 
 // Who changes the rules again and again keeps nobody busy with long queues: requeueing goes on with log time.
 func TestRequeueingIsPaced(t *testing.T) {
+	searchesLong(t)
 	const n = 1000
 	tr := newTrial(t, nil)
 	tr.fine(tr.do(&RaiseLevel{Term: 1, Level: LastLevel}))

@@ -3,6 +3,7 @@ package serve_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -86,12 +87,9 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 // look reads what a request names.
 func look(v *engine.Sight, f *lockstepv1.ClientFrame) {
 	path, after := serve.Path(f), f.GetListLocks().GetAfter()+f.GetListWaiters().GetAfterPath()
-	for range v.Locks(path, after) {
-	}
-	for range v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())) {
-	}
-	for range v.Sessions(engine.SessionID(f.GetListSessions().GetAfter())) {
-	}
+	_ = slices.Collect(v.Locks(path, after))
+	_ = slices.Collect(v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())))
+	_ = slices.Collect(v.Sessions(engine.SessionID(f.GetListSessions().GetAfter())))
 	v.Lock(path)
 	v.RulesOf(path)
 	v.Explain(path, int(f.GetExplain().GetLimit()))

@@ -288,6 +288,9 @@ func TestReportTeachesNewSeeds(t *testing.T) {
 
 // Every recipe draws valid plans.
 func TestRecipesDrawSoundPlans(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: a long search of a single goroutine")
+	}
 	for _, d := range catalog.All() {
 		assert.Equal(t, []string{d.Name}, RecipeOf(d.Name, 0).Mutants)
 		for seed, until := range []time.Duration{0, 0, 0, 0, 0, cuts[0]} {

@@ -37,7 +37,7 @@ func runTests(overlay string, out *os.File) error {
 	for pkg, mutants := range of {
 		checking.Go(func() error {
 			p := tests{pkg: pkg, binary: filepath.Join(dir, strings.ReplaceAll(pkg, "/", "-"))}
-			text, err := exec.Command("go", "test", "-c", "-tags", "probes", "-overlay", overlay, "-o", p.binary, pkg).CombinedOutput()
+			text, err := exec.Command("go", "test", "-c", "-vet=off", "-tags=probes", "-overlay", overlay, "-o", p.binary, pkg).CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("%s: %w:\n%s", pkg, err, text)
 			}
