@@ -119,7 +119,8 @@ test: ## what to run before each commit: unit, wasip1, e2e (and `make lint`, whi
 unit: ## unit, scenario and property tests (RUN=regexp chooses)
 	@# The guest is compiled when the tests that need none have passed.
 	@{ $(GO_TEST) -timeout 5m $(CHOSEN) $(filter-out $(GUEST_PACKAGES),$(UNIT_PACKAGES)) && $(MAKE) guest >&2 && \
-	  LOCKSTEP_GUEST='$(abspath $(GUEST))' $(GO_TEST) -timeout 5m $(CHOSEN) $(GUEST_PACKAGES); } | $(REPORT)
+	  LOCKSTEP_GUEST='$(abspath $(GUEST))' $(GO_TEST) -timeout 5m $(CHOSEN) $(GUEST_PACKAGES) && \
+	  $(GO_TEST) -tags wazero -timeout 5m $(CHOSEN) ./sim/host; } | $(REPORT)
 
 .PHONY: probes
 probes: ## the tests of test builds: coverage marks count, and unit tests catch the mutants that name one

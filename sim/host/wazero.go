@@ -63,7 +63,10 @@ func (c *compiled) run(ctx context.Context, s *system) error {
 	if err != nil {
 		return err
 	}
-	return module.Close(ctx)
+	if module.ExportedFunction("_start") == nil {
+		err = errors.New("it is no Go program for wasip1")
+	}
+	return errors.Join(err, module.Close(ctx))
 }
 
 func (c *compiled) close() error { return c.runtime.Close(context.Background()) }
