@@ -187,6 +187,15 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 	held := oracle.Held.Check(&arrives(true).log)
 	require.Zero(t, held.Broken, "%+v", held)
 	arrives(false).breaks(oracle.Held, "takes session 1 for lost, although it lives")
+
+	dies := func(r *run) *run {
+		r.record(history.Process{Name: "c1", Fate: history.ProcessCrashed})
+		r.churn(1, 20*time.Second)
+		return r
+	}
+	timely := oracle.Time.Check(&dies(arrives(true)).log)
+	require.Zero(t, timely.Broken, "%+v", timely)
+	dies(arrives(false)).breaks(oracle.Time, "session 1 with a TTL of 10s has not expired")
 }
 
 // The network may deliver a listing only after its node has been stopped and the cluster restored.

@@ -24,10 +24,9 @@ type silences struct {
 	dead    map[string]bool
 	nodes   []string
 	// owners holds the processes that ever used a session.
-	owners   map[uint64]map[string]bool
+	owners map[uint64]map[string]bool
+	// sessions holds those that exist according to the log. A client may learn of one when it has ended already.
 	sessions map[uint64]*silent
-	// over holds the sessions that the log or a new epoch has ended. Their clients may learn of it later.
-	over map[uint64]bool
 	// grants counts the grants of each session.
 	grants map[uint64]int
 	// The last entry of the current leadership.
@@ -36,7 +35,7 @@ type silences struct {
 	lastSeq uint64
 }
 
-// silent is a session that no process uses any more.
+// silent is a session, and its silence since no process uses it any more. Its ttl is 0 until a client tells it.
 type silent struct {
 	since uint64
 	ttl   time.Duration
@@ -49,8 +48,7 @@ type silent struct {
 func newSilences(log *history.Log, v *Judgement) *silences {
 	return &silences{
 		Judgement: v, slowest: 1 - drift(log.Header()), dead: map[string]bool{}, nodes: log.Header().Nodes,
-		owners: map[uint64]map[string]bool{}, sessions: map[uint64]*silent{},
-		over: map[uint64]bool{}, grants: map[uint64]int{},
+		owners: map[uint64]map[string]bool{}, sessions: map[uint64]*silent{}, grants: map[uint64]int{},
 	}
 }
 
@@ -78,7 +76,6 @@ func (s *silences) epoch(seq uint64) {
 	for id, x := range s.sessions {
 		if s.grants[id] == 0 {
 			delete(s.sessions, id)
-			s.over[id] = true
 			continue
 		}
 		x.restart(seq)
@@ -91,14 +88,9 @@ func (s *silences) speaks(client string, session uint64, ttl time.Duration) {
 		s.owners[session] = map[string]bool{}
 	}
 	s.owners[session][client] = true
-	if s.over[session] {
-		return
-	}
 	if x := s.sessions[session]; x != nil {
 		x.ttl = max(x.ttl, ttl)
-		return
 	}
-	s.sessions[session] = &silent{ttl: ttl}
 }
 
 func (s *silences) process(l history.Line, e history.Process) {
@@ -161,9 +153,10 @@ func (s *silences) entry(l history.Line, e history.Entry) {
 	s.lastAt, s.lastSeq = l.At, l.Seq
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes do not concern the life of sessions
+		case history.ChangeSessionOpened:
+			s.sessions[c.Session] = new(silent)
 		case history.ChangeSessionExpired, history.ChangeSessionEnded:
 			delete(s.sessions, c.Session)
-			s.over[c.Session] = true
 		case history.ChangeGranted:
 			s.grants[c.Session]++
 		case history.ChangeGrantEnded:
