@@ -22,8 +22,14 @@ func kinds(names ...string) plan.Limits { return plan.Limits{Kinds: names} }
 // habits restricts the draw to the usage patterns that a mutant needs.
 func habits(names ...string) plan.Limits { return plan.Limits{Habits: names} }
 
+// few restricts the draw to these faults and to two slow clients, whose runs are cheap.
+func few(names ...string) plan.Limits {
+	return plan.Limits{Kinds: names, Calm: len(names) == 0, MostClients: 2, MostRate: 20}
+}
+
 // hints lists the mutants that seldom take effect in unrestricted runs.
 var hints = map[string]hint{
+	"readers-pass-writer":         {limits: few(), adjust: readersAndWriters},
 	"retry-counts-again":          {limits: kinds("client-flap", "drop-connections", "reset-streams")},
 	"silence-forgotten":           {limits: plan.Limits{Calm: true}, adjust: shortLeaderships},
 	"lock-delays-end-with-leader": {limits: kinds("transfers", "crash-leader", "client-crash"), adjust: all(hot, delayed)},
@@ -31,8 +37,8 @@ var hints = map[string]hint{
 	"hold-by-wall-clock":          {limits: kinds("client-wall-back", "client-cut-off"), adjust: all(hot, held)},
 	"validity-by-wall-clock":      {limits: plan.Limits{Kinds: []string{"jitter"}, MostClients: 2}, adjust: all(hot, setBackWhenCutOff)},
 	"valid-until-told":            {limits: kinds("client-cut-off", "client-pause", "zombie"), adjust: hot},
-	"release-not-retried":         {limits: kinds("transfers", "crash-leader", "pause-leader"), adjust: hot},
-	"unknown-outcome-is-refusal":  {limits: kinds("jitter"), adjust: all(hot, deafLeaders)},
+	"release-not-retried":         {limits: few("transfers", "crash-leader", "pause-leader"), adjust: hot},
+	"unknown-outcome-is-refusal":  {limits: few(), adjust: all(hot, deafLeaders)},
 	"answers-lost-with-leader":    {limits: kinds("crash-leader", "transfers"), adjust: hot},
 	"next-waiter-not-granted":     {limits: kinds("client-crash", "clients-crash"), adjust: all(readersAndWriters, littleWork)},
 	"log-clock-by-wall-clock":     {limits: kinds("node-wall-back", "node-wall-forward", "wall-chaos"), adjust: held},
@@ -42,17 +48,19 @@ var hints = map[string]hint{
 	"read-before-applied":         {limits: kinds("slow-link", "slow-disk"), adjust: reading(plan.Forever)},
 	"leader-before-commit":        {limits: kinds("crash-leader", "slow-disk"), adjust: reading(0)},
 
-	"unacknowledged-answer-dropped":  {limits: kinds("reset-streams"), adjust: all(shared, flapping)},
-	"readers-ignore-lock-delay":      {limits: kinds("client-crash", "clients-crash"), adjust: all(readersAndWriters, delayed)},
+	"unacknowledged-answer-dropped":  {limits: few("reset-streams"), adjust: all(shared, flapping)},
+	"readers-ignore-lock-delay":      {limits: few("client-crash", "clients-crash"), adjust: all(readersAndWriters, delayed)},
 	"takeover-wait-not-restarted":    {limits: kinds("usurp", "usurp-frozen", "transfers"), adjust: hot},
 	"hold-end-without-lock-delay":    {limits: kinds("client-crash"), adjust: all(readersAndWriters, delayed, held)},
 	"late-request-executed":          {limits: kinds("client-flap", "slow-client", "slow-way"), adjust: all(hot, impatient)},
 	"old-incarnation-accepted":       {limits: kinds("usurp", "usurp-frozen", "hand-over"), adjust: busy},
-	"no-ticks":                       {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: all(hot, held)},
+	"old-deadlines-after-election":   {limits: few(), adjust: with("at=5500ms transfer")},
+	"peer-given-up":                  {limits: few(), adjust: with("at=1s for=13s partition shape=partial pairs=8")},
+	"no-ticks":                       {limits: few(), adjust: all(hot, held)},
 	"log-clock-from-last-leadership": {limits: kinds("transfers", "shape=isolate-leader"), adjust: held},
 	"uncertain-entry-reported-lost":  {limits: kinds("jitter"), adjust: all(hot, impatient, deafLeaders)},
 	"staleness-from-answer":          {limits: kinds("slow-link", "slow-way", "jitter"), adjust: reading(stale)},
-	"staleness-by-wall-clock":        {limits: kinds("node-wall-back", "wall-chaos"), adjust: reading(stale)},
+	"staleness-by-wall-clock":        {limits: few("node-wall-back", "wall-chaos"), adjust: reading(stale)},
 	"follower-answers-heartbeats":    {limits: kinds("client-without-leader", "client-cut-off"), adjust: hot},
 	"release-ends-validity-late":     {limits: kinds("slow-client", "slow-way"), adjust: hot},
 	"hold-from-answer":               {limits: kinds("slow-client", "client-cut-off"), adjust: all(hot, held)},
@@ -121,11 +129,11 @@ var hints = map[string]hint{
 	"revocation-without-right": {limits: habits("revoker"), adjust: all(revoked(300*time.Millisecond), with(
 		"at=3s for=10s rights who=client* may=acquire at=/hot all=read",
 	))},
-	"rules-without-right":        {limits: kinds("rights")},
+	"rules-without-right":        {limits: few("rights")},
 	"lost-right-keeps-place":     {limits: kinds("rights"), adjust: hot},
 	"waiters-not-reviewed":       {limits: kinds("rights"), adjust: hot},
 	"quota-without-waiters":      {limits: kinds("rights"), adjust: hot},
-	"namespace-quota-off-by-one": {limits: kinds("rights")},
+	"namespace-quota-off-by-one": {limits: few("rights")},
 	"listing-shows-hidden":       {limits: kinds("rights"), adjust: reading(0)},
 	"refusal-names-hidden-holder": {limits: plan.Limits{Calm: true}, adjust: all(tryingBelow, with(
 		"at=3s for=2s rights who=client* may=acquire at=/hot/1 all=nothing", "at=7s for=2s rights who=client* may=acquire at=/hot/1 all=nothing",
