@@ -28,8 +28,9 @@ endif
 # A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. A large test that
 # runs for a moment is not optimized, which saves a third of its compilation. It shares the standard library with the rest.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -gcflags='std=$(NO_DWARF)'
-# Two large tools are not in internal/tools/go.mod, because they can be had ready-made: see the rule for $(TOOLS).
-TOOLS := $(BIN)/tools
+# Two large tools are not in internal/tools/go.mod, because they can be had ready-made: see their rule.
+GO_SERIES := $(basename $(shell $(GO) env GOVERSION))
+TOOLS := $(BIN)/tools/$(GO_SERIES)
 BUF := $(TOOLS)/buf/1.66.0/bin/buf
 LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
 # `make lint` does what `go test` would do with go vet.
@@ -138,7 +139,8 @@ RACE_RAFT := $(BIN)/race/raft
 SEQUENTIAL := . cmd/lockstep/render internal/generate internal/skips sim/modeltest sim/picture tla
 .PHONY: race
 race: ## the unit tests under the race detector
-	@! grep -nE '^\s*go [[:alpha:]]|\.Go\(|AfterFunc\(|\.Parallel\(\)' $(SEQUENTIAL:=/*.go) || { echo '!!! this is concurrent: take its package out of SEQUENTIAL'; exit 1; }
+	@status=0; grep -nE '^\s*go [[:alpha:]]|\.Go\(|AfterFunc\(|\.Parallel\(\)' $(SEQUENTIAL:=/*.go) || status=$$?; \
+	  [ $$status = 1 ] || { echo '!!! this is concurrent, or gone: take its package out of SEQUENTIAL'; exit 1; }
 	@rm -rf $(BIN)/race && mkdir -p $(BIN)/race
 	@cp -r --no-preserve=mode "$$($(GO) list -m -f '{{.Dir}}' github.com/hashicorp/raft)" $(RACE_RAFT)
 	@GIT_CEILING_DIRECTORIES='$(abspath $(BIN)/race)' git -C $(RACE_RAFT) apply '$(abspath nodes/group/raftwire/race.patch)' # as if outside this checkout
@@ -395,11 +397,13 @@ package: deb ## install the Debian package under systemd, in a namespace, and do
 ##@ Keep it clean
 
 # Compiling the two takes ten minutes of a core. Where micromamba is installed, the same versions come from conda-forge.
+# That linter was built with Go 1.26, and cannot read the standard library of a later Go.
 $(BUF): SOURCE := github.com/bufbuild/buf/cmd/buf
 $(LINTER): SOURCE := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 $(BUF) $(LINTER):
 	@prefix='$(abspath $(@D)/..)'; version=$${prefix##*/}; rm -rf "$$prefix"; \
-	  { command -v micromamba > /dev/null && micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(@F)==$$version"; } || \
+	  { [ '$(GO_SERIES)' = go1.26 ] && command -v micromamba > /dev/null && \
+	    micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(@F)==$$version"; } || \
 	  { echo "compiling $(@F) $$version, which takes minutes"; GOBIN="$$prefix/bin" $(GO) install "$(SOURCE)@v$$version"; }
 
 .PHONY: lint

@@ -23,6 +23,7 @@ func TestChecksOfTheMakefileFail(t *testing.T) {
 		"nothing is wrong":                    {[]string{"tidy-check", "MODULES=" + tidy}, ""},
 		"a module is required and not used":   {[]string{"tidy-check", "MODULES=" + untidy}, "is not tidy: run make tidy"},
 		"a sequential package has goroutines": {[]string{"race", "SEQUENTIAL=client"}, "take its package out of SEQUENTIAL"},
+		"a sequential package is gone":        {[]string{"race", "SEQUENTIAL=gone"}, "take its package out of SEQUENTIAL"},
 		"the engine's tests are gone": {
 			[]string{"cover", "COVERED=./engine/logtime", "RUN=^$", "BIN=" + t.TempDir()}, "engine coverage: 0.0 %",
 		},

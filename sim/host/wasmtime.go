@@ -118,7 +118,7 @@ func (c *compiled) close() error {
 	return nil
 }
 
-// must is for steps that fail only with a guest that is no Go program. Then run recovers.
+// must is for steps that fail only if clock.wat is wrong, or if the guest is no Go program, from which run recovers.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
