@@ -62,7 +62,6 @@ type times struct {
 	aheadSeq uint64
 	aheadSet bool
 	logTime  time.Duration
-	logSeq   uint64
 }
 
 type request struct{ session, sequence uint64 }
@@ -123,9 +122,7 @@ func (t *times) noFasterThanTrue(l history.Line, e history.Entry) {
 		return // stamped in another term, so log time does not advance
 	}
 	t.checked()
-	if e.Time > t.logTime {
-		t.logTime, t.logSeq = e.Time, l.Seq
-	}
+	t.logTime = max(t.logTime, e.Time)
 	zero := l.At - t.true(e.Time)
 	if t.aheadSet && zero < t.ahead-time.Microsecond {
 		t.broke([]uint64{t.aheadSeq, l.Seq},

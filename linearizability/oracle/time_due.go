@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"maps"
 	"slices"
 	"sort"
 	"time"
@@ -59,11 +60,7 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 
 // epoch forgets all waits. None of them is in the state with which an epoch begins.
 func (d *delays) epoch() {
-	for _, p := range d.pending {
-		if p.what == waits {
-			delete(d.current, p.deadlineName)
-		}
-	}
+	maps.DeleteFunc(d.current, func(name deadlineName, _ time.Duration) bool { return name.what == waits })
 }
 
 // asked records the lock delay of a request that was just granted or queued.
