@@ -61,23 +61,18 @@ const mostAtOnce = 2
 func thinned(p plan.Plan) plan.Plan {
 	faults := slices.Clone(p.Faults)
 	slices.SortStableFunc(faults, func(a, b plan.Fault) int { return cmp.Compare(a.At, b.At) })
-	missing := slices.Clone(always)
 	p.Faults = nil
 	for _, f := range faults {
-		busy := 0
+		busy, needed := 0, slices.Contains(always, f.Kind())
 		for _, before := range p.Faults {
 			if before.At+before.For > f.At {
 				busy++
 			}
+			needed = needed && before.Kind() != f.Kind()
 		}
-		i := slices.Index(missing, f.Kind())
-		if busy >= mostAtOnce && i < 0 {
-			continue
+		if busy < mostAtOnce || needed {
+			p.Faults = append(p.Faults, f)
 		}
-		if i >= 0 {
-			missing = slices.Delete(missing, i, i+1)
-		}
-		p.Faults = append(p.Faults, f)
 	}
 	return p
 }
