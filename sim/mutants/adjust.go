@@ -1,6 +1,7 @@
 package mutants
 
 import (
+	"cmp"
 	_ "embed" // for the plans of replaced
 	"fmt"
 	"time"
@@ -184,11 +185,8 @@ func shared(p *plan.Plan) {
 	first := map[string]string{}
 	for i := range p.Workers {
 		w := &p.Workers[i]
-		if first[w.Client] == "" {
-			first[w.Client], w.Shares = w.Name, ""
-			continue
-		}
 		w.Shares = first[w.Client]
+		first[w.Client] = cmp.Or(w.Shares, w.Name)
 	}
 }
 

@@ -111,10 +111,8 @@ func (t *timeline) lane(title, label string) *lane {
 		}
 	}
 	g := t.groups[i]
-	for _, l := range g.Lanes {
-		if l.Label == label {
-			return l
-		}
+	if i := slices.IndexFunc(g.Lanes, func(l *lane) bool { return l.Label == label }); i >= 0 {
+		return g.Lanes[i]
 	}
 	l := &lane{Label: label}
 	g.Lanes = append(g.Lanes, l)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -74,10 +75,8 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 		})
 	}
 	_ = playing.Wait() // a plan that could not be played did not reproduce the failure
-	for i, p := range found {
-		if p != nil {
-			return p, i + 1
-		}
+	if i := slices.IndexFunc(found, func(p *plan.Plan) bool { return p != nil }); i >= 0 {
+		return found[i], i + 1
 	}
 	return nil, most
 }
