@@ -24,27 +24,19 @@ var shared struct {
 	host *host.Host
 }
 
-// Host returns a host that all tests of a process share. LOCKSTEP_GUEST names the guest's file,
+// Host returns a host that all tests of a process share, and nobody closes. LOCKSTEP_GUEST names the guest's file,
 // which make sets. If it is unset, Host builds the guest.
 func Host(t testing.TB) *host.Host {
 	t.Helper()
 	shared.Lock()
 	defer shared.Unlock()
 	if shared.host == nil {
-		shared.host = Fresh(t, host.CacheDir())
+		code, err := os.ReadFile(Guest(t))
+		require.NoError(t, err)
+		shared.host, err = host.New(context.Background(), code, host.CacheDir())
+		require.NoError(t, err)
 	}
 	return shared.host
-}
-
-// Fresh returns a host for one test. It is never closed, because the process ends soon. cache is
-// the folder for compiled guests; if it is empty, they are not cached.
-func Fresh(t testing.TB, cache string) *host.Host {
-	t.Helper()
-	code, err := os.ReadFile(Guest(t))
-	require.NoError(t, err)
-	h, err := host.New(context.Background(), code, cache)
-	require.NoError(t, err)
-	return h
 }
 
 // Guest returns the path of a guest with all mutants: the one that LOCKSTEP_GUEST names, or a new one. With -short it skips the
