@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -74,14 +75,20 @@ func (n *Node) Run(ctx context.Context) error {
 type renewed struct {
 	*raftwire.Raft
 	identity *identity.Keeper
+	complete atomic.Bool
 }
 
-// Leading implements leadership.Raft.
-func (r renewed) Leading() bool { return r.Raft.Leading() && r.identity.Complete() }
+// Leading implements leadership.Raft. Once it has been true, it no longer asks the keeper, whose lock may wait for the disk.
+func (r *renewed) Leading() bool {
+	if !r.complete.Load() && r.Raft.Leading() && r.identity.Complete() {
+		r.complete.Store(true)
+	}
+	return r.complete.Load() && r.Raft.Leading()
+}
 
 func (n *Node) electable(raft *raftwire.Raft) leadership.Raft {
 	if keeper := n.identity.Load(); !keeper.Complete() {
-		return renewed{raft, keeper}
+		return &renewed{Raft: raft, identity: keeper}
 	}
 	return raft
 }
