@@ -168,8 +168,13 @@ func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
 func (l *link) troubled(n *conn, p *lockstepv1.Problem) {
 	if leader := p.GetLeader(); leader.GetAddress() != "" && leader.GetNode() != n.node() {
 		l.client.noteLeader(leader)
-		l.followLeader(n, leader)
-		return
+		l.mu.Lock()
+		missed := l.missed
+		l.mu.Unlock()
+		if !missed { // else another node may reach the leader, although this client and n do not
+			l.followLeader(n, leader)
+			return
+		}
 	}
 	code := p.GetCode()
 	if code == lockstepv1.Code_CODE_NO_LEADER || code == lockstepv1.Code_CODE_NO_QUORUM || code == lockstepv1.Code_CODE_STOPPING {
@@ -248,7 +253,7 @@ func (l *link) search(n *conn, g goal) {
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil
 	}
-	l.seeking = false
+	l.seeking, l.missed = false, better == nil && g.leader != ""
 	l.seekAfter = l.client.mono().Now().Add(seekFirst/2 + pause(l.seekTries, seekFirst, seekLast, l.client.rng.draw))
 	l.seekTries++
 	if better != nil {

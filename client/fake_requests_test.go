@@ -24,6 +24,10 @@ func (o *fakeStream) request(node string, f *lockstepv1.ClientFrame) {
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Status{Status: status}})
 		return
 	}
+	if s.misleading != nil && node == s.removed {
+		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.misleading}})
+		return
+	}
 	if s.problem != nil {
 		o.send(&lockstepv1.NodeFrame{Id: f.GetId(), Body: &lockstepv1.NodeFrame_Problem{Problem: s.problem}})
 		return

@@ -51,6 +51,8 @@ type service struct {
 	removed string
 	// refuse, if set, returns why streams of a purpose are refused, or nil.
 	refuse func(transport.Purpose) *lockstepv1.Problem
+	// misleading, if set, is the answer of removed to every request.
+	misleading *lockstepv1.Problem
 	// problem, if set, is the answer to every request.
 	problem *lockstepv1.Problem
 	// mute interrupts the events of a session instead of sending the next one.

@@ -48,7 +48,9 @@ type link struct {
 	retryTimer  clockwork.Timer
 	readied     bool
 
-	seeking   bool
+	seeking bool
+	// missed means that the last search did not reach the leader that a node had named.
+	missed    bool
 	seekTries int
 	seekAfter time.Time
 	checkAt   time.Time

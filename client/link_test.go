@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -132,6 +133,33 @@ func TestNodeThatKnowsNoLeaderIsLeft(t *testing.T) {
 		require.Equal(t, "n1", c.connected(t))
 		s.with(func() { s.removed, s.leader = "n1", "n2" })
 		pass(2 * leaderCheckInterval)
+		assert.Equal(t, "n2", c.connected(t))
+	})
+}
+
+// n1 and the client are cut off from the leader n3. n1 still relays to the old leader n2, whose refusals name n3. Only n2 can help.
+func TestNodeThatNamesAnUnreachableLeaderIsLeft(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1", "n2", "n3")
+		c := s.connect(t, "c")
+		pass(time.Second) // it has found the leader
+		require.Equal(t, "n1", c.connected(t))
+		session := c.session(t)
+		s.net.Partition("c", "n3")
+		s.with(func() {
+			s.removed, s.leader = "n1", "n3"
+			s.misleading = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[2]}
+		})
+		began := mono.Now()
+		var all sync.WaitGroup
+		for i := range 20 {
+			all.Go(func() {
+				_, err := session.Lock(fmt.Sprintf("/%d", i)).Acquire(t.Context())
+				assert.NoError(t, err)
+			})
+		}
+		all.Wait()
+		assert.Less(t, mono.Since(began), 10*time.Second)
 		assert.Equal(t, "n2", c.connected(t))
 	})
 }
