@@ -175,7 +175,7 @@ func (n *Nemesis) revive(which func(name string) bool) {
 
 // Heal heals a core: a quorum of the voters and some client processes, drawn from the plan's seed.
 // All core processes run, with sound disks and the plan's clock rates, and all links between them
-// are open and fast. Everybody may do everything again. Everything else stays as it is, and no fault begins or continues. Heal also
+// are open and fast. Everything else stays as it is, and no fault begins or continues. Heal also
 // cuts off nodes outside the core that are permanently slow, because one of them could otherwise
 // lead the core forever.
 func (n *Nemesis) Heal(ctx context.Context) (Core, error) {
@@ -185,7 +185,6 @@ func (n *Nemesis) Heal(ctx context.Context) (Core, error) {
 		return Core{}, err
 	}
 	n.ongoing.Heal(core.Nodes, core.Clients)
-	n.ongoing.Ungovern(ctx)
 	for _, a := range n.active {
 		if !a.injection.Holds() {
 			n.tell(a, history.FaultHeals)

@@ -321,3 +321,37 @@ func TestProp_DrawnFaultsPairUp(t *testing.T) {
 		}
 	})
 }
+
+// halting is a target whose only node halts when the operator first tries to give all rights back.
+type halting struct {
+	*fake
+	halted bool
+}
+
+func (h *halting) Govern(ctx context.Context, list fault.AccessList) error {
+	h.mu.Lock()
+	n1 := h.nodes["n1"]
+	if len(list.Rules) == 0 && !h.halted {
+		h.halted, n1.Running = true, false
+	}
+	running := n1.Running
+	h.mu.Unlock()
+	if !running {
+		return errFake
+	}
+	return h.fake.Govern(ctx, list)
+}
+
+func TestRightsReturnAlthoughANodeHaltsAtTheHealing(t *testing.T) {
+	p, err := plan.Parse("plan 2\nset duration=5s\nset voters=1\nfault 1 at=1s for=1h rights who=client may=acquire at=/a all=nothing")
+	require.NoError(t, err)
+	bubble(t, func() {
+		target := &halting{fake: newFake(p.Settings, 0)}
+		_, err := New(p, target, recorder(func(history.Event) {})).Run(context.Background(), func(context.Context, *Outcome) error {
+			assert.True(t, target.halted)
+			assert.False(t, target.governed)
+			return nil
+		})
+		assert.NoError(t, err)
+	})
+}

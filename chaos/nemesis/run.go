@@ -49,11 +49,13 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 	if o.Faults = n.Tallies(); err != nil {
 		return o, err
 	}
-	n.record.Record(history.Phase{Name: history.PhaseHealed, Nodes: o.Core.Nodes, Clients: o.Core.Clients})
-	core, healed := o.Core, n.target.Now()
+	core := o.Core
 	keeping, enough := context.WithCancel(ctx)
 	kept := make(chan error, 1)
 	go func() { kept <- n.Keep(keeping, core) }()
+	n.ongoing.Ungovern(ctx) // needs a quorum, so a node that halts meanwhile must be started again
+	n.record.Record(history.Phase{Name: history.PhaseHealed, Nodes: core.Nodes, Clients: core.Clients})
+	healed := n.target.Now()
 	err = settle(ctx, &o)
 	o.Settled = n.target.Now() - healed
 	enough()
