@@ -49,7 +49,7 @@ type link struct {
 	readied     bool
 
 	seeking bool
-	// missed means that the last search did not reach the leader that a node had named.
+	// missed means that the last search from this connection did not find the leader where a node had said.
 	missed    bool
 	seekTries int
 	seekAfter time.Time
@@ -123,6 +123,7 @@ func (l *link) guard(c *conn) *conn {
 func (l *link) adopt(c *conn) {
 	l.client.log.Info("connected", "node", c.node(), "address", c.address, "link", l.index)
 	l.mu.Lock()
+	l.missed = false
 	now := l.client.mono().Now()
 	l.conn, l.why, c.heard = c, nil, now
 	l.noteRoundLocked(nil)
