@@ -86,11 +86,8 @@ func newFinder(r Request, system string) *finder {
 // first calls the sources until nothing is missing.
 func (f *finder) first(sources ...func() error) error {
 	for _, source := range sources {
-		if err := source(); err != nil {
+		if err := source(); err != nil || len(f.found.Endpoints) > 0 && f.certified() {
 			return err
-		}
-		if len(f.found.Endpoints) > 0 && f.certified() {
-			return nil
 		}
 	}
 	return nil
