@@ -84,12 +84,9 @@ func inherited(ctx context.Context, path string) client.Token {
 		if os.Getenv(socket.Variable) != "" && (errors.Is(err, socket.ErrNoLock) || errors.Is(err, socket.ErrOtherUser)) {
 			return 0
 		}
-		if err == nil {
-			for _, held := range append(now.And, now.HeldLock) {
-				if held.Path == path {
-					return held.Token
-				}
-			}
+		locks := append(now.And, now.HeldLock)
+		if at := slices.IndexFunc(locks, func(held socket.HeldLock) bool { return held.Path == path }); err == nil && at >= 0 {
+			return locks[at].Token
 		}
 		token, _ := strconv.ParseUint(os.Getenv("LOCKSTEP_TOKEN"+behind), 10, 64) // an invalid token counts as none
 		return client.Token(token)

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -91,10 +92,7 @@ func connect(ctx context.Context, cfg Config, row Row, dial Dial) (workers []*wo
 		if err != nil {
 			return workers, closeAll, err
 		}
-		n := i
-		if row.Locks > 0 {
-			n = i % row.Locks
-		}
+		n := i % cmp.Or(row.Locks, row.Clients)
 		workers = append(workers, &worker{session: s, lock: s.Lock(fmt.Sprintf("%s/%d", cfg.Prefix, n))})
 	}
 	return workers, closeAll, nil

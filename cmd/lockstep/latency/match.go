@@ -27,14 +27,12 @@ func match(calls []clientTimes, nodes []node) []trace {
 		}
 	}
 	slices.SortFunc(entries, func(a, b led) int { return cmp.Compare(a.times[tracing.Arrived], b.times[tracing.Arrived]) })
-	traces := make([]trace, 0, len(calls))
-	for _, s := range calls {
-		var t trace
+	traces := make([]trace, len(calls))
+	for i, s := range calls {
 		first, _ := slices.BinarySearchFunc(entries, s[called], func(e led, at int64) int { return cmp.Compare(e.times[tracing.Arrived], at) })
 		if first < len(entries) && entries[first].times[tracing.Decided] <= s[returned] {
-			t = assemble(s, entries[first].times, follower(entries[first].index, nodes))
+			traces[i] = assemble(s, entries[first].times, follower(entries[first].index, nodes))
 		}
-		traces = append(traces, t)
 	}
 	return traces
 }
