@@ -178,10 +178,8 @@ func addressOf(s *settings.Settings, members []raftwire.Server) string {
 	if host, _, err := net.SplitHostPort(own); err == nil && !settings.Anywhere(host) {
 		return own
 	}
-	for _, m := range members {
-		if m.Node == s.Node {
-			return m.Address
-		}
+	if i := slices.IndexFunc(members, func(m raftwire.Server) bool { return m.Node == s.Node }); i >= 0 {
+		return members[i].Address
 	}
 	return own
 }
