@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
 )
 
 // Rights checks that no principal acts beyond its rights. It compares what clients were told, and what the log
@@ -140,10 +141,7 @@ func (r *rights) does(seq uint64, c history.Change, right history.Rights) {
 		return
 	}
 	r.checked()
-	for _, a := range r.sights.during(c.Position.Index-1, seq) {
-		if a.May(principal, right, c.Path) {
-			return
-		}
+	if !slices.ContainsFunc(r.sights.during(c.Position.Index-1, seq), func(a model.ACL) bool { return a.May(principal, right, c.Path) }) {
+		r.broke([]uint64{seq}, "session %d of principal %q lacks the right %v at %s: %s", c.Session, principal, right, c.Path, c)
 	}
-	r.broke([]uint64{seq}, "session %d of principal %q lacks the right %v at %s: %s", c.Session, principal, right, c.Path, c)
 }

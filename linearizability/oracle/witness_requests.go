@@ -188,10 +188,8 @@ func (w *witness) failuresAreAbsent() {
 }
 
 func (w *witness) failureIsAbsent(n requestName, a *asked, all []*asked) {
-	for _, other := range all {
-		if other != a && other.command == a.command {
-			return // the log may contain that request, because the sequence was free again
-		}
+	if slices.ContainsFunc(all, func(other *asked) bool { return other != a && other.command == a.command }) {
+		return // the log may contain that request, because the sequence was free again
 	}
 	w.checked()
 	for _, x := range w.executions[n] {
