@@ -206,12 +206,18 @@ func TestDirectedAreDrawn(t *testing.T) {
 		plain, p := Draw(seed, Limits{NoDirected: true}), Draw(seed, Limits{})
 		require.NoError(t, p.Validate())
 		require.Equal(t, plain.Workers, p.Workers[:len(plain.Workers)])
+		// Faults wait for the clients, whom the settings of a directed plan make slower or faster.
+		waits := func(p Plan) time.Duration { return max((&drawing{plan: p}).setUpTime()-time.Second, 0) }
+		later := waits(p) - waits(plain)
+		for i := range plain.Faults {
+			plain.Faults[i].At += later
+		}
 		require.Equal(t, Plan{Faults: plain.Faults}.String(), Plan{Faults: p.Faults[:len(plain.Faults)]}.String())
 		if added := p.Workers[len(plain.Workers):]; len(added) > 0 {
 			workers[Plan{Workers: added}.String()]++
 		}
 		require.True(t, possible(p.Faults[len(plain.Faults):], p.Cluster()), "the cluster of seed %d is too small for its directed plan", seed)
-		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration, "there is time for each fault")
+		require.GreaterOrEqual(t, p.Settings.Duration, plain.Settings.Duration+later, "there is time for each fault")
 		require.Equal(t, time.Minute, Draw(seed, Limits{Duration: time.Minute}).Settings.Duration)
 	}
 	require.Len(t, workers, len(files), "each directed plan in some seed")
