@@ -56,6 +56,8 @@ func TestRequestsInASecondAreBounded(t *testing.T) {
 // Each log entry costs every node a sync, and the commands of others wait behind it.
 func TestWhoHasUsedUpItsQuotaCausesFewEntries(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		// The entry that raises the level would take a waiting release along.
+		c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
 		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 20})
 		g := newGuest(t, c, "hasty", c.Leader())
 		clock := clockwork.NewRealClock() // virtual, in the bubble
