@@ -406,6 +406,10 @@ $(BUF) $(LINTER):
 	    micromamba create --quiet --yes --prefix "$$prefix" --override-channels -c conda-forge "$(@F)==$$version"; } || \
 	  { echo "compiling $(@F) $$version, which takes minutes"; GOBIN="$$prefix/bin" $(GO) install "$(SOURCE)@v$$version"; }
 
+# The linter caches findings with the absolute paths of their files. In another checkout those paths match no exclusion, and
+# the findings fail it. So each checkout has its own cache, and another one after it has moved.
+lint fmt: export GOLANGCI_LINT_CACHE := $(abspath $(BIN))/lint$(CURDIR)
+
 .PHONY: lint
 lint: tidy-check $(LINTER) $(BUF) ## golangci-lint (formatting too), buf lint and tidy-check
 	$(LINTER) run --allow-parallel-runners ./...
