@@ -5,10 +5,8 @@ package client
 import (
 	"cmp"
 	"context"
-	crand "crypto/rand"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -67,7 +65,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		_ = network.Close() // the client has closed all connections
 	}
 	c, err := New(ctx, o.config(found), Deps{
-		Network: network, Clocks: clocks, Rand: random(), Logger: o.logger, Closed: release,
+		Network: network, Clocks: clocks, Rand: system.Rand(), Logger: o.logger, Closed: release,
 		Endpoints: func() []string { return o.findAgain(found) },
 	})
 	if err != nil {
@@ -99,11 +97,4 @@ func self() string {
 	const most = 200 // bytes
 	text := fmt.Sprintf("%s@%s[%d] %s", name, host, os.Getpid(), filepath.Base(os.Args[0]))
 	return strings.ToValidUTF8(text[:min(len(text), most)], "?")
-}
-
-// random returns an unpredictable generator, which creates the session secrets.
-func random() *rand.Rand {
-	var seed [32]byte
-	_, _ = crand.Read(seed[:]) // never returns an error; a failure ends the program
-	return rand.New(rand.NewChaCha8(seed))
 }

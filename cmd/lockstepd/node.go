@@ -4,14 +4,12 @@ package main
 
 import (
 	"context"
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -93,7 +91,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	measured, stores := metrics.New(), directory.Stores()
 	stores.Log = measured.Log(stores.Log)
 	node, err := nodes.New(cfg, nodes.Deps{
-		Network: network, Stores: stores, Clocks: clocks, Rand: seeded(), Logger: logger, Tracing: recorder,
+		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: recorder,
 		Applied: seen, Observer: measured, Audit: records,
 		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), network) },
 		DiskFree: func() uint64 {
@@ -288,13 +286,6 @@ func advice(code exits.Code) string {
 	default:
 		return "start the node again; no acknowledged data is lost"
 	}
-}
-
-// seeded returns an unpredictable random generator.
-func seeded() *rand.Rand {
-	var seed [32]byte
-	_, _ = crand.Read(seed[:]) // never fails: it ends the program instead
-	return rand.New(rand.NewChaCha8(seed))
 }
 
 // openAudit opens the audit log. It returns nil if the node keeps none.

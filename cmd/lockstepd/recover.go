@@ -26,6 +26,7 @@ import (
 	"lockstep/nodes/group/epoch"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport/certs"
+	"lockstep/transport/clocks/system"
 )
 
 // recoverFlags are the options of a node that matter to recover. The others are accepted, but not shown.
@@ -122,7 +123,7 @@ Nothing has been changed. To begin a new epoch with this data, on this node only
 	}
 	begun, old, err := offline.Renew(s.Data, epoch.Config{
 		Cluster: s.Cluster, Node: s.Node, Members: map[string]string{s.Node: addressOf(s, have.End.Servers)},
-		Others: rivals, Now: time.Now(), Rand: seeded(),
+		Others: rivals, Now: time.Now(), Rand: system.Rand(),
 	}, quiet)
 	if errors.Is(err, epoch.ErrClock) {
 		return coded(exits.Config, "recover: %w", err)

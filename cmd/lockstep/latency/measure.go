@@ -2,11 +2,9 @@ package latency
 
 import (
 	"context"
-	crand "crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"time"
 
 	"lockstep/client"
@@ -78,7 +76,7 @@ func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes,
 	defer network.Close()
 	noted, settings := &tap{Network: network}, client.DefaultConfig(plan.Addresses()...)
 	settings.Agent = cfg.Agent
-	c, err := client.New(ctx, settings, client.Deps{Network: noted, Clocks: system.Clocks(), Rand: random()})
+	c, err := client.New(ctx, settings, client.Deps{Network: noted, Clocks: system.Clocks(), Rand: system.Rand()})
 	if err != nil {
 		return nil, err
 	}
@@ -106,11 +104,4 @@ func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes,
 		}
 	}
 	return calls, nil
-}
-
-// random returns an unpredictable generator: session secrets come from it.
-func random() *rand.Rand {
-	var seed [32]byte
-	_, _ = crand.Read(seed[:]) // never fails: it ends the program instead
-	return rand.New(rand.NewChaCha8(seed))
 }

@@ -1,6 +1,9 @@
 package system
 
 import (
+	crand "crypto/rand"
+	"math/rand/v2"
+
 	"lockstep/transport/clocks"
 )
 
@@ -11,4 +14,11 @@ func Clocks() clocks.Clocks {
 	c := clocks.Steady()
 	c.Boot = bootReader(c.Boot)
 	return c
+}
+
+// Rand returns a generator that is unpredictable enough for the secrets of sessions. It is not safe for concurrent use.
+func Rand() *rand.Rand {
+	var seed [32]byte
+	_, _ = crand.Read(seed[:]) // never returns an error; a failure ends the program
+	return rand.New(rand.NewChaCha8(seed))
 }

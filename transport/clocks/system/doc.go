@@ -1,2 +1,2 @@
-// Package system reads the clocks of the machine.
+// Package system reads the clocks of the machine, and its randomness.
 package system
