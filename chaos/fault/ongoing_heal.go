@@ -6,7 +6,8 @@ import (
 )
 
 // Heal heals some nodes and client processes and the links between them, and starts those that do
-// not run. It also cuts off other nodes that are permanently slow.
+// not run. It cuts off other nodes that are permanently slow. It makes the links of other clients to the healed nodes
+// fast: a slow client holds each lock for long, and fair queues make the healed clients wait for all of those holds.
 func (o *Ongoing) Heal(nodes, clients []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -20,7 +21,7 @@ func (o *Ongoing) Heal(nodes, clients []string) {
 		}
 	}
 	for _, w := range slices.SortedFunc(maps.Keys(o.links.holds), compareWays) {
-		if in(w.from) && in(w.to) {
+		if (in(w.from) || IsClient(w.from)) && (in(w.to) || IsClient(w.to)) {
 			o.note(o.links.heal(w))
 		}
 	}

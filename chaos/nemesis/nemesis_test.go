@@ -118,6 +118,28 @@ func TestProcessesThatEndByThemselvesAreStarted(t *testing.T) {
 	assert.NotZero(t, halts)
 }
 
+// A client with slow links holds each lock for seconds, and those of the core wait behind it.
+func TestNoClientStaysSlow(t *testing.T) {
+	var core Core
+	target, _ := played(t, `
+		plan 2
+		set duration=20s
+		set core-clients=1
+		fault 1 at=10s for=1h jitter by=900ms
+	`, nil, func(target *fake, n *Nemesis) {
+		assert.NotZero(t, target.links[link{"c1", "n1"}])
+		var err error
+		core, err = n.Heal(context.Background())
+		assert.NoError(t, err)
+	})
+	for _, client := range []string{"c1", "c2"} {
+		for _, node := range core.Nodes {
+			assert.Zero(t, target.links[link{client, node}], "%s to %s", client, node)
+			assert.Zero(t, target.links[link{node, client}], "%s to %s", node, client)
+		}
+	}
+}
+
 // TestCoreIsHealedAndTheRestStays also checks that only the core is kept running afterwards.
 func TestCoreIsHealedAndTheRestStays(t *testing.T) {
 	var core Core

@@ -7,13 +7,16 @@ import (
 )
 
 // anchor adds a worker that surely acts under a lock, if the plan has only a few steps that act and outwait their grants. All
-// of those could fail, and the run would prove nothing. In a plan without acts, each acquire counts.
+// of those could fail, and the run would prove nothing. In a plan without acts, each acquire counts. It also adds the worker
+// if all locks are in one tree, where one holder can keep everybody waiting until the faults begin.
 func (d *drawing) anchor() {
 	const few, entries = 3, 4
 	all, least := Actions[*Acquire](d.plan), entries*d.plan.Settings.entryTime()
 	acts := slices.ContainsFunc(all, func(a *Acquire) bool { return a.Act > 0 })
 	useless := func(a *Acquire) bool { return acts && a.Act == 0 || a.Patience > 0 && a.Patience < least }
-	if len(all) > 0 && len(slices.DeleteFunc(all, useless)) < few {
+	tree := func(a *Acquire) string { return strings.SplitN(a.Path+"/", "/", 3)[1] }
+	trees := slices.ContainsFunc(all, func(a *Acquire) bool { return tree(a) != tree(all[0]) })
+	if len(all) > 0 && (!trees || len(slices.DeleteFunc(all, useless)) < few) {
 		a := usual(new(Acquire))
 		a.Path, a.Keep, a.Act = "/anchor", time.Millisecond, time.Millisecond
 		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Rounds: 1, Steps: []Step{{Do: a}}})

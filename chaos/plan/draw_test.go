@@ -330,6 +330,11 @@ func TestSomeStepSurelyActs(t *testing.T) {
 	require.Contains(t, Draw(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
 }
 
+// All workers of this seed wait for each other at first. After that, its faults leave no quorum until the end.
+func TestSomeStepActsBesideASingleTree(t *testing.T) {
+	require.Contains(t, Draw(1021928119441, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
+}
+
 // The directed plan of this seed slows the network, and drops all connections from the first second on.
 func TestFaultsWaitForClientsThatADirectedPlanSlows(t *testing.T) {
 	p := Draw(718588561628, Limits{})
