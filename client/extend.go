@@ -28,7 +28,8 @@ type extension struct {
 // Errors are ErrLost if the hold has ended or the grant was released, ReasonRevoked if the grant is being revoked,
 // ErrNotPermitted without the right to acquire the lock, ErrSessionExpired, ErrUnavailable and ErrInvalid. The last one has
 // ReasonVersion until all nodes run a version with Extend. If ctx or the RequestTimeout ends first, the error is
-// ErrOutcomeUnknown and the request continues in the background. HeldUntil is right in any case.
+// ErrOutcomeUnknown and the request continues in the background. If ctx has ended before the call, Extend asks nothing and
+// returns ErrUnavailable, or ErrLost for the context of a lost grant. HeldUntil is right in any case.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
 	s, h := g.session, g.held
@@ -40,6 +41,8 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 		return &Error{Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold is %v, not positive: release the lock to end it", d)}
 	case over:
 		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
+	case errors.Is(context.Cause(ctx), ErrLost) && !g.Held(): // ctx is the grant's, and the service has yet to report the end
+		return &Error{Op: op, Path: h.path, Err: ErrLost, Cause: cause(ctx)}
 	case ctx.Err() != nil:
 		return &Error{Op: op, Path: h.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
 	}

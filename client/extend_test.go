@@ -134,6 +134,17 @@ func TestLateExtensionsFail(t *testing.T) {
 	}
 }
 
+// The client ends a grant a little before the service does.
+func TestExtendWithTheContextOfALostGrant(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		ctx := h.grant.Context()
+		<-ctx.Done()
+		err := h.grant.Extend(ctx, time.Minute)
+		require.ErrorIs(t, err, client.ErrLost)
+		require.NotErrorIs(t, err, client.ErrUnavailable)
+	})
+}
+
 func TestExtendRefuses(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		for _, d := range []time.Duration{-1, 0, time.Microsecond, 721 * time.Hour} {
