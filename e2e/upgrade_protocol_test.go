@@ -67,6 +67,14 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 		refused(u.new, "this node speaks version 1 of the protocol, not 2: upgrade the older side", "get", "/upgrade/value")
 		u.stopAll(t)
 
+		u.startAll(t, "", u.oldNode, u.oldNode)
+		harness.Eventually(t, "status to explain the upgrade of a single node", func() bool {
+			_, out := u.run(t, u.new, "status")
+			return strings.Contains(out, "Some nodes speak another version of the protocol") && strings.Contains(out, "other protocol") &&
+				strings.Contains(out, "does not speak version 2 of the protocol: to upgrade, stop all nodes")
+		})
+		u.stopAll(t)
+
 		u.startAll(t, "", "", u.oldNode)
 		harness.Eventually(t, "the forgotten node to be told", func() bool {
 			return strings.Contains(c.Nodes[2].Process.Output(), "stop all nodes, and start them all with the newer version")

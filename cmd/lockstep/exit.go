@@ -108,8 +108,8 @@ var exits = []struct {
 	{client.ErrTimeout, exitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
 	{client.ReasonLimit, exitNotAcquired, "try again later; docs/reference.md lists the limits"},
 	{client.ErrLost, exitLost, ""},
-	{client.ReasonVersion, exitUnavailable, "install compatible versions of lockstep and lockstepd: " +
-		"lockstep version and lockstep status show them"},
+	{client.ReasonVersion, exitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
+		"docs/operations.md says how to upgrade"},
 	{errConfig, exitUsage, ""},
 	{backup.ErrForeign, exitUsage, "name a file that \"lockstep backup save\" or a node has written"},
 	{backup.ErrNewer, exitUsage, ""},

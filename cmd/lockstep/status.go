@@ -159,7 +159,8 @@ func askAll(ctx context.Context, c *client.Client, members []client.Member, pati
 			ctx, cancel := context.WithTimeout(ctx, patience)
 			defer cancel()
 			status, err := c.Status(ctx, m.Address)
-			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted)
+			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
+			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
 			case err == nil:
 				nodes[i] = answered(m, &status)

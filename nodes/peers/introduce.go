@@ -26,6 +26,9 @@ func (l *link) introduce(ctx context.Context, conn transport.Conn) error {
 	}
 	said, refused := welcome.GetIntroduction(), welcome.GetProblem()
 	if said == nil {
+		if refused.GetCode() == lockstepv1.Code_CODE_VERSION { // "this node" in its words would seem to be the one that logs them
+			refused = problem(refused.GetCode(), "%s does not speak version %d of the protocol: %s", l.node, Version, versionAdvice(nil))
+		}
 		l.m.identity.Refused(refused)
 		return &RefusedError{Node: l.node, Problem: refused}
 	}

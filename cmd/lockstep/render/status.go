@@ -21,6 +21,8 @@ type Node struct {
 	Problem string `json:"problem,omitempty"`
 	// Silent is set if nothing answers at the node's address, not even with a refusal.
 	Silent bool `json:"-"`
+	// OtherProtocol is set if the node speaks another version of the protocol.
+	OtherProtocol bool `json:"other_protocol,omitempty"`
 	// Lag is how many log entries the node is behind the most advanced node.
 	Lag uint64 `json:"lag"`
 	// Replica is set if the node has no vote, as far as the most advanced node knows.
@@ -111,7 +113,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			voters++
 		}
 		if s == nil {
-			t.add(n.Node, n.Address, "no answer")
+			t.add(n.Node, n.Address, cmp.Or(onlyIf(n.OtherProtocol, "other protocol"), "no answer"))
 			continue
 		}
 		if !n.Replica {
@@ -151,6 +153,9 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
 			counted(leader.Waiters, "waiter"), leader.LastToken)
+	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
+		p.say("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
+			"and start them all with the newer version. To go back, start the upgraded nodes with the earlier version.\n")
 	case c.Cluster == "":
 		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")
