@@ -101,11 +101,11 @@ func (w *worker) mayWait(path string, session *client.Session, owner client.Owne
 
 // call returns the history's record of an acquire.
 func (v lockRequest) call(worker string, owner uint64) history.Call {
-	c := history.Call{
-		Worker: worker, Operation: history.OpAcquire, Session: uint64(v.session.ID()), Owner: owner,
+	c := in(v.session, history.Call{
+		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, Delay: v.Delay, Priority: uint32(v.Priority),
 		Patience: v.Patience, Yield: v.Yield,
-	}
+	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.Of = uint32(v.Permits), v.of()
 	}
@@ -279,11 +279,9 @@ func (w *worker) convert(ctx context.Context, v lockRequest, h *holding, to clie
 	ctx, cancel := w.within(ctx, v.Patience)
 	defer cancel()
 	g := h.grant
-	op := w.call(history.Call{
-		Worker: w.name, Operation: history.OpConvert, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
-		Path: g.Path(), Mode: history.Mode(to), Token: uint64(g.Token()), Wait: wait,
-		Patience: v.Patience,
-	})
+	c := w.about(g, history.OpConvert)
+	c.Mode, c.Wait, c.Patience = history.Mode(to), wait, v.Patience
+	op := w.call(c)
 	if err := g.Convert(ctx, to, options...); err != nil {
 		w.failed(op, history.OpConvert, err)
 		return

@@ -218,6 +218,12 @@ func (p *process) call(c history.Call) uint64 {
 	return c.Op
 }
 
+// in names the session in which an operation is called.
+func in(s *client.Session, c history.Call) history.Call {
+	c.Session, c.Incarnation = uint64(s.ID()), s.Credential().Incarnation
+	return c
+}
+
 // returned records the end of an operation.
 func (p *process) returned(op uint64, r history.Return) {
 	r.Op = op

@@ -11,14 +11,17 @@ import (
 	"lockstep/linearizability/history"
 )
 
+// about returns the history's record of an operation on a grant.
+func (w *worker) about(g *client.Grant, operation history.Operation) history.Call {
+	return in(g.Session(), history.Call{
+		Worker: w.name, Operation: operation, Owner: uint64(g.Owner()), Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
+	})
+}
+
 // releaseCall returns the history's record of a release that is about to begin.
 func (w *worker) releaseCall(h *holding) history.Call {
 	h.unwatch()
-	g := h.grant
-	return history.Call{
-		Worker: w.name, Operation: history.OpRelease, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
-		Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
-	}
+	return w.about(h.grant, history.OpRelease)
 }
 
 // release releases an acquisition, and waits at most patience for the answer.
@@ -72,10 +75,7 @@ func (w *worker) validateLast(ctx context.Context) bool {
 // validate asks the service whether a grant still exists.
 func (w *worker) validate(ctx context.Context, h *holding) {
 	g := h.grant
-	op := w.call(history.Call{
-		Worker: w.name, Operation: history.OpValidate, Session: uint64(g.Session().ID()), Owner: uint64(g.Owner()),
-		Path: g.Path(), Mode: history.Mode(g.Mode()), Token: uint64(g.Token()),
-	})
+	op := w.call(w.about(g, history.OpValidate))
 	switch err := g.Validate(ctx); {
 	case err == nil:
 		w.returned(op, history.Return{Outcome: history.OutcomeOK, View: history.View{Held: true}})

@@ -53,10 +53,10 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 	}
 	ctx, cancel := p.within(ctx, rulesPatience)
 	defer cancel()
-	op := p.call(history.Call{
-		Worker: worker, Operation: history.OpSetRules, Session: uint64(session.ID()), Path: t.Path,
+	op := p.call(in(session, history.Call{
+		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
 		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), Scheme: history.Scheme(t.Waiting.Deadlocks),
-	})
+	}))
 	err := session.Admin().SetRules(ctx, t.Path, rules...)
 	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }

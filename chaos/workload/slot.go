@@ -193,14 +193,13 @@ func (s *slot) give(ctx context.Context, worker string, session *client.Session,
 
 // part ends or leaves a session.
 func (p *process) part(ctx context.Context, worker string, session *client.Session, operation history.Operation) bool {
-	id := session.ID()
-	op := p.call(history.Call{Worker: worker, Operation: operation, Session: uint64(id)})
+	op := p.call(in(session, history.Call{Worker: worker, Operation: operation}))
 	do := session.End
 	if operation == history.OpLeave {
 		do = session.Leave
 	} else {
 		p.mu.Lock()
-		p.ended[id] = true
+		p.ended[session.ID()] = true
 		p.mu.Unlock()
 	}
 	err := do(ctx)

@@ -38,7 +38,7 @@ func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *holding) {
 
 // writeValue writes a unique value, or clears the value, as the call says.
 func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Call, clears bool) bool {
-	c.Worker, c.Operation, c.Session = w.name, history.OpSetValue, uint64(s.ID())
+	c.Worker, c.Operation = w.name, history.OpSetValue
 	if !clears {
 		w.written++
 		c.Data = w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
@@ -53,7 +53,7 @@ func (w *worker) writeValue(ctx context.Context, s *client.Session, c history.Ca
 	if c.GoesWithGrant {
 		options = append(options, client.UntilReleased())
 	}
-	op := w.call(c)
+	op := w.call(in(s, c))
 	version, err := s.SetValue(ctx, c.Path, []byte(c.Data), options...)
 	if err != nil {
 		w.failed(op, c.Operation, err)

@@ -15,7 +15,9 @@ type Call struct {
 	// The arguments. Operation determines which fields matter.
 
 	Session uint64 `json:"session,omitzero"`
-	Owner   uint64 `json:"owner,omitzero"`
+	// Incarnation is that of the caller's session. A process may have several, after it has taken over its own session.
+	Incarnation uint32 `json:"incarnation,omitzero"`
+	Owner       uint64 `json:"owner,omitzero"`
 	// Path is the path of the lock, or the prefix of a listing.
 	Path string `json:"path,omitzero"`
 	Mode Mode   `json:"mode,omitzero"`

@@ -21,7 +21,7 @@ func checkHeld(log *history.Log) Judgement {
 	k := keeping{
 		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, patience: h.RequestTimeout,
 		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{},
-		gaveUp: map[tenant]bool{}, grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
+		grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
 		calls: map[uint64]history.Line{}, asked: map[callName]asking{}, closed: map[string][]time.Duration{},
 	}
 	for _, l := range log.Lines {
@@ -51,9 +51,6 @@ type keeping struct {
 	// lives holds the sessions according to the log, tenants the processes that use them.
 	lives   map[uint64]*life
 	tenants map[tenant]*keptSession
-	// gaveUp holds the sessions that a client process has left or ended. One of its workers may
-	// take over such a session while others still use their old grants.
-	gaveUp map[tenant]bool
 	// grants is keyed by the first token of each grant; origins maps later tokens to the first.
 	grants  map[uint64]*keptGrant
 	origins map[uint64]uint64
@@ -141,7 +138,6 @@ func (k *keeping) line(l history.Line) {
 // forget drops the state of an earlier process with that name.
 func (k *keeping) forget(client string) {
 	maps.DeleteFunc(k.tenants, func(t tenant, _ *keptSession) bool { return t.client == client })
-	maps.DeleteFunc(k.gaveUp, func(t tenant, _ bool) bool { return t.client == client })
 }
 
 // called records what a client is about to give up by itself.
@@ -149,9 +145,7 @@ func (k *keeping) called(l history.Line, c history.Call) {
 	k.calls[c.Op] = l
 	switch c.Operation { //nolint:exhaustive // the other operations give nothing up
 	case history.OpEndSession, history.OpLeave:
-		t := tenant{c.Client, c.Session}
-		delete(k.tenants, t)
-		k.gaveUp[t] = true
+		delete(k.tenants, tenant{c.Client, c.Session})
 	case history.OpClose:
 		k.forget(c.Client)
 		k.closed[c.Client] = append(k.closed[c.Client], l.At)

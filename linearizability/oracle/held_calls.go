@@ -20,12 +20,11 @@ func (k *keeping) returned(l history.Line, e history.Return) {
 		k.got(l, c, e)
 		return
 	}
-	t := tenant{c.Client, c.Session}
-	s := k.tenants[t]
+	s := k.tenants[tenant{c.Client, c.Session}]
 	switch e.Error {
 	case "ErrSessionExpired", "ErrSuperseded":
-		// A client may have taken over its own session.
-		if s != nil && s.had && (!k.gaveUp[t] || c.Worker == s.worker) && (e.Error != "ErrSuperseded" || s.incarnation == 1) {
+		// A take-over and a theft name no incarnation. Their credential may be that of an earlier one.
+		if s != nil && s.had && (c.Incarnation == s.incarnation || c.Incarnation == 0 && (e.Error != "ErrSuperseded" || s.incarnation == 1)) {
 			k.checked()
 			k.broke([]uint64{begun.Seq, l.Seq}, "%s is told that session %d is over, although it lives and nobody else has taken it over: %s",
 				c.Worker, c.Session, e.Detail)
@@ -46,7 +45,7 @@ func (k *keeping) got(l history.Line, c history.Call, e history.Return) {
 	switch c.Operation { //nolint:exhaustive // the other operations return nothing that lasts
 	case history.OpOpenSession, history.OpTakeOver:
 		if s := k.tenants[tenant{c.Client, e.Session}]; s != nil && s.incarnation == e.Incarnation {
-			s.had, s.worker = true, c.Worker
+			s.had = true
 		}
 	case history.OpAcquire, history.OpTry:
 		for i := range 1 + len(e.And.Items()) {

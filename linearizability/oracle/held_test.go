@@ -101,8 +101,15 @@ func TestHeldAcceptsWhatIsRight(t *testing.T) {
 		},
 		"the error of a worker that has what its client left, and another worker took over": func(_ *run, p *person, g history.Grant) {
 			p.leaveToAnother()
-			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
+			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Incarnation: 1, Path: g.Path, Token: g.Token})
 			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
+		},
+		"the error of a worker that has what it left, and took over again": func(_ *run, p *person, g history.Grant) {
+			p.leaveToAnother()
+			p.record(history.Call{
+				Op: 100, Client: p.name, Worker: p.name + "/w2", Operation: history.OpRelease, Session: p.session, Incarnation: 1, Token: g.Token,
+			})
+			p.returned(100, history.Return{Outcome: history.OutcomeClosed, Error: "ErrSessionExpired"})
 		},
 		"what a client still has of a session that it has taken over from itself": func(_ *run, p *person, g history.Grant) {
 			p.commit(history.Command{Kind: history.CommandTakeOver, Session: p.session, SecretHash: p.name, Principal: p.name, Nonce: 7})
@@ -203,6 +210,11 @@ func TestHeldCatches(t *testing.T) {
 		"an error that says so": {nil, func(_ *run, p *person, g history.Grant) {
 			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Path: g.Path, Token: g.Token})
 			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrSessionExpired"})
+		}, "is told that session"},
+		"an error that says so of a later incarnation": {nil, func(_ *run, p *person, g history.Grant) {
+			p.leaveToAnother()
+			op := p.call(history.Call{Operation: history.OpValidate, Session: p.session, Incarnation: 2, Path: g.Path, Token: g.Token})
+			p.returned(op, history.Return{Outcome: history.OutcomeUnknown, Error: "ErrSuperseded"})
 		}, "is told that session"},
 		"a client that is behind although nothing has happened": {nil, func(r *run, p *person, g history.Grant) {
 			p.pass(4500 * time.Millisecond)

@@ -61,9 +61,8 @@ func (k *keeping) left(client string, v validity, now time.Duration) time.Durati
 // keptSession is a session that a client must consider valid.
 type keptSession struct {
 	incarnation uint32
-	// had means that the application got the session; worker is the worker that asked for it.
-	had    bool
-	worker string
+	// had means that the application got the session.
+	had bool
 	// session and grants say until when each is valid, by the newest acknowledgements.
 	session, grants []validity
 	// heard is when the client sent the newest heartbeat whose acknowledgement reported no unknown
