@@ -28,6 +28,7 @@ func TestU6_PlainConfirmsALeaderThatIsNone(t *testing.T) {
 		})
 		require.Error(t, n1.raft.LeadershipTransferToServer("n2", "n2").Error())
 		c.until("n1 takes proposals again", func() bool { return n1.apply("before") == nil })
+		synctest.Wait() // n2 has the entry, too, or it would lose its election
 		never := make(chan struct{})
 		c.setRule(func(m message) fate {
 			switch {
