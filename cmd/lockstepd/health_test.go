@@ -95,7 +95,7 @@ func TestHealthReadsTheStandardFile(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out bytes.Buffer
 			cmd := healthCommand(&out, c.standard)
-			cmd.SetArgs(c.args)
+			cmd.SetArgs(append([]string{}, c.args...)) // with nil, cobra would read the arguments of the test
 			cmd.SilenceErrors, cmd.SilenceUsage = true, true
 			err := cmd.Execute()
 			if c.want != "" {
