@@ -180,7 +180,7 @@ func (w *World) begins(n *node, s epoch.State, members map[string]string) (first
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),
 	}
 	if _, err := epoch.Next(s, cfg.Now, 0); errors.Is(err, epoch.ErrClock) {
-		cfg.AboveToken = uint64(s.Engine.LastToken()) // the operator does not trust the clocks
+		cfg.AboveToken = max(1, uint64(s.Engine.LastToken())) // the operator does not trust the clocks; 0 would mean no token
 	}
 	first, err = w.offline(disk.Contents{}, func(stores raftwire.Stores) (err error) {
 		begun, err = epoch.Begin(stores, s, cfg)
