@@ -294,9 +294,14 @@ func (w *worker) keep(ctx, held context.Context, d time.Duration) bool {
 	return w.wait(ctx, d, held.Done(), w.deps.Healed)
 }
 
-// endOf ends the acquisitions of one step as the step says.
+// endOf ends the acquisitions of one step as the step says. After the healing it leaves no session with a lock. That is a
+// fault, and each waiter that committed it would keep the next one waiting for another TTL.
 func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*holding) {
-	switch v.End {
+	end := v.End
+	if end == plan.EndLeave && w.healed() {
+		end = plan.EndSessionToo
+	}
+	switch end {
 	case plan.EndRelease:
 		w.releaseAll(ctx, &holdings, 0)
 	case plan.EndKeep:
