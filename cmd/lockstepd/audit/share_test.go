@@ -75,15 +75,17 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := config(t)
 		l := opened(t, cfg)
-		const records, uses = 12_000, 500
+		const records, uses, victims = 12_000, 500, 6
 		for i := range uses {
 			l.Note(audit.Record{Action: audit.Granted, Principal: fmt.Sprint("user", i%50), Path: "/orders"})
 		}
 		l.Note(audit.Record{Action: audit.Granted, Principal: "mallory", Path: "/before"})
-		flood(l, "mallory", records/2)
+		for range victims { // a single one could remain by chance, at the beginning of a file
+			flood(l, "mallory", records/2/victims)
+			l.Note(audit.Record{Action: audit.Revoked, Principal: "mallory", By: "alice", Path: "/orders"})
+		}
 		l.Note(audit.Record{Action: audit.RightsSet, Principal: "mallory", Reason: "+ mallory may admin at /"})
 		l.Note(audit.Record{Action: audit.Broken, Principal: "user1", By: "mallory", Path: "/orders"})
-		l.Note(audit.Record{Action: audit.Revoked, Principal: "mallory", By: "alice", Path: "/orders"})
 		flood(l, "mallory", records/2)
 
 		check := func() {
@@ -92,7 +94,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 				assert.Len(t, got, uses/50)
 			}
 			got, _ := search(t, l, audit.Query{Principal: "alice"})
-			assert.Len(t, got, 1, "mallory has displaced what was done to it")
+			assert.Len(t, got, victims, "mallory has displaced what was done to it")
 			for _, action := range []audit.Action{audit.RightsSet, audit.Broken} {
 				got, missing := search(t, l, audit.Query{Actions: []audit.Action{action}})
 				assert.Len(t, got, 1, action)
@@ -103,7 +105,7 @@ func TestFloodDisplacesOnlyItself(t *testing.T) {
 			for _, m := range missing {
 				sum += int(m.Lost)
 			}
-			assert.Equal(t, records+4, sum)
+			assert.Equal(t, records+3+victims, sum)
 			assert.Greater(t, len(got), records/100, "it has a share, too")
 			assert.Equal(t, "/before", got[len(got)-1].Path)
 			assert.Less(t, size(t, cfg.Directory), int64(cfg.Total))
