@@ -52,6 +52,8 @@ type Client struct {
 	serves  bool
 	leader  *lockstepv1.Member
 	members []*lockstepv1.Member
+	// led are the members that a node with a leader has named last. A removed node names outdated ones.
+	led     []*lockstepv1.Member
 	nextKey int
 }
 
@@ -260,6 +262,9 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 		if len(w.GetMembers()) > 0 || len(c.members) == 0 { // a node that has just started may know nobody
 			c.leader, c.members = w.GetLeader(), w.GetMembers()
 		}
+		if w.GetLeader().GetNode() != "" {
+			c.led = w.GetMembers()
+		}
 	}
 	c.mu.Unlock()
 	if restored {
@@ -320,7 +325,7 @@ func (c *Client) candidates(avoid string) []string {
 	c.mu.Lock()
 	endpoints := c.endpoints
 	addresses := slices.Clone(endpoints)
-	for _, m := range c.members {
+	for _, m := range slices.Concat(c.members, c.led) {
 		addresses = append(addresses, m.GetAddress())
 	}
 	leader := c.leader.GetAddress()

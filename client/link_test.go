@@ -164,6 +164,24 @@ func TestNodeThatNamesAnUnreachableLeaderIsLeft(t *testing.T) {
 	})
 }
 
+// The only endpoint is removed, and no longer names n3, but still runs. It answers while the leader n3 is away.
+func TestRemovedNodeMakesNoMemberForgotten(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1", "n3")
+		all := s.nodes
+		s.with(func() { s.leader = "n3" })
+		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{all[0].GetAddress()} })
+		pass(time.Second) // it has found the leader
+		c.session(t)
+		require.Equal(t, "n3", c.connected(t))
+		s.with(func() { s.nodes = all[:1] })
+		s.net.Partition("c", "n3")
+		pass(10 * time.Second)
+		require.Equal(t, "n1", c.connected(t))
+		assert.Contains(t, c.candidates(""), all[1].GetAddress())
+	})
+}
+
 func TestDeadEndpointsAreSkipped(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
