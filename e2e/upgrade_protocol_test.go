@@ -43,7 +43,7 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 		assert.Contains(t, out, says)
 	}
 	handle, work := filepath.Join(t.TempDir(), "handle"), filepath.Join(t.TempDir(), "work")
-	var holder *harness.Process
+	var holder, waiter *harness.Process
 	harness.StartCluster(t, harness.Options{Serve: snapshotsOften, Before: func(c *harness.Cluster) {
 		u.Cluster = c
 		u.startAll(t, u.oldNode, u.oldNode, u.oldNode)
@@ -55,7 +55,7 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 		must(u.old, "set", "/upgrade/value", "old")
 		code, out := u.run(t, u.old, "lock", "/upgrade/persistent", "--persistent", "--", "false")
 		require.Equal(t, 1, code, out)
-		waiter := u.start(t, u.old, "lock", "/upgrade/persistent", "--ttl", "5m", "--", "true")
+		waiter = u.start(t, u.old, "lock", "/upgrade/persistent", "--verbose", "--ttl", "5m", "--", "true")
 		waiter.Line(t, "lockstep: waiting for /upgrade/persistent")
 		harness.Eventually(t, "a snapshot of the old version", func() bool {
 			must(u.old, "lock", "/upgrade/busy", "--", "true")
@@ -85,6 +85,9 @@ func TestUpgradeFromProtocol1(t *testing.T) {
 	u.settle(t)
 
 	refused(u.old, "install the new version of lockstep", "get", "/upgrade/value")
+	harness.Eventually(t, "the old client that still runs to be told", func() bool {
+		return strings.Contains(waiter.Output(), "install the new version of lockstep")
+	})
 	assert.Equal(t, "old", must(u.new, "get", "/upgrade/value"))
 	refused(u.new, "/upgrade/handle", "lock", "/upgrade/handle", "--try", "--", "true")
 	must(u.new, "renew", "@"+handle)
