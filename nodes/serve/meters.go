@@ -2,25 +2,22 @@ package serve
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"sync"
 	"time"
+
+	timerate "golang.org/x/time/rate"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 )
 
-// meters counts the requests of each principal that has a quota for them.
+// meters counts the requests of each principal that has a quota for them. Each has a bucket that fills with the quota in every
+// second, and holds as many as one second brings.
 type meters struct {
 	mu sync.Mutex
-	of map[string]*meter
-}
-
-// meter is a bucket that fills with the principal's quota of requests in every second. It holds as many
-// as one second brings. Unlike the Limiter of golang.org/x/time/rate, it takes a request that weighs more than it holds,
-// and lets each request say how deep in debt it may be.
-type meter struct {
-	left float64
-	at   time.Time
+	of map[string]*timerate.Limiter
 }
 
 const (
@@ -47,18 +44,22 @@ const manyMeters = 1024
 func (m *meters) take(principal string, quota uint32, weight int, least float64, now time.Time) (wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	full := float64(quota)
+	full := int(min(quota, math.MaxInt32))
 	b := m.of[principal]
 	if b == nil {
 		m.dropIdle(now)
-		b = &meter{left: full, at: now}
+		b = timerate.NewLimiter(timerate.Limit(full), full)
 		m.of[principal] = b
+	} else if b.Burst() != full {
+		b.SetLimitAt(now, timerate.Limit(full))
+		b.SetBurstAt(now, full)
 	}
-	b.left, b.at = min(full, b.left+full*now.Sub(b.at).Seconds()), now
-	if b.left < least {
-		return time.Duration((least - b.left) / full * float64(time.Second))
+	if left := b.TokensAt(now); left < least {
+		return time.Duration((least - left) / float64(full) * float64(time.Second))
 	}
-	b.left -= float64(weight)
+	for ; weight > 0; weight -= full { // a Limiter goes into debt, but by at most a full bucket at a time
+		b.ReserveN(now, min(weight, full))
+	}
 	return 0
 }
 
@@ -67,18 +68,13 @@ func (m *meters) exhausted(principal string, quota uint32, now time.Time) bool {
 	return quota > 0 && m.take(principal, quota, 0, float64(quota)/10, now) > 0
 }
 
-// dropIdle makes room for another meter. After a second without requests, a bucket is full again.
+// dropIdle makes room for another meter. A full bucket is as good as none.
 func (m *meters) dropIdle(now time.Time) {
 	if m.of == nil {
-		m.of = map[string]*meter{}
+		m.of = map[string]*timerate.Limiter{}
 	}
-	if len(m.of) < manyMeters {
-		return
-	}
-	for principal, b := range m.of {
-		if now.Sub(b.at) > 2*time.Second {
-			delete(m.of, principal)
-		}
+	if len(m.of) >= manyMeters {
+		maps.DeleteFunc(m.of, func(_ string, b *timerate.Limiter) bool { return b.TokensAt(now) >= float64(b.Burst()) })
 	}
 }
 
