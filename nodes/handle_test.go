@@ -345,3 +345,24 @@ func TestWaitingReadsAreChargedTheirBytes(t *testing.T) {
 		assert.Less(t, used(c, leader, share.Frames), int64(reads/2*padding))
 	})
 }
+
+func TestCallerGetsABackupOnlyAsAnOperator(t *testing.T) {
+	notes := new(nodestest.Notes)
+	atLeaderAndFollower(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		governed(t, c)
+		var file strings.Builder
+		_, err := admit(t, c, node, "stranger").Backup(&file)
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
+		assert.Zero(t, file.Len())
+		refused := notes.Take(audit.Refused)
+		require.Len(t, refused, 1)
+		assert.Equal(t, "stranger door:1", refused[0].Principal+" "+refused[0].Host)
+
+		_, err = admit(t, c, node, "ops").Backup(&file)
+		require.NoError(t, err)
+		assert.NotZero(t, file.Len())
+		sent := notes.Take(audit.BackupSent)
+		require.Len(t, sent, 1)
+		assert.Equal(t, "ops door:1", sent[0].Principal+" "+sent[0].Host)
+	})
+}

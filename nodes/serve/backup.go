@@ -22,23 +22,30 @@ const (
 	backupFrame = 64 << 10
 )
 
-// Backup writes a backup of the whole state to w. It contains everything that the cluster acknowledged
-// before the call. The node continues to serve meanwhile. w should not block for long. The error is that of w, or a
-// *ProblemError if the node cannot show that its state is current, or writes another backup.
-func (s *Server) Backup(w io.Writer) (backup.Header, error) {
-	return s.backup(w, func() *lockstepv1.Problem { return nil })
+// Backup writes a backup of the whole state to w, for the node itself. Clients get theirs from Caller.Backup. It contains everything
+// that the cluster acknowledged before the call. The node continues to serve meanwhile. w should not block for long. The error is
+// that of w, or a *ProblemError if the node cannot show that its state is current, or writes another backup.
+func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
+
+// Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
+// writes of w must fail when the client has stopped reading.
+func (c *Caller) Backup(w io.Writer) (backup.Header, error) {
+	return c.server.backup(w, &transport.Peer{Principal: c.principal(), Address: c.conn.address})
 }
 
-// backup writes a backup unless barred returns a reason. It asks barred when this node has everything that
-// was acknowledged before the call, which includes the rights of the caller.
-func (s *Server) backup(w io.Writer, barred func() *lockstepv1.Problem) (backup.Header, error) {
+// backup writes a backup for a client, or for the node if that is nil. It checks the client's rights when this node has
+// everything that was acknowledged before the call.
+func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, error) {
 	began := s.now()
 	why := s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began.mono) {
 		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot show that its data is current: "+why)
 		return backup.Header{}, &ProblemError{stale}
 	}
-	if refused := barred(); refused != nil {
+	if client != nil && !s.operators.Operator(client.Principal) {
+		refused := wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED,
+			"%q is no operator of this cluster, and a backup contains everything: ask an operator for it", client.Principal)
+		s.note(audit.Record{Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused.GetDetail()})
 		return backup.Header{}, &ProblemError{refused}
 	}
 	select { // after the check: others must not keep an operator from a backup
@@ -50,6 +57,9 @@ func (s *Server) backup(w io.Writer, barred func() *lockstepv1.Problem) (backup.
 		}}
 	}
 	defer func() { <-s.saving }()
+	if client != nil {
+		s.note(audit.Record{Action: audit.BackupSent, Principal: client.Principal, Host: client.Address})
+	}
 	view := s.replica.View()
 	h := backup.Header{
 		Cluster: s.id.Cluster, ClusterID: s.cluster.ClusterID(), Index: view.Index(), Term: view.Term(),
@@ -70,18 +80,8 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 		in.Stream.Reset()
 		return
 	}
-	to := &backupStream{out: patient{in.Stream, s.clocks.Mono}, begins: func() {
-		s.note(audit.Record{Action: audit.BackupSent, Principal: in.Peer.Principal, Host: in.Peer.Address})
-	}}
-	h, err := s.backup(to, func() *lockstepv1.Problem {
-		if s.operators.Operator(in.Peer.Principal) {
-			return nil
-		}
-		refused := wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED,
-			"%q is no operator of this cluster, and a backup contains everything: ask an operator for it", in.Peer.Principal)
-		s.note(audit.Record{Action: audit.Refused, Principal: in.Peer.Principal, Host: in.Peer.Address, Reason: refused.GetDetail()})
-		return refused
-	})
+	to := &backupStream{out: patient{in.Stream, s.clocks.Mono}}
+	h, err := s.backup(to, &in.Peer)
 	switch refused := new(ProblemError); {
 	case errors.As(err, &refused):
 		to.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Problem{Problem: refused.Problem}})
@@ -99,19 +99,14 @@ func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
 
 // backupStream sends what is written to it in frames.
 type backupStream struct {
-	out io.Writer
-	// begins is called before the first byte of the backup is sent.
-	begins func()
-	frame  []byte
-	bytes  int64
-	err    error
+	out   io.Writer
+	frame []byte
+	bytes int64
+	err   error
 }
 
 // Write implements io.Writer.
 func (b *backupStream) Write(p []byte) (n int, err error) {
-	if b.bytes == 0 && len(p) > 0 {
-		b.begins()
-	}
 	for n < len(p) && b.err == nil {
 		part := p[n:min(len(p), n+backupFrame)]
 		b.send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Data{Data: part}})

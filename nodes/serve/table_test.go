@@ -40,9 +40,14 @@ func TestEveryRequestHasAWholeRow(t *testing.T) {
 func TestServicesAndRowsAgree(t *testing.T) {
 	answers := new(lockstepv1.NodeFrame).ProtoReflect().Descriptor().Fields()
 	methods := map[protoreflect.FullName]int{}
+	var streamed []protoreflect.Name
 	for i, services := 0, bodies.ParentFile().Services(); i < services.Len(); i++ {
 		for j := range services.Get(i).Methods().Len() {
 			method := services.Get(i).Methods().Get(j)
+			if method.IsStreamingServer() {
+				streamed = append(streamed, method.Name())
+				continue
+			}
 			methods[method.Input().FullName()]++
 			assert.Equal(t, method.Name(), method.Input().Name())
 			for k := range method.Output().Fields().Len() {
@@ -58,6 +63,7 @@ func TestServicesAndRowsAgree(t *testing.T) {
 		rows[bodies.Fields().ByName(name).Message().FullName()]++
 	}
 	assert.Equal(t, rows, methods, "each request has one method in client.proto")
+	assert.Equal(t, []protoreflect.Name{"Watch", "Backup"}, streamed, "only Node.Watch and Caller.Backup answer without a row")
 }
 
 // eachRequest calls f with an empty request of each kind.

@@ -10748,7 +10748,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
-	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\x8a\t\n" +
+	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\xc7\t\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
 	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12:\n" +
@@ -10766,13 +10766,15 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bListLeft\x12\x15.lockstep.v1.ListLeft\x1a\x1d.lockstep.v1.ListLeftResponse\x12O\n" +
 	"\rListDeadlocks\x12\x1a.lockstep.v1.ListDeadlocks\x1a\".lockstep.v1.ListDeadlocksResponse\x12=\n" +
 	"\aExplain\x12\x14.lockstep.v1.Explain\x1a\x1c.lockstep.v1.ExplainResponse\x12I\n" +
-	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse2\xe6\x02\n" +
+	"\vListHistory\x12\x18.lockstep.v1.ListHistory\x1a .lockstep.v1.ListHistoryResponse\x12;\n" +
+	"\x05Watch\x12\x17.lockstep.v1.StartWatch\x1a\x17.lockstep.v1.WatchFrame0\x012\xa8\x03\n" +
 	"\x0eClusterService\x12C\n" +
 	"\tGetStatus\x12\x16.lockstep.v1.GetStatus\x1a\x1e.lockstep.v1.GetStatusResponse\x12I\n" +
 	"\vListMembers\x12\x18.lockstep.v1.ListMembers\x1a .lockstep.v1.ListMembersResponse\x12L\n" +
 	"\fChangeMember\x12\x19.lockstep.v1.ChangeMember\x1a!.lockstep.v1.ChangeMemberResponse\x12:\n" +
 	"\x06GetACL\x12\x13.lockstep.v1.GetACL\x1a\x1b.lockstep.v1.GetACLResponse\x12:\n" +
-	"\x06SetACL\x12\x13.lockstep.v1.SetACL\x1a\x1b.lockstep.v1.SetACLResponseB%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
+	"\x06SetACL\x12\x13.lockstep.v1.SetACL\x1a\x1b.lockstep.v1.SetACLResponse\x12@\n" +
+	"\x06Backup\x12\x1a.lockstep.v1.BackupRequest\x1a\x18.lockstep.v1.BackupFrame0\x01B%Z#lockstep/api/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_client_proto_rawDescOnce sync.Once
@@ -11186,44 +11188,48 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	68,  // 242: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
 	70,  // 243: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
 	88,  // 244: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	93,  // 245: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	84,  // 246: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	85,  // 247: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	74,  // 248: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	83,  // 249: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	101, // 250: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	102, // 251: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	103, // 252: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	104, // 253: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	105, // 254: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	106, // 255: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	107, // 256: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	108, // 257: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	109, // 258: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	110, // 259: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	111, // 260: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	112, // 261: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	113, // 262: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	114, // 263: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	115, // 264: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	116, // 265: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	117, // 266: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	118, // 267: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	119, // 268: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	120, // 269: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	121, // 270: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	122, // 271: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	123, // 272: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	124, // 273: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	125, // 274: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	126, // 275: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	127, // 276: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	128, // 277: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	129, // 278: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	130, // 279: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	131, // 280: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	250, // [250:281] is the sub-list for method output_type
-	219, // [219:250] is the sub-list for method input_type
+	49,  // 245: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	93,  // 246: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	84,  // 247: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	85,  // 248: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	74,  // 249: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	83,  // 250: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	99,  // 251: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	101, // 252: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	102, // 253: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	103, // 254: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	104, // 255: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	105, // 256: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	106, // 257: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	107, // 258: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	108, // 259: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	109, // 260: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	110, // 261: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	111, // 262: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	112, // 263: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	113, // 264: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	114, // 265: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	115, // 266: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	116, // 267: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	117, // 268: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	118, // 269: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	119, // 270: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	120, // 271: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	121, // 272: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	122, // 273: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	123, // 274: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	124, // 275: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	125, // 276: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	126, // 277: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	51,  // 278: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	127, // 279: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	128, // 280: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	129, // 281: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	130, // 282: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	131, // 283: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	100, // 284: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	252, // [252:285] is the sub-list for method output_type
+	219, // [219:252] is the sub-list for method input_type
 	219, // [219:219] is the sub-list for extension type_name
 	219, // [219:219] is the sub-list for extension extendee
 	0,   // [0:219] is the sub-list for field type_name
