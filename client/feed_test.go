@@ -79,6 +79,21 @@ func TestFramesBeforeTheStateAreSkipped(t *testing.T) {
 	})
 }
 
+func TestRefusalDoesNotWaitForTheState(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		other, session := s.connect(t, "other").session(t), s.connect(t, "c").session(t)
+		acquired(t, other.Lock("/taken"))
+		acquired(t, session.Lock("/a"))
+		s.with(func() { s.intercept = asksForTheState })
+		s.net.CutConnections("c", "n1")
+		pass(time.Second)
+		trying := inBackground(t.Context(), session.Lock("/taken", WithWait(0)))
+		pass(time.Second)
+		require.ErrorIs(t, returned(t, trying).err, ErrHeld)
+	})
+}
+
 func TestAnswerInTheStateProvesNoGrant(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

@@ -3,6 +3,7 @@ package nodes_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -32,5 +33,23 @@ func TestStateHasWhatAStreamHasMissed(t *testing.T) {
 		pushed := old.Pushed()
 		require.Len(t, pushed, 1)
 		assert.True(t, pushed[0].GetInterrupted())
+	})
+}
+
+func TestStateHasTheEndsOfWaitsUntilTheyAreSeen(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		newGuest(t, c, "holder", c.Leader()).acquire("/a")
+		g := newGuest(t, c, "g", c.Leader())
+		require.NotNil(t, g.ops.Must(g.acquireFrame("/a", 100*time.Millisecond, 0)).GetQueued())
+		sleep(c, time.Second)
+		g.move(c.Leader())
+		state := g.state().GetSessionState()
+		require.Len(t, state.GetEnded(), 1)
+		assert.EqualValues(t, 1, state.GetEnded()[0].GetSequence())
+
+		next := g.acquireFrame("/b", 0, 0)
+		next.GetAcquire().Header.SeenThrough = state.GetPosition()
+		require.NotNil(t, g.ops.Must(next).GetGranted())
+		assert.Empty(t, g.state().GetSessionState().GetEnded())
 	})
 }
