@@ -262,7 +262,8 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 		if len(w.GetMembers()) > 0 || len(c.members) == 0 { // a node that has just started may know nobody
 			c.leader, c.members = w.GetLeader(), w.GetMembers()
 		}
-		if w.GetLeader().GetNode() != "" {
+		// A node that joins hears of the leader before it gets the list of members.
+		if slices.ContainsFunc(w.GetMembers(), func(m *lockstepv1.Member) bool { return m.GetNode() == w.GetLeader().GetNode() }) {
 			c.led = w.GetMembers()
 		}
 	}

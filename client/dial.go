@@ -229,6 +229,7 @@ func (l *link) drain(n *conn) {
 	for began := mono.Now(); mono.Since(began) < longest; {
 		l.mu.Lock()
 		sent, owed := n.beats.oldest()
+		owed = owed && !n.ping.overdue()
 		l.mu.Unlock()
 		if !owed || sent.After(began) {
 			return
@@ -253,7 +254,7 @@ func (l *link) search(n *conn, g goal) {
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil
 	}
-	l.seeking, l.missed = false, better == nil && g.leader != ""
+	l.seeking, l.missed = false, better == nil && g.leader != "" && l.conn == n
 	l.seekAfter = l.client.mono().Now().Add(seekFirst/2 + pause(l.seekTries, seekFirst, seekLast, l.client.rng.draw))
 	l.seekTries++
 	if better != nil {

@@ -182,6 +182,61 @@ func TestRemovedNodeMakesNoMemberForgotten(t *testing.T) {
 	})
 }
 
+func TestJoiningNodeMakesNoMemberForgotten(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1", "n3")
+		c := s.connect(t, "c", func(cfg *Config) { cfg.Endpoints = []string{s.nodes[0].GetAddress()} })
+		pass(time.Second)
+		joining := &lockstepv1.Welcome{Cluster: c.cluster, Epoch: c.epoch, Leader: s.nodes[1]}
+		removed := &lockstepv1.Welcome{Cluster: c.cluster, Epoch: c.epoch, Members: s.nodes[:1]}
+		require.NoError(t, c.noteWelcome(joining))
+		require.NoError(t, c.noteWelcome(removed))
+		assert.Contains(t, c.candidates(""), s.nodes[1].GetAddress())
+	})
+}
+
+// searching returns a client's link and its connection, as if a search for a better one had begun.
+func searching(c *process) (*link, *conn) {
+	l := c.links[0]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.seeking = true
+	return l, l.conn
+}
+
+func TestMoveToTheLeaderDoesNotWaitForADeadNode(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1", "n2")
+		c := s.connect(t, "c")
+		pass(time.Second) // it has found the leader
+		acquired(t, c.session(t, WithTTL(3*time.Second)).Lock("/a"))
+		l, n := searching(c)
+		s.with(func() { s.leader = "n2" })
+		s.net.Partition("c", "n1")
+		pass(1500 * time.Millisecond) // a heartbeat and a ping are unanswered
+		began := mono.Now()
+		l.search(n, goal{leader: s.nodes[1].GetAddress()})
+		assert.Less(t, mono.Since(began), 500*time.Millisecond)
+		pass(time.Minute) // n1 gives the connection up
+	})
+}
+
+func TestLateSearchSaysNothingOfTheNextConnection(t *testing.T) {
+	run(t, func(t *testing.T) {
+		s := newService(t, "n1")
+		c := s.connect(t, "c")
+		pass(time.Second)
+		l, n := searching(c)
+		s.net.CutConnections("c", "n1")
+		pass(time.Second)
+		l.search(n, goal{leader: "nowhere:1"})
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		require.NotSame(t, n, l.conn)
+		assert.False(t, l.missed)
+	})
+}
+
 func TestDeadEndpointsAreSkipped(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")

@@ -51,7 +51,7 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 	p := &n.ping
 	if p.open() {
 		p.unanswered += passed
-		return p.unanswered >= pingWait+2*p.delay, true
+		return p.overdue(), true
 	}
 	_, owes = n.beats.oldest()
 	owes = owes || len(n.pending) > 0
@@ -74,6 +74,9 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 
 // open reports whether a ping is unanswered.
 func (p *ping) open() bool { return p.due || p.id != 0 }
+
+// overdue reports whether a ping has stayed unanswered for so long that the node counts as dead.
+func (p *ping) overdue() bool { return p.open() && p.unanswered >= pingWait+2*p.delay }
 
 // heard records that a frame has arrived.
 func (p *ping) heard() { *p = ping{delay: p.delay} }
