@@ -174,7 +174,7 @@ func TestExitCodes(t *testing.T) {
 		{"unreachable because not permitted", op(client.ErrUnavailable, client.ErrNotPermitted), 77},
 		{"invalid path", op(client.ErrInvalid, nil), 64},
 		{"too many open files", op(client.ErrInvalid, syscall.EMFILE), 71},
-		{"not found", fmt.Errorf("%w: x", holding.ErrNotFound), 127},
+		{"not found", holding.NotFoundError("x"), 127},
 		{"not executable", fmt.Errorf("%w: x", holding.ErrNotExecutable), 126},
 		{"anything else", errors.New("?"), 1},
 	} {
@@ -186,13 +186,13 @@ func TestExitCodes(t *testing.T) {
 
 func TestCommandLineInOneArgument(t *testing.T) {
 	var says bytes.Buffer
-	report(&says, fmt.Errorf("%w: %s", holding.ErrNotFound, "echo a b"))
+	report(&says, holding.NotFoundError("echo a b"))
 	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
 }
 
 func TestMessages(t *testing.T) {
 	for want, err := range map[string]error{
-		`sh -c 'echo '\''a b'\'''`: fmt.Errorf("%w: %s", holding.ErrNotFound, "echo 'a b'"),
+		`sh -c 'echo '\''a b'\'''`: holding.NotFoundError("echo 'a b'"),
 		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
 			Op: "write value", Path: "/x", Err: client.ErrInvalid,
 			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",

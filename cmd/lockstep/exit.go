@@ -136,6 +136,7 @@ func report(w io.Writer, err error) int {
 	var signal signalError
 	var nothing *render.NothingError
 	var wrong suggest.UsageError
+	var missing holding.NotFoundError
 	switch {
 	case err == nil:
 		return exitOK
@@ -153,10 +154,10 @@ func report(w io.Writer, err error) int {
 		}
 		fmt.Fprintln(w, quote.Lines(text))
 		return exitUsage
-	case errors.Is(err, holding.ErrNotFound):
+	case errors.As(err, &missing):
 		say(w, "%v", err)
-		if _, command, _ := strings.Cut(err.Error(), ": "); strings.Contains(command, " ") {
-			say(w, "to run a command line: sh -c %s", quote.Arg(command))
+		if strings.Contains(string(missing), " ") {
+			say(w, "to run a command line: sh -c %s", quote.Arg(string(missing)))
 		}
 		return exitNotFound
 	case errors.Is(err, holding.ErrNotExecutable):

@@ -61,6 +61,5 @@ func (s *Server) unchanged(err error) *lockstepv1.Problem {
 	case errors.Is(err, raftwire.ErrUnknownOutcome):
 		return s.noLeader(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, err.Error())
 	}
-	_, detail, _ := strings.Cut(err.Error(), ": ") // without the package's name
-	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_MEMBERSHIP, Detail: detail}
+	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_MEMBERSHIP, Detail: strings.TrimPrefix(err.Error(), "nodes: ")}
 }

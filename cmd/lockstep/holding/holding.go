@@ -56,7 +56,7 @@ type Outcome struct {
 	Lost bool
 }
 
-// Look finds an executable as a shell does. It returns ErrNotFound or ErrNotExecutable if it fails.
+// Look finds an executable as a shell does. It returns a NotFoundError or ErrNotExecutable if it fails.
 func Look(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if _, set := os.LookupEnv("PATH"); err != nil && !set && name != "" && !strings.Contains(name, "/") {
@@ -74,7 +74,7 @@ func Look(name string) (string, error) {
 	case errors.Is(err, os.ErrPermission):
 		return "", fmt.Errorf("%w: %s", ErrNotExecutable, name)
 	default:
-		return "", fmt.Errorf("%w: %s", ErrNotFound, name)
+		return "", NotFoundError(name)
 	}
 }
 
@@ -82,12 +82,13 @@ func Look(name string) (string, error) {
 // commands without it, and does not pass it on.
 var defaultPath = []string{"/bin", "/usr/bin"}
 
-var (
-	// ErrNotFound is returned by Look if the command does not exist.
-	ErrNotFound = errors.New("command not found")
-	// ErrNotExecutable is returned by Look and Run if the file cannot be executed.
-	ErrNotExecutable = errors.New("command is not executable")
-)
+// ErrNotExecutable is returned by Look and Run if the file cannot be executed.
+var ErrNotExecutable = errors.New("command is not executable")
+
+// NotFoundError is the name of a command that does not exist.
+type NotFoundError string
+
+func (e NotFoundError) Error() string { return "command not found: " + string(e) }
 
 // Run starts the command, waits until all its processes have ended, and returns how the first one did. It
 // returns an error only if it could not start the command. Run takes over the signal handling of the

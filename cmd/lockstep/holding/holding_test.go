@@ -241,7 +241,7 @@ func TestDoesNotStartWithoutValidity(t *testing.T) {
 
 func TestLook(t *testing.T) {
 	_, err := Look("no-such-command-anywhere")
-	require.ErrorIs(t, err, ErrNotFound)
+	require.ErrorIs(t, err, NotFoundError("no-such-command-anywhere"))
 	file := t.TempDir() + "/plain"
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	_, err = Look(file)
