@@ -306,7 +306,7 @@ func directoryError(err error) error {
 	case errors.Is(err, fs.ErrNotExist):
 		next = ": no node has used it"
 	case errors.Is(err, epoch.ErrClock):
-		next = "; if the backup has the wrong time, use --above-token"
+		next = "; if the backup has the wrong time, use --above-token, with 1 if no lock was ever granted"
 	}
 	return fmt.Errorf("%w: %w%s", errDirectory, err, next)
 }
