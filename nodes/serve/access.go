@@ -116,7 +116,7 @@ func (q *request) barred() *engine.Refused {
 		if q.conn.rights(q.server).Some() {
 			return nil
 		}
-		return forbid("%q has no rights anywhere, so a session would be of no use to it: ask an operator for rights", q.principal())
+		return forbid("%q has no rights anywhere, so a session would be of no use to it: ask an operator for rights", q.Principal())
 	case affectsOthers:
 		if list := q.server.ACL(); list != nil && len(list.Rules) > 0 || q.operator() {
 			return nil
@@ -126,7 +126,7 @@ func (q *request) barred() *engine.Refused {
 			return nil
 		}
 	}
-	return forbid("%q is no operator of this cluster: ask one, or use an operator's certificate", q.principal())
+	return forbid("%q is no operator of this cluster: ask one, or use an operator's certificate", q.Principal())
 }
 
 // hidden returns why the principal gets no answer about the path that a read asks for, or nil. The reason
@@ -134,9 +134,9 @@ func (q *request) barred() *engine.Refused {
 func (q *request) hidden() *engine.Refused {
 	switch who := q.row.who; {
 	case who == readsBelow && q.path != "" && !q.view.Meets(q.path), who == readsLock && !q.view.Reads(q.path):
-		return forbid("%q may not read %s: ask an operator for the right", q.principal(), q.path)
+		return forbid("%q may not read %s: ask an operator for the right", q.Principal(), q.path)
 	case who == readsHistory && !q.conn.rights(q.server).May(rights.Read, q.path): // the other nodes trust this one
-		return forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", q.principal(), q.path)
+		return forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", q.Principal(), q.path)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w,
 // Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
 // writes of w must fail when the client has stopped reading.
 func (c *Caller) Backup(w io.Writer) (backup.Header, error) {
-	return c.server.backup(w, &transport.Peer{Principal: c.principal(), Address: c.conn.address})
+	return c.server.backup(w, &transport.Peer{Principal: c.Principal(), Address: c.conn.address})
 }
 
 // backup writes a backup for a client, or for the node if that is nil. It checks the client's rights when this node has
@@ -117,9 +117,6 @@ func (b *backupStream) Write(p []byte) (n int, err error) {
 }
 
 func (b *backupStream) send(f *lockstepv1.BackupFrame) {
-	if b.err != nil {
-		return
-	}
 	if b.frame, b.err = transport.AppendMessage(b.frame[:0], f); b.err == nil {
 		_, b.err = b.out.Write(b.frame)
 	}

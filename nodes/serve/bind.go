@@ -48,7 +48,7 @@ func (q *request) tryBind() (refused *engine.Refused) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !e.HidesSession(info.Principal, q.principal())
+		found = found && !e.HidesSession(info.Principal, q.Principal())
 		if refused = q.mayBind(info, found, b); refused != nil {
 			return
 		}
@@ -66,7 +66,7 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 			Reason: engine.ReasonSessionUnknown,
 			Detail: "the session does not exist: it has expired or ended and is gone; open a new one",
 		}
-	case s.Principal != q.principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
+	case s.Principal != q.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
 		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "secret or principal do not fit the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Refused{

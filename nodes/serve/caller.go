@@ -72,10 +72,11 @@ func (c *Caller) leave() {
 	c.server.conns.leave(c.conn)
 }
 
-func (c *Caller) principal() string { return c.conn.key.principal }
+// Principal returns whose requests the caller makes.
+func (c *Caller) Principal() string { return c.conn.key.principal }
 
 // operator reports whether the caller's principal is an operator.
-func (c *Caller) operator() bool { return c.server.operators.Operator(c.principal()) }
+func (c *Caller) operator() bool { return c.server.operators.Operator(c.Principal()) }
 
 // rest pauses if the client has sent more than it may. Refusals take time, too: without a pause, a client that ignores
 // them could keep the node busy. The more streams of a principal pause, the longer each of them does, so that more
@@ -121,6 +122,6 @@ func (c *Caller) check(err error) {
 	if errors.Is(err, transport.ErrFull) {
 		err = errSlowReader
 	}
-	c.server.logger.Warn("client cut off", "principal", c.principal(), "reason", err)
+	c.server.logger.Warn("client cut off", "principal", c.Principal(), "reason", err)
 	c.out.end(err)
 }

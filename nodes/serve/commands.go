@@ -18,9 +18,9 @@ func (q *request) translate() engine.Command {
 	c := wire.Command(q.frame)
 	switch c := c.(type) {
 	case *engine.OpenSession:
-		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.principal()
+		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
 	case *engine.TakeOver:
-		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.principal()
+		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.Principal()
 	}
 	return c
 }
@@ -46,7 +46,7 @@ func (s *Server) level() (level engine.Level) {
 
 // propose submits the command to the leadership. It has reported the error to the caller.
 func (q *request) propose() error {
-	from := propose.Caller{Principal: q.principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
+	from := propose.Caller{Principal: q.Principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
 	from.Exhausted = q.server.meters.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
 	err := q.leadership.Submit(q.ctx, from, q.command, q)

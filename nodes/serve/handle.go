@@ -77,9 +77,6 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
-// Principal returns whose requests the caller makes.
-func (c *Caller) Principal() string { return c.principal() }
-
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.
 func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {

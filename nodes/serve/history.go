@@ -42,7 +42,7 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 	}
 	_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
 	r := audit.Record{
-		Action: audit.Refused, Principal: q.principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
+		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
 	}
 	if !q.conn.relay {
 		r.Host = q.conn.address

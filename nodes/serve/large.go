@@ -103,7 +103,7 @@ func (q *request) inTurn(counted time.Duration) {
 func (q *request) takeTurn(operator bool) {
 	s := q.server
 	for {
-		s.making.Begin(q.principal())
+		s.making.Begin(q.Principal())
 		if operator {
 			return
 		}

@@ -30,7 +30,7 @@ type view struct {
 // look returns the view for a listing. The time of the state does not advance while nothing is written, so without the
 // leadership's clock recent grants would appear to have been held for no time.
 func (q *request) look() *view {
-	sight, clocks := q.server.replica.View().For(q.principal()), q.server.replica.Clocks()
+	sight, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
 	v := &view{Sight: sight, now: sight.Time(), info: &lockstepv1.ReadInfo{
 		Node: q.server.id.Node, Position: wire.Position(after(sight.Index())),
 		Linearizable: q.leadership != nil, AgeNs: int64(q.age),
@@ -96,7 +96,7 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := wire.Session(info)
 		out.HeardNs = int64(q.leadership.Heard(info.ID))
-		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.principal()) {
+		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.Principal()) {
 			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.address
 		}
 		return out
@@ -175,7 +175,7 @@ func listDeadlocks(q *request) {
 
 func getACL(q *request) {
 	out := wire.ACL(q.view.ACL())
-	out.Principal, out.Operator, out.Info = q.principal(), q.operator(), q.view.info
+	out.Principal, out.Operator, out.Info = q.Principal(), q.operator(), q.view.info
 	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
 }

@@ -20,7 +20,7 @@ func changeMember(q *request) {
 				what += ", which may not have taken effect"
 			}
 			q.server.note(audit.Record{
-				Action: audit.MembersChanged, Principal: q.principal(), Client: change.GetClient(), Reason: what, Relay: q.conn.key.node,
+				Action: audit.MembersChanged, Principal: q.Principal(), Client: change.GetClient(), Reason: what, Relay: q.conn.key.node,
 			})
 		}
 		if err != nil {
@@ -28,7 +28,7 @@ func changeMember(q *request) {
 			return
 		}
 		q.server.logger.Info("an operator changed the members",
-			"change", change.GetChange(), "peer", change.GetNode(), "principal", q.principal())
+			"change", change.GetChange(), "peer", change.GetNode(), "principal", q.Principal())
 		if err := q.confirmed(); err != nil {
 			q.Failed(err)
 			return

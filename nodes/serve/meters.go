@@ -94,7 +94,7 @@ func (q *request) hasty() *lockstepv1.Problem {
 	if quota == 0 || q.row.cost == beats && q.conn.relay {
 		return nil
 	}
-	least, principal, weight := 1.0, q.principal(), 1
+	least, principal, weight := 1.0, q.Principal(), 1
 	meter := principal
 	if q.command != nil {
 		weight = engine.Weight(q.command)

@@ -10,7 +10,7 @@ import (
 // that cannot apply an entry has to stop.
 func (q *request) survive() {
 	if bug := recover(); bug != nil {
-		q.server.Survived(q.principal(), bug)
+		q.server.Survived(q.Principal(), bug)
 		q.fail(invalid("%s cannot answer this request because of a bug in it, which it has logged: "+
 			"please report it, and do not repeat the request", q.server.id.Node))
 	}
