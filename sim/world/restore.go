@@ -34,7 +34,7 @@ func (w *World) Restore(r fault.Restoration) error {
 			n.end(disk.CrashKeeps)
 		}
 	}
-	state, err := w.newestState(r.From)
+	state, err := w.newestState(&r)
 	if err != nil {
 		return err
 	}
@@ -91,10 +91,10 @@ const offlineDisks = 1 << 32
 // newestState returns the newest state that one of the nodes has on its disk. It records the entries that no node
 // has applied. They may not have been committed before, but the new epoch begins with them. The caller
 // holds world.mu.
-func (w *World) newestState(from []string) (epoch.State, error) {
+func (w *World) newestState(r *fault.Restoration) (epoch.State, error) {
 	var newest epoch.State
 	var has disk.Contents
-	for _, name := range from {
+	for _, name := range r.From {
 		n, err := w.node(name)
 		if err != nil {
 			return epoch.State{}, err
@@ -103,6 +103,9 @@ func (w *World) newestState(from []string) (epoch.State, error) {
 		_, err = w.offline(contents, func(stores raftwire.Stores) error {
 			s, _, err := epoch.Read(stores, limits(w.plan.Settings), w.deps.Logger)
 			if errors.Is(err, epoch.ErrEmpty) {
+				if name == r.Forgotten { // it would join the new cluster, and nobody would have a reason to erase it later
+					r.Forgotten = ""
+				}
 				return nil
 			}
 			if err == nil && (s.Term > newest.Term || s.Term == newest.Term && s.Index > newest.Index) {
