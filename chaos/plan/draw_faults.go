@@ -39,7 +39,7 @@ func (d *drawing) faults(r *rand.Rand) {
 
 // setUpTime returns how long clients may need for their first grants. Each first sets the rules of each namespace.
 func (d *drawing) setUpTime() time.Duration {
-	const others = 8 // entries that open and end sessions, and acquire
+	const others = 16 // round trips that connect, and entries that open and end sessions and acquire
 	entries := len(d.plan.Clients())*len(d.plan.Namespaces) + others
 	return (time.Duration(entries) * d.plan.Settings.entryTime()).Round(time.Millisecond)
 }

@@ -64,6 +64,10 @@ func (s *Settings) bearable() {
 	s.Latency = min(s.Latency, s.HeartbeatTimeout/16)
 	s.Jitter = min(s.Jitter, s.HeartbeatTimeout/16)
 	s.SyncTime = min(s.SyncTime, s.HeartbeatTimeout/16)
+	// It must also bear that a heartbeat is lost twice, which takes ten round trips. The fault `loss` goes beyond that.
+	if s.HeartbeatTimeout/5+10*max(2*(s.Latency+s.Jitter), 10*time.Millisecond) > s.HeartbeatTimeout*time.Duration(s.LeaderLease)/100 {
+		s.Loss = 0
+	}
 	// Only one entry is in flight at a time. If an entry takes long, it must carry enough commands
 	// to keep sessions alive besides the other work.
 	s.BatchCommands = max(s.BatchCommands, int(leastCommands*s.entryTime()/time.Second))

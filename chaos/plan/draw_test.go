@@ -325,6 +325,25 @@ func TestFaultsWaitForSlowClients(t *testing.T) {
 	}
 }
 
+// The clients of this seed need three seconds for their first grant. Its faults leave no quorum soon after they begin.
+func TestFaultsWaitForSlowHandshakes(t *testing.T) {
+	for _, f := range Draw(399447468260, Limits{}).Faults {
+		require.Greater(t, f.At, 4*time.Second)
+	}
+}
+
+// The leader of this seed has a lease of 80 ms, and a lost heartbeat takes longer.
+func TestHealthyNetworkLosesNoLeader(t *testing.T) {
+	require.Zero(t, Draw(1095683682940, Limits{}).Settings.Loss)
+	lossy := 0
+	for seed := range uint64(1000) {
+		if Draw(seed, Limits{}).Settings.Loss > 0 {
+			lossy++
+		}
+	}
+	require.Greater(t, lossy, 100, "other seeds still lose packets")
+}
+
 // The only step of this seed that acts under a lock gives up before an entry can be committed.
 func TestSomeStepSurelyActs(t *testing.T) {
 	require.Contains(t, Draw(393547273481, Limits{}).String(), "acquire path=/anchor keep=1ms act=1ms")
