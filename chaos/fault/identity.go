@@ -238,6 +238,11 @@ func (in *Injection) renew(one string) {
 		}
 		return in.target.Replace(ctx, one)
 	}, in.returning(one))
+	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
+		for in.target.Wait(ctx, in.target.Now()+calmLook) == nil && in.ongoing.Gone(one) {
+			_ = in.returning(one)(ctx) // it is tried again
+		}
+	})
 }
 
 // rollBack gives a node the old copy of its disk.

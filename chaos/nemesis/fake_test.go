@@ -19,6 +19,9 @@ import (
 // fake is a target without a system behind it. It records the calls and checks that each makes
 // sense in the current state. Its time is that of synctest.
 type fake struct {
+	// catchesUp says until when nodes have applied nothing.
+	catchesUp map[string]time.Duration
+
 	can fault.Capabilities
 
 	mu      sync.Mutex
@@ -188,7 +191,10 @@ func (f *fake) Nodes() []fault.NodeState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for name, n := range f.nodes {
-		n.TakesPart = f.takesPart(name)
+		n.TakesPart, n.Applied = f.takesPart(name), 1
+		if f.exchanged[name] != 0 || f.Now() < f.catchesUp[name] {
+			n.Applied = 0
+		}
 	}
 	return sorted(f.nodes, func(n fault.NodeState) string { return n.Name })
 }

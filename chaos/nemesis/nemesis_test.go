@@ -140,6 +140,20 @@ func TestNoClientStaysSlow(t *testing.T) {
 	}
 }
 
+// The cluster may depend on a replaced node that has got its vote after the operator stopped waiting for that.
+func TestNodeThatReturnsLateIsHealed(t *testing.T) {
+	late := func(target *fake) { target.catchesUp = map[string]time.Duration{"n3": 25 * time.Second} }
+	played(t, `
+		plan 2
+		set duration=30s
+		fault 1 at=1s for=40s replaced-disk who=n3
+	`, late, func(_ *fake, n *Nemesis) {
+		core, err := n.Heal(context.Background())
+		assert.NoError(t, err)
+		assert.Equal(t, []string{"n1", "n2", "n3"}, core.Nodes)
+	})
+}
+
 // TestCoreIsHealedAndTheRestStays also checks that only the core is kept running afterwards.
 func TestCoreIsHealedAndTheRestStays(t *testing.T) {
 	var core Core
