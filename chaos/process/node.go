@@ -38,7 +38,7 @@ const appliedVariable = "LOCKSTEP_APPLIED"
 func (n *node) start() error {
 	w := n.world
 	n.incarnation++
-	n.asked, n.told, n.last.TakesPart = asked{}, false, false
+	n.asked, n.told, n.last.TakesPart, n.last.Applied = asked{}, false, false, 0
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.applied = append(w.applied, appliedBy{n.name, applied})
