@@ -2,6 +2,7 @@ package render
 
 import (
 	"io"
+	"slices"
 	"time"
 
 	"lockstep/client"
@@ -26,9 +27,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 		return nothing("Nobody holds %s.\n", path)
 	}
 	var p page
-	asked := false
 	for _, r := range all {
-		asked = asked || !r.Ended
 		whose := "of session " + number(r.Grant.Session)
 		if r.Grant.Session == 0 {
 			whose = "of an ended session"
@@ -39,7 +38,7 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 		}
 		p.say("%s: the grant %s (%v, token %v) %s.\n", path, whose, r.Grant.Mode, r.Grant.Token, ends)
 	}
-	if asked {
+	if slices.ContainsFunc(all, func(r Released) bool { return !r.Ended }) {
 		p.say("If the holder is gone, as after a pipeline that did not release its lock, do not ask it: "+
 			"lockstep release %s --force --now --reason \"...\"\n", quote.Arg(path))
 	}
