@@ -16,8 +16,8 @@ var ofFlock = map[string]string{"n": "try", "s": "shared", "w": "wait"}
 // unknownFlag explains a wrong flag of a command that runs another command. The flag may be one of that
 // other command, if -- is missing before it.
 func unknownFlag(cmd *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
+	unknown, is := errors.AsType[*pflag.NotExistError](err)
+	if !is {
 		return suggest.FlagError(cmd, err)
 	}
 	if before := cmd.Flags().Args(); len(before) > 1 && !strings.HasPrefix(before[1], "/") {

@@ -97,9 +97,7 @@ func (w *patience) listen(ctx context.Context) {
 		w.ask(ctx)
 		return
 	}
-	silence := time.NewTimer(time.Hour)
-	defer silence.Stop()
-	silence.Stop()
+	var silence <-chan time.Time
 	events := w.session.Events()
 	for {
 		select {
@@ -108,11 +106,11 @@ func (w *patience) listen(ctx context.Context) {
 			case !open:
 				return // the request has ended with the session
 			case e.State == client.StateJeopardy:
-				silence.Reset(max(w.most()-w.validity(), 0))
+				silence = time.After(w.most() - w.validity())
 			case e.State == client.StateAlive:
-				silence.Stop()
+				silence = nil
 			}
-		case <-silence.C:
+		case <-silence:
 			w.giveUp(w.silence())
 			return
 		case <-ctx.Done():
@@ -208,20 +206,18 @@ func (w *patience) why(ctx context.Context) (why, own string) {
 	if err != nil {
 		return ", and for an answer of the service", ""
 	}
-	for i := range x.Waiters {
-		if x.Waiters[i].Session != w.session.ID() {
-			continue
-		}
-		why = render.Blocked(x, &x.Waiters[i])
-		for _, b := range x.Waiters[i].Blockers {
-			if hint := handleHint(w.client, b.Holder); hint != "" {
-				why += "; " + hint
-				break
-			}
-		}
-		return why, w.forItself(ctx, x, &x.Waiters[i])
+	i := slices.IndexFunc(x.Waiters, func(q client.ExplainedWaiter) bool { return q.Session == w.session.ID() })
+	if i < 0 {
+		return "", ""
 	}
-	return "", ""
+	why = render.Blocked(x, &x.Waiters[i])
+	for _, b := range x.Waiters[i].Blockers {
+		if hint := handleHint(w.client, b.Holder); hint != "" {
+			why += "; " + hint
+			break
+		}
+	}
+	return why, w.forItself(ctx, x, &x.Waiters[i])
 }
 
 // forItself returns the lock that a request would wait for without end, because this process runs under
