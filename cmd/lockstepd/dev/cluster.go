@@ -166,8 +166,7 @@ func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 		}
 		ch.signal(syscall.SIGTERM)
 	}
-	timer := time.NewTimer(stopPatience)
-	defer timer.Stop()
+	late := time.After(stopPatience)
 	kill := func() {
 		for _, ch := range c.children {
 			ch.signal(syscall.SIGKILL)
@@ -180,7 +179,7 @@ func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 		case <-hurry:
 			hurry = nil
 			kill()
-		case <-timer.C:
+		case <-late:
 			c.say("A node did not stop within %v; killing it", stopPatience)
 			kill()
 		}
