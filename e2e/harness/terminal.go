@@ -3,6 +3,7 @@
 package harness
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,7 +38,10 @@ func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Termin
 	file, err := pty.StartWithSize(cmd, &pty.Winsize{Rows: 24, Cols: 200})
 	require.NoError(t, err)
 	term := &Terminal{file: file, cmd: cmd}
-	go term.read()
+	go func() {
+		_, _ = io.Copy(term, file) // until the terminal is closed, or nobody has it open
+		term.ended.Store(true)
+	}()
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the screen of %s %s:\n%s", program, strings.Join(args, " "), term.Screen())
@@ -47,18 +51,11 @@ func (c *Cluster) Terminal(t testing.TB, program string, args ...string) *Termin
 	return term
 }
 
-func (t *Terminal) read() {
-	defer t.ended.Store(true)
-	buf := make([]byte, 4096)
-	for {
-		n, err := t.file.Read(buf)
-		t.mu.Lock()
-		t.screen.Write(buf[:n])
-		t.mu.Unlock()
-		if err != nil {
-			return // the terminal is closed, or nobody has it open
-		}
-	}
+// Write adds to the screen.
+func (t *Terminal) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.screen.Write(p)
 }
 
 // Type types the keys.

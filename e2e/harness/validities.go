@@ -34,15 +34,12 @@ type Validities struct {
 func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held bool) {
 	record := Validity{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
 	until := g.HeldUntil()
-	release := time.NewTimer(d)
-	defer release.Stop()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
+	release, look := time.After(d), time.Tick(5*time.Millisecond)
 	for wanted := true; wanted; {
 		select {
-		case <-release.C:
+		case <-release:
 			wanted = false
-		case <-look.C:
+		case <-look:
 		}
 		if u := g.HeldUntil(); !u.IsZero() {
 			until = u
