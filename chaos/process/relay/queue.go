@@ -48,7 +48,7 @@ func (q *queue) put(due time.Time, deliver func()) {
 	}
 }
 
-// run delivers until the queue is closed.
+// run delivers until stop is closed.
 func (q *queue) run() {
 	for {
 		select {
@@ -78,5 +78,3 @@ func (q *queue) deliverDue(long time.Duration) time.Duration {
 		p.deliver()
 	}
 }
-
-func (q *queue) close() { close(q.stop) }

@@ -156,7 +156,7 @@ func (r *Relay) SetQuality(from, to string, q Quality) {
 func (r *Relay) Close() {
 	r.mu.Lock()
 	r.closed = true
-	r.queue.close()
+	close(r.queue.stop)
 	for _, f := range r.fronts {
 		f.socket.Close()
 		for _, one := range f.flows {
