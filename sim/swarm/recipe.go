@@ -3,6 +3,7 @@ package swarm
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"strings"
 
 	"lockstep/chaos/plan"
@@ -51,8 +52,8 @@ func (r Recipe) Command(seed uint64) string {
 	r.Limits = r.limits(seed)
 	plain := r.Limits
 	plain.Duration = 0
-	full := same(plain, plan.Limits{Network: plan.Datagrams})
-	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !full && !same(plain, plan.Limits{}) {
+	full := reflect.DeepEqual(plain, plan.Limits{Network: plan.Datagrams})
+	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !full && !reflect.DeepEqual(plain, plan.Limits{}) {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
@@ -70,9 +71,6 @@ func (r Recipe) Command(seed uint64) string {
 func (r Recipe) CommandOf(file string) string {
 	return "bin/lockstep-sim run --plan " + file + Recipe{Mutants: r.Mutants, Silent: r.Silent, Steps: r.Steps}.flags()
 }
-
-// same compares limits by their printed form.
-func same(a, b plan.Limits) bool { return fmt.Sprintf("%#v", a) == fmt.Sprintf("%#v", b) }
 
 // flags returns the flags of lockstep-sim that are equivalent to the recipe, each preceded by a
 // space.

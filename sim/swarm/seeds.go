@@ -20,8 +20,7 @@ func SeedsFrom(first uint64, n int) []uint64 {
 
 // SeedsOf derives n seeds from a text, such as a commit hash. Equal texts yield equal seeds.
 func SeedsOf(text string, n int) []uint64 {
-	sum := sha256.Sum256([]byte(text))
-	r := rand.New(rand.NewChaCha8(sum))
+	r := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(text))))
 	seeds := make([]uint64, n)
 	for i := range seeds {
 		seeds[i] = r.Uint64() >> (64 - seedBits)
