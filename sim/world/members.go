@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"lockstep/client"
+	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 )
@@ -19,6 +20,10 @@ func (w *World) AddNonvoter(ctx context.Context, name string) error {
 		return err
 	}
 	w.mu.Lock()
+	n.upgraded, n.old = true, false // the level may rise at any moment, so an operator adds no node of an earlier version
+	if n.process != nil {
+		n.process.KnowOnly(engine.LastKind)
+	}
 	if n.gate == nil {
 		n.start()
 	}

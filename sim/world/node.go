@@ -42,9 +42,9 @@ type node struct {
 	copied disk.Contents
 	// foreign means that no process has started yet on a disk that is not the node's own. Guarded by world.mu.
 	foreign bool
-	// Guarded by world.mu. old means that the last process was of an earlier version.
-	audited auditFile
-	old     bool
+	// Guarded by world.mu. old means that the last process was of an earlier version, and upgraded that no later one will be.
+	audited       auditFile
+	old, upgraded bool
 
 	// Guarded by world.mu. These fields describe the current process and are nil without one.
 	process  *nodes.Node
@@ -156,7 +156,7 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 	n.process, n.life = process, life
 	// An operator starts no earlier version once the level has risen.
 	w, s := n.world, n.world.plan.Settings
-	if n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0; n.old {
+	if n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0 && !n.upgraded; n.old {
 		process.KnowOnly(engine.KindRaiseLevel - 1)
 	}
 	return true
