@@ -2,7 +2,9 @@ package nodes_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -351,18 +353,29 @@ func TestCallerGetsABackupOnlyAsAnOperator(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{Audit: notes}, func(t *testing.T, c *nodestest.Cluster, node string) {
 		governed(t, c)
 		var file strings.Builder
-		_, err := admit(t, c, node, "stranger").Backup(&file)
+		_, err := admit(t, c, node, "stranger").Backup(&file, func() {})
 		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
 		assert.Zero(t, file.Len())
 		refused := notes.Take(audit.Refused)
 		require.Len(t, refused, 1)
 		assert.Equal(t, "stranger door:1", refused[0].Principal+" "+refused[0].Host)
 
-		_, err = admit(t, c, node, "ops").Backup(&file)
+		_, err = admit(t, c, node, "ops").Backup(&file, func() {})
 		require.NoError(t, err)
 		assert.NotZero(t, file.Len())
 		sent := notes.Take(audit.BackupSent)
 		require.Len(t, sent, 1)
 		assert.Equal(t, "ops door:1", sent[0].Principal+" "+sent[0].Host)
+	})
+}
+
+func TestCallerThatReadsNoBackupIsAborted(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		governed(t, c)
+		unread, w := io.Pipe()
+		late := time.AfterFunc(11*time.Minute, func() { unread.CloseWithError(errors.New("nobody has aborted the backup")) })
+		defer late.Stop()
+		_, err := admit(t, c, c.Leader(), "ops").Backup(w, func() { unread.Close() })
+		require.ErrorIs(t, err, io.ErrClosedPipe)
 	})
 }
