@@ -2,6 +2,5 @@
 // commands and reads, relays requests that need the leader, and sends each session its events. It never
 // decides what the log has to decide.
 //
-// table.go has one row for each request. Streams and Handle pass all requests to Caller.submit, which
-// follows that row.
+// table.go has one row for each request. Streams and gateways pass all requests to Handle, which follows that row.
 package serve

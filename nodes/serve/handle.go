@@ -36,9 +36,10 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	return c, nil
 }
 
-// Handle returns the answer to a request. It checks the request's fields and the caller's rights and quotas, relays the
-// request to the leader under the caller's principal, and records refusals in the audit log. Handle ignores the request's ID,
-// and keeps no reference to the request. The answer must not be changed. Any number of goroutines may call Handle for one caller.
+// Handle returns the answer to a request, and is the only way in for one. It checks the request's fields and the caller's rights
+// and quotas, relays the request to the leader under the caller's principal, and records refusals in the audit log. For a caller
+// from Admit, Handle ignores the request's ID and keeps no reference to the request, and any number of goroutines may call it.
+// The answer must not be changed.
 //
 // SendHeartbeats keeps the caller's sessions alive. A refusal is an answer. So is Queued: the grant or the end of the wait follows
 // as an event, which Caller.Next returns.
@@ -46,6 +47,10 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // have taken effect. It takes effect once if it is repeated with the same header, by any caller that has bound its session.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.inbox
+	if in == nil { // a stream does not wait: it gets the answer in its place among the events
+		caller.submit(ctx, request, caller.frame)
+		return nil, nil
+	}
 	ctx, cancel := caller.Within(ctx)
 	defer cancel()
 	id, answered := in.expect()
@@ -81,7 +86,8 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 // stream.
 func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := proto.Marshal(f)
-	if err != nil {
+	f = new(lockstepv1.ClientFrame) // a copy, with the bounds of the decoder
+	if err := cmp.Or(err, transport.DecodeMessage(payload, f)); err != nil {
 		return &ProblemError{invalid("this is no request: %v", err)}
 	}
 	if len(payload) > peers.MaxClientFrame {
@@ -103,9 +109,7 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
 	}
-	if err := c.submit(ctx, payload); err != nil {
-		return &ProblemError{invalid("this is no request: %v", err)}
-	}
+	c.submit(ctx, f, payload)
 	return nil
 }
 

@@ -22,7 +22,7 @@ func (o streamOutlet) end(why error) {
 	o.stream.Reset()
 }
 
-// serveStream submits the requests of an ops stream or a heartbeat stream until it ends.
+// serveStream handles the requests of an ops stream or a heartbeat stream until it ends.
 func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	bytes, reads := answerBytes, maxReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
@@ -33,7 +33,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
 	ctx, gone := context.WithCancel(ctx)
 	defer gone() // drops this stream's commands that are still queued
-	err := c.submitAll(ctx, in.Frames)
+	err := c.handleAll(ctx, in.Frames)
 	c.leave()
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*share.FullError)) {
@@ -58,7 +58,7 @@ func (s *Server) enter(ctx context.Context, in *peers.Inbound) *conn {
 	return c
 }
 
-func (c *Caller) submitAll(ctx context.Context, frames *transport.FrameReader) error {
+func (c *Caller) handleAll(ctx context.Context, frames *transport.FrameReader) error {
 	for {
 		payload, err := frames.Read()
 		if errors.Is(err, transport.ErrFrameTooLarge) {
@@ -72,9 +72,13 @@ func (c *Caller) submitAll(ctx context.Context, frames *transport.FrameReader) e
 		if err != nil {
 			return err
 		}
-		if err := c.submit(ctx, payload); err != nil {
+		request := new(lockstepv1.ClientFrame)
+		if err := transport.DecodeMessage(payload, request); err != nil {
 			c.problem(0, invalid("a frame is no request: %v", err))
 			return err
 		}
+		c.frame = payload
+		_, _ = Handle(ctx, c, request) // the outcome goes to the stream
+		c.frame = nil
 	}
 }

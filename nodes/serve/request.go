@@ -43,15 +43,10 @@ type request struct {
 	expected bool
 }
 
-// submit is the only way in for requests, from streams and from Handle. payload is a ClientFrame, and submit keeps no
-// reference to it. submit returns when the request is answered or has its place in the order of the caller's requests.
-// The answer goes to the caller's outlet. One goroutine at a time may call submit, which returns an error if payload is
-// malformed.
-func (c *Caller) submit(ctx context.Context, payload []byte) error {
-	f := &lockstepv1.ClientFrame{}
-	if err := transport.DecodeMessage(payload, f); err != nil {
-		return err
-	}
+// submit follows the row of f, for Handle. It keeps f, but no reference to payload, which is the encoding of f. submit returns
+// when the request is answered or has its place in the order of the caller's requests. The answer goes to the caller's outlet.
+// One goroutine at a time may call submit.
+func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
 	if q.row.cost != beats {
 		c.conn.count(0, c.server.clocks.Mono.Now())
@@ -63,7 +58,6 @@ func (c *Caller) submit(ctx context.Context, payload []byte) error {
 		q.start()
 	}
 	c.rest(ctx)
-	return nil
 }
 
 // examine refuses a request that exceeds the quota or is malformed. The node that gets it does this, and the leader again.
