@@ -225,6 +225,8 @@ var (
 	overtaking string
 	//go:embed plans/late-answers.plan
 	lateAnswers string
+	//go:embed plans/full-window.plan
+	fullWindow string
 )
 
 // replaced replaces the drawn plan by another one, except for the seed.

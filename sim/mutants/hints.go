@@ -52,7 +52,6 @@ var hints = map[string]hint{
 	"readers-ignore-lock-delay":      {limits: few("client-crash", "clients-crash"), adjust: all(readersAndWriters, delayed)},
 	"takeover-wait-not-restarted":    {limits: kinds("usurp", "usurp-frozen", "transfers"), adjust: hot},
 	"hold-end-without-lock-delay":    {limits: kinds("client-crash"), adjust: all(readersAndWriters, delayed, held)},
-	"late-request-executed":          {limits: kinds("client-flap", "slow-client", "slow-way"), adjust: all(hot, impatient)},
 	"old-incarnation-accepted":       {limits: kinds("usurp", "usurp-frozen", "hand-over"), adjust: busy},
 	"old-deadlines-after-election":   {limits: few(), adjust: with("at=5500ms transfer")},
 	"peer-given-up":                  {limits: few(), adjust: with("at=1s for=13s partition shape=partial pairs=8")},
@@ -166,6 +165,7 @@ var hints = map[string]hint{
 	"stamp-of-old-term":              {adjust: directed("belated")},
 	"lock-delay-not-inherited":       {adjust: directed("closed")},
 	"answers-acknowledged-unseen":    {adjust: replaced(parsed(overtaking))},
+	"late-request-executed":          {adjust: replaced(parsed(fullWindow))},
 	"validity-from-answer":           {adjust: replaced(parsed(lateAnswers))},
 }
 
