@@ -373,7 +373,7 @@ func TestCallerThatReadsNoBackupIsAborted(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
 		governed(t, c)
 		unread, w := io.Pipe()
-		late := time.AfterFunc(11*time.Minute, func() { unread.CloseWithError(errors.New("nobody has aborted the backup")) })
+		late := c.Clocks().Mono.AfterFunc(11*time.Minute, func() { unread.CloseWithError(errors.New("nobody has aborted the backup")) })
 		defer late.Stop()
 		_, err := admit(t, c, c.Leader(), "ops").Backup(w, func() { unread.Close() })
 		require.ErrorIs(t, err, io.ErrClosedPipe)

@@ -27,8 +27,8 @@ const (
 // that of w, or a *ProblemError if the node cannot show that its state is current, or writes another backup.
 func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
 
-// Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. After
-// ten minutes it calls abort, which must make the writes of w fail.
+// Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
+// writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort after ten minutes.
 func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
 	defer c.server.clocks.Mono.AfterFunc(backupWithin, abort).Stop()
 	return c.server.backup(w, &transport.Peer{Principal: c.Principal(), Address: c.conn.address})

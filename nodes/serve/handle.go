@@ -48,7 +48,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.inbox
 	if in == nil { // a stream does not wait: it gets the answer in its place among the events
-		caller.submit(ctx, request, caller.frame)
+		caller.submit(ctx, request, caller.payload)
 		return nil, nil
 	}
 	ctx, cancel := caller.Within(ctx)
@@ -86,8 +86,7 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 // stream.
 func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := proto.Marshal(f)
-	f = new(lockstepv1.ClientFrame) // a copy, with the bounds of the decoder
-	if err := cmp.Or(err, transport.DecodeMessage(payload, f)); err != nil {
+	if err != nil {
 		return &ProblemError{invalid("this is no request: %v", err)}
 	}
 	if len(payload) > peers.MaxClientFrame {
@@ -109,7 +108,11 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
 	}
-	c.submit(ctx, f, payload)
+	own := new(lockstepv1.ClientFrame)
+	if err := transport.DecodeMessage(payload, own); err != nil {
+		return &ProblemError{invalid("this is no request: %v", err)}
+	}
+	c.submit(ctx, own, payload)
 	return nil
 }
 

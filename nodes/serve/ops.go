@@ -77,8 +77,8 @@ func (c *Caller) handleAll(ctx context.Context, frames *transport.FrameReader) e
 			c.problem(0, invalid("a frame is no request: %v", err))
 			return err
 		}
-		c.frame = payload
+		c.payload = payload
 		_, _ = Handle(ctx, c, request) // the outcome goes to the stream
-		c.frame = nil
+		c.payload = nil
 	}
 }
