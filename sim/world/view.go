@@ -53,7 +53,7 @@ func (w *World) Clients() []fault.ClientState {
 
 // look updates n.last, if the node can answer. The caller holds world.mu.
 func (n *node) look() {
-	n.last.Name = n.name
+	n.last.Name, n.last.Applied = n.name, n.applied // a process that starts has applied nothing
 	n.last.Running, n.last.TakesPart = n.gate != nil, n.gate != nil && n.takesPart
 	n.last.Paused = n.gate != nil && n.gate.Paused()
 	if n.process == nil || n.last.Paused || n.stranger {
@@ -63,7 +63,6 @@ func (n *node) look() {
 	if raft.Term > 0 { // Raft has started
 		n.world.deps.Inside.InTerm(n.name, raft.Term)
 	}
-	n.last.Applied = n.applied
 	// The newest leader knows the current members. Before there is a leader, every node does. A
 	// removed node may not have learned of its removal.
 	if servers := n.process.Members(); len(servers) > 0 && (leading && raft.Term >= n.world.newest || n.world.newest == 0) {
