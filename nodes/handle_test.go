@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -377,5 +378,52 @@ func TestCallerThatReadsNoBackupIsAborted(t *testing.T) {
 		defer late.Stop()
 		_, err := admit(t, c, c.Leader(), "ops").Backup(w, func() { unread.Close() })
 		require.ErrorIs(t, err, io.ErrClosedPipe)
+	})
+}
+
+func TestBackupEndsWithItsCaller(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		governed(t, c)
+		h := admit(t, c, c.Leader(), "ops")
+		unread, w := io.Pipe()
+		c.Clocks().Mono.AfterFunc(time.Second, h.Close)
+		late := c.Clocks().Mono.AfterFunc(2*time.Second, func() { unread.CloseWithError(errors.New("nobody has aborted the backup")) })
+		defer late.Stop()
+		_, err := h.Backup(w, func() { unread.Close() })
+		require.ErrorIs(t, err, io.ErrClosedPipe)
+	})
+}
+
+// A caller also ends when its certificate is revoked. A new method of Caller fails this test until it has a row.
+func TestCallerThatHasEndedGetsNothing(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		governed(t, c)
+		h := admit(t, c, node, "ops")
+		h.Close()
+		var got strings.Builder
+		errs := map[string]error{}
+
+		ctx, cancel := h.Within(t.Context())
+		defer cancel()
+		errs["Within"] = context.Cause(ctx)
+		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,
+			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
+		_, errs["Next"] = h.Next(t.Context())
+		_, errs["Backup"] = h.Backup(&got, func() {})
+		errs["Watch"] = c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true},
+			func(_ context.Context, f *lockstepv1.WatchFrame) error {
+				got.WriteString(f.String())
+				return nil
+			})
+
+		assert.Zero(t, got.Len())
+		for name, err := range errs {
+			assert.ErrorIs(t, err, serve.ErrEnded, name)
+		}
+		for method := range reflect.TypeOf(h.Caller).Methods() {
+			if method.Name != "Close" && method.Name != "Principal" {
+				assert.Contains(t, errs, method.Name)
+			}
+		}
 	})
 }

@@ -28,9 +28,16 @@ const (
 func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
 
 // Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
-// writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort after ten minutes.
+// writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort, once, after ten minutes
+// or when the caller ends. If the caller has ended already, the error wraps ErrEnded.
 func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
-	defer c.server.clocks.Mono.AfterFunc(backupWithin, abort).Stop()
+	ctx, cancel := c.Within(context.Background())
+	defer cancel()
+	if ctx.Err() != nil {
+		return backup.Header{}, context.Cause(ctx)
+	}
+	defer context.AfterFunc(ctx, abort)()
+	defer c.server.clocks.Mono.AfterFunc(backupWithin, cancel).Stop()
 	return c.server.backup(w, &transport.Peer{Principal: c.Principal(), Address: c.conn.address})
 }
 

@@ -39,7 +39,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // Handle returns the answer to a request, and is the only way in for one. It checks the request's fields and the caller's rights
 // and quotas, relays the request to the leader under the caller's principal, and records refusals in the audit log. For a caller
 // from Admit, Handle ignores the request's ID and keeps no reference to the request, and any number of goroutines may call it.
-// The answer must not be changed.
+// The answer must not be changed. For the caller of a stream, Handle returns nil twice, and the answer goes to the stream.
 //
 // SendHeartbeats keeps the caller's sessions alive. A refusal is an answer. So is Queued: the grant or the end of the wait follows
 // as an event, which Caller.Next returns.
@@ -75,6 +75,9 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 // Within returns a context that also ends with a caller from Admit. Its cause then wraps ErrEnded.
 func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	if err := c.inbox.Err(); err != nil { // AfterFunc would let a request begin first
+		cancel(err)
+	}
 	stop := context.AfterFunc(c.inbox.ctx, func() { cancel(c.inbox.Err()) })
 	return ctx, func() {
 		stop()
