@@ -3,10 +3,7 @@ package engine
 // Every value of an enumeration has one name, which logs, scenarios, failure reports and traces all
 // use.
 
-import (
-	"slices"
-	"strconv"
-)
+import "strconv"
 
 func named(names []string, v uint8) string {
 	if int(v) < len(names) && names[v] != "" {
@@ -34,12 +31,6 @@ var schemeNames = []string{
 
 // String returns the scheme as users write it.
 func (s Scheme) String() string { return named(schemeNames, uint8(s)) }
-
-// ParseScheme is the inverse of String.
-func ParseScheme(s string) (Scheme, bool) {
-	i := slices.Index(schemeNames, s)
-	return Scheme(max(i, 0)), i > 0 && s != ""
-}
 
 var sessionStateNames = []string{
 	SessionAlive:    "ALIVE",

@@ -150,7 +150,7 @@ func (s *scenario) command(w words) Command {
 			Request: s.header(w), Owner: OwnerID(w.number("owner", 1)), Path: w.name(2), Token: Token(w.number("token", 0)),
 			Mode: Mode(w.number("mode", 0)), Wait: s.wait(w),
 		}
-		if m, found := mode.Parse(w.text("to", "")); found {
+		if m, found := byName[Mode](w.text("to", "")); found {
 			c.Mode = m
 		}
 		return c
@@ -219,7 +219,7 @@ func (s *scenario) acquire(w words) Command {
 	if w.has("shared") {
 		c.Mode = Shared
 	}
-	if m, found := mode.Parse(w.text("mode", "")); found {
+	if m, found := byName[Mode](w.text("mode", "")); found {
 		c.Mode = m
 	} else {
 		c.Mode = Mode(w.number("mode", uint64(c.Mode)))
@@ -232,7 +232,7 @@ func (s *scenario) acquire(w words) Command {
 	for _, more := range w.names[3:] {
 		if path, how, found := strings.Cut(more, ":"); found {
 			want := permits(s.t, how)
-			if m, found := mode.Parse(how); found {
+			if m, found := byName[Mode](how); found {
 				want.Mode = m
 			}
 			want.Path = path
@@ -261,8 +261,8 @@ func (s *scenario) rules(w words) Command {
 	if w.has("unset") {
 		c.Hierarchy = Unset
 	}
-	c.Policy, _ = queue.ParsePolicy(w.text("policy", ""))
-	c.Scheme, _ = ParseScheme(w.text("deadlocks", ""))
+	c.Policy, _ = byName[queue.Policy](w.text("policy", ""))
+	c.Scheme, _ = byName[Scheme](w.text("deadlocks", ""))
 	return c
 }
 

@@ -150,3 +150,16 @@ func (w words) position(name string) (p Position) {
 	}
 	return p
 }
+
+// byName returns the value of an enumeration that prints as name.
+func byName[E interface {
+	~uint8
+	String() string
+}](name string) (value E, found bool) {
+	for e := range E(255) {
+		if e.String() == name {
+			return e, true
+		}
+	}
+	return 0, false
+}

@@ -32,10 +32,6 @@ func MinGrace(ttl time.Duration) time.Duration {
 	return (2*ttl + Rate) / (Rate + 1)
 }
 
-// DefaultGrace returns two fifths of the TTL. Three missed heartbeats then put the session in
-// jeopardy.
-func DefaultGrace(ttl time.Duration) time.Duration { return ttl * 2 / 5 }
-
 // TakeoverWait returns the log time until which nothing may weaken a session's grants after a
 // take-over at from. The wait ends one TTL after the take-over, and one TTL after each leadership
 // that began during the wait, because a new leader does not know until when the old incarnation

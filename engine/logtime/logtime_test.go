@@ -31,7 +31,7 @@ func TestProp_MinGraceIsTheSmallestThatFits(t *testing.T) {
 		g := int64(MinGrace(time.Duration(ttl)))
 		assert.True(t, fits(g))
 		assert.False(t, fits(g-1))
-		assert.Less(t, g, int64(DefaultGrace(time.Duration(ttl))))
+		assert.Less(t, g, ttl*2/5, "the default of clients")
 	})
 }
 

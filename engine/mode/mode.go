@@ -28,8 +28,9 @@ const Last = 6
 // A new mode must be added to all of these:
 //   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
 //     for seven modes.
-//   - package engine: the names in mode.go, and snapshotVersion, because the record of a lock has a
-//     token for each mode. The versions up to 11 are taken.
+//   - package engine: the names in mode.go, and a Level below which the engine refuses the mode, as earlier versions do.
+//     The record of a lock has a token for each mode, so snapshots need a flag like withDoubts. Keep snapshotVersion:
+//     it is the lowest version that Restore reads.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
 //   - the client: the constants, modeNames, rights, common and ParseMode in client/values.go, intent and excludes in
 //     client/nested.go, and the modes in the help and the errors of `lockstep lock` and `convert`
@@ -83,16 +84,6 @@ func (m Mode) String() string {
 	default:
 		return "invalid"
 	}
-}
-
-// Parse is the inverse of String.
-func Parse(s string) (Mode, bool) {
-	for m := range Mode(Last + 1) {
-		if m.Valid() && m.String() == s {
-			return m, true
-		}
-	}
-	return 0, false
 }
 
 // Compatible reports whether different owners may hold a and b at the same time.

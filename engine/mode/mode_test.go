@@ -103,14 +103,11 @@ func TestPermitsMeetOnlyIntents(t *testing.T) {
 	}
 }
 
-func TestNamesParseBack(t *testing.T) {
-	for m := range Mode(255) {
-		got, ok := Parse(m.String())
-		assert.Equal(t, m.Valid(), ok, "%d", m)
-		if ok {
-			assert.Equal(t, m, got)
-		}
+func TestEachModeHasANameOfItsOwn(t *testing.T) {
+	taken := map[string]bool{"invalid": true}
+	for v := range Mode(255) {
+		assert.Equal(t, v.Valid(), !taken[v.String()], "%d", v)
+		assert.Equal(t, v.Valid(), v.String() != "invalid", "%d", v)
+		taken[v.String()] = true
 	}
-	_, ok := Parse("invalid")
-	assert.False(t, ok)
 }

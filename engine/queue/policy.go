@@ -70,16 +70,6 @@ func (p Policy) String() string {
 	}
 }
 
-// ParsePolicy is the inverse of String.
-func ParsePolicy(s string) (Policy, bool) {
-	for p := FIFO; p.Valid(); p++ {
-		if p.String() == s {
-			return p, true
-		}
-	}
-	return 0, false
-}
-
 // Arrival contains what a policy may use to order a request.
 type Arrival struct {
 	// Index is the log index of the request's entry.

@@ -81,13 +81,12 @@ func TestSeedsScatter(t *testing.T) {
 	assert.False(t, slices.IsSorted(order(1)))
 }
 
-func TestPoliciesParseBack(t *testing.T) {
-	for p := range Policy(255) {
-		got, ok := ParsePolicy(p.String())
-		assert.Equal(t, p.Valid(), ok, "%d", p)
-		if ok {
-			assert.Equal(t, p, got)
-		}
+func TestEachPolicyHasANameOfItsOwn(t *testing.T) {
+	taken := map[string]bool{"invalid": true}
+	for v := range Policy(255) {
+		assert.Equal(t, v.Valid(), !taken[v.String()], "%d", v)
+		assert.Equal(t, v.Valid(), v.String() != "invalid", "%d", v)
+		taken[v.String()] = true
 	}
 }
 

@@ -17,8 +17,8 @@ type Quota struct {
 	// Namespace is a first path segment such as "/orders", or "/" for every namespace without a quota of
 	// its own.
 	Namespace string
-	// Sessions, Locks and Waiters bound the open sessions of a principal, the locks that they hold,
-	// and the requests that wait.
+	// Sessions, Locks and Waiters bound the open sessions of a principal, the locks that they hold, wait for
+	// or have left behind, and the requests that wait.
 	Sessions, Locks, Waiters uint32
 	// Watches and Requests bound the watches of a principal at each node, and its requests in a
 	// second at each node.
