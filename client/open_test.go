@@ -51,7 +51,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	require.NoError(t, err)
 
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: quic.OnPacketConn(packets), Logger: slog.New(slog.DiscardHandler),
+		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Logger: slog.New(slog.DiscardHandler),
 		Credentials: func() *certs.Credentials { return credentials },
 	})
 	require.NoError(t, err)
@@ -332,4 +332,16 @@ func TestRenewedCertificates(t *testing.T) {
 	require.NoError(t, os.Remove(filepath.Join(dir, "client", "client.pem")))
 	require.NoError(t, connect())
 	require.NoError(t, c.Do(t.Context(), "/a", func(context.Context, *client.Grant) error { return nil }))
+}
+
+func TestOpenInBackgroundNeedsNoAnswer(t *testing.T) {
+	isolated(t)
+	silent, err := net.ListenPacket("udp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer silent.Close()
+	dir := node(t)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "client", "endpoints"), []byte(silent.LocalAddr().String()), 0o600))
+	c, err := client.Open(t.Context(), client.WithDataDir(dir), client.WithBackgroundConnect())
+	require.NoError(t, err)
+	c.Close()
 }

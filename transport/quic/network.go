@@ -82,17 +82,6 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	}, nil
 }
 
-// OnPacketConn returns a Sockets that always returns the open socket packets, no matter which
-// address is requested.
-func OnPacketConn(packets net.PacketConn) Sockets {
-	var once sync.Once
-	return func(address string) (net.PacketConn, error) {
-		err := fmt.Errorf("%w: %s: there is one socket only", transport.ErrAddressInUse, address)
-		once.Do(func() { err = nil })
-		return packets, err
-	}
-}
-
 // quiet keeps quic-go from writing to standard error when it cannot enlarge a socket's buffers. It
 // also works with smaller ones.
 var quiet = sync.OnceFunc(func() {

@@ -156,7 +156,7 @@ func (cutOff) WriteTo([]byte, net.Addr) (int, error) { return 0, syscall.ENETUNR
 func TestDial_NoRoute(t *testing.T) {
 	socket, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
-	client := newNetwork(t, quic.DefaultConfig(), quic.OnPacketConn(cutOff{socket}), newAuthority(t).client(t, "alice"))
+	client := newNetwork(t, quic.DefaultConfig(), on(cutOff{socket}), newAuthority(t).client(t, "alice"))
 	_, err = client.Dial(limited(t), "192.0.2.1:7411")
 	require.ErrorIs(t, err, transport.ErrUnreachable)
 	require.EqualError(t, err, "transport: unreachable: 192.0.2.1:7411: "+syscall.ENETUNREACH.Error())
@@ -340,15 +340,18 @@ func TestListen_AddressOfAnotherProcess(t *testing.T) {
 	require.ErrorContains(t, err, l.Addr())
 }
 
-func TestOnPacketConn(t *testing.T) {
+// on returns a Sockets that returns packets for any address.
+func on(packets net.PacketConn) quic.Sockets {
+	return func(string) (net.PacketConn, error) { return packets, nil }
+}
+
+func TestListenerHasTheAddressOfItsSocket(t *testing.T) {
 	home := newAuthority(t)
 	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)
-	n := newNetwork(t, quic.DefaultConfig(), quic.OnPacketConn(packets), home.node(t, "n1"))
+	n := newNetwork(t, quic.DefaultConfig(), on(packets), home.node(t, "n1"))
 	l := listen(t, n, "whatever:0")
 	require.Equal(t, packets.LocalAddr().String(), l.Addr())
-	_, err = n.Listen("another:0")
-	require.ErrorIs(t, err, transport.ErrAddressInUse)
 }
 
 func TestRotation(t *testing.T) {
