@@ -20,7 +20,8 @@ func SeedsFrom(first uint64, n int) []uint64 {
 
 // SeedsOf derives n seeds from a text, such as a commit hash. Equal texts yield equal seeds.
 func SeedsOf(text string, n int) []uint64 {
-	r := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(text))))
+	sum := sha256.Sum256([]byte(text))
+	r := rand.New(rand.NewChaCha8(sum))
 	seeds := make([]uint64, n)
 	for i := range seeds {
 		seeds[i] = r.Uint64() >> (64 - seedBits)

@@ -73,7 +73,7 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 	}
 	if len(l.Locks) == 0 {
 		return noneIn(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
-			below(prefix), quote.Arg(cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo")))
+			below(prefix), quote.Arg(example(prefix)))
 	}
 	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "VALUE")
 	who := labelsOf(l.Sessions)
@@ -235,3 +235,5 @@ func Text(v *client.Value) string {
 func below(prefix string) string {
 	return onlyIf(prefix != "" && prefix != "/", " at or below "+prefix)
 }
+
+func example(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }
