@@ -48,7 +48,7 @@ const (
 	fateEpoch
 )
 
-// judge returns what to do about a problem. The error is for fateFail.
+// judge returns what to do about a problem, and the problem as an error.
 func judge(p *lockstepv1.Problem) (fate, error) {
 	cause := &problemError{code: p.GetCode(), detail: p.GetDetail()}
 	fail := func(family error, reason Reason) (fate, error) {

@@ -20,7 +20,7 @@ const (
 )
 
 // keepMembers updates the configuration while this node leads. It enters the disks of members, and
-// gives a vote to joining members that have caught up.
+// gives a vote to joining members that have caught up. It also raises the engine's level, and lets every node save its identity.
 func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 	ticker := n.deps.Clocks.Mono.NewTicker(lookAtDisks)
 	defer ticker.Stop()
