@@ -378,10 +378,13 @@ func TestDeadlockThatStoodHasOneVictim(t *testing.T) {
 func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
 	searchesLong(t)
 	putOff := 0
-	for seed := range uint64(80) {
+	for seed := range uint64(160) {
 		rng := rand.New(rand.NewPCG(seed, 77))
 		c := newRandomOwners(t, rng, []Scheme{Detect, WoundWait, WaitDie}[seed%3])
 		small := portions{looks: 48, moves: 24}
+		if seed >= 80 {
+			small = portions{looks: 16 + rng.IntN(32<<rng.IntN(5)), moves: 8 + rng.IntN(57)}
+		}
 		c.e.portions = small
 		for step := range 80 {
 			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + searchStep/3}}
