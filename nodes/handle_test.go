@@ -389,26 +389,53 @@ func TestBackupEndsWithItsCaller(t *testing.T) {
 		c.Clocks().Mono.AfterFunc(time.Second, h.Close)
 		late := c.Clocks().Mono.AfterFunc(2*time.Second, func() { unread.CloseWithError(errors.New("nobody has aborted the backup")) })
 		defer late.Stop()
-		_, err := h.Backup(w, func() { unread.Close() })
+		aborted := false
+		_, err := h.Backup(w, func() {
+			unread.Close()
+			sleep(c, time.Millisecond)
+			aborted = true
+		})
 		require.ErrorIs(t, err, io.ErrClosedPipe)
+		assert.True(t, aborted, "Backup waits for abort")
+	})
+}
+
+func TestFollowerThatLagsGivesNoBackupForARevokedCertificate(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, _ := governed(t, c)
+		follower := c.Followers()[0]
+		thief, err := c.Node(follower).Admit(transport.Peer{Principal: "ops", Serial: "ab"})
+		require.NoError(t, err)
+		c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+		revocation := aclFrame(ops, 1, allow("ops", "/", rights.Admin))
+		revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{{Serial: "ab"}}
+		require.NotNil(t, ops.ops.Must(revocation).GetDone())
+		var file strings.Builder
+		_, err = thief.Backup(&file, func() {})
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
+		assert.Zero(t, file.Len())
 	})
 }
 
 // A caller also ends when its certificate is revoked. A new method of Caller fails this test until it has a row.
 func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		governed(t, c)
+		_, holder := governed(t, c)
+		grant := holder.acquire("/victim/x")
 		h := admit(t, c, node, "ops")
-		h.Close()
+		require.NotNil(t, h.must(acquire(h.open(), 1, "/victim/x", -1)).GetQueued())
+		holder.release(grant)
+		synctest.Wait() // an event is unread now
 		var got strings.Builder
 		errs := map[string]error{}
 
+		h.Close()
+		_, errs["Next"] = h.Next(t.Context())
 		ctx, cancel := h.Within(t.Context())
 		defer cancel()
 		errs["Within"] = context.Cause(ctx)
 		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,
 			&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}})
-		_, errs["Next"] = h.Next(t.Context())
 		_, errs["Backup"] = h.Backup(&got, func() {})
 		errs["Watch"] = c.Node(node).Watch(t.Context(), h.Caller, &lockstepv1.StartWatch{Watch: 1, Prefix: "/", WithListing: true},
 			func(_ context.Context, f *lockstepv1.WatchFrame) error {

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -29,16 +30,25 @@ func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w,
 
 // Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
 // writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort, once, after ten minutes
-// or when the caller ends. If the caller has ended already, the error wraps ErrEnded.
+// or when the caller ends, and Backup waits for it. If the caller has ended already, the error wraps ErrEnded.
 func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
 	ctx, cancel := c.Within(context.Background())
 	defer cancel()
 	if ctx.Err() != nil {
 		return backup.Header{}, context.Cause(ctx)
 	}
-	defer context.AfterFunc(ctx, abort)()
+	aborted := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		abort()
+		close(aborted)
+	})
+	defer func() {
+		if !stop() {
+			<-aborted
+		}
+	}()
 	defer c.server.clocks.Mono.AfterFunc(backupWithin, cancel).Stop()
-	return c.server.backup(w, &transport.Peer{Principal: c.Principal(), Address: c.conn.address})
+	return c.server.backup(w, &c.inbox.peer)
 }
 
 // backup writes a backup for a client, or for the node if that is nil. It checks the client's rights when this node has
@@ -50,11 +60,15 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 		stale := s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" cannot show that its data is current: "+why)
 		return backup.Header{}, &ProblemError{stale}
 	}
-	if client != nil && !s.operators.Operator(client.Principal) {
-		refused := wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED,
-			"%q is no operator of this cluster, and a backup contains everything: ask an operator for it", client.Principal)
-		s.note(audit.Record{Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused.GetDetail()})
-		return backup.Header{}, &ProblemError{refused}
+	if client != nil {
+		refused := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
+		if !s.operators.Operator(client.Principal) {
+			refused = fmt.Sprintf("%q is no operator of this cluster, and a backup contains everything: ask an operator for it", client.Principal)
+		}
+		if refused != "" {
+			s.note(audit.Record{Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused})
+			return backup.Header{}, &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", refused)}
+		}
 	}
 	select { // after the check: others must not keep an operator from a backup
 	case s.saving <- struct{}{}:

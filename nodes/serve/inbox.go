@@ -110,7 +110,7 @@ func (in *inbox) TryEnqueue(payload []byte) error {
 func (in *inbox) take() *lockstepv1.SessionEvents {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if len(in.events) == 0 {
+	if len(in.events) == 0 || in.Err() != nil {
 		return nil
 	}
 	events := in.events[0]
