@@ -87,6 +87,13 @@ func (in *Injection) intrude(some int, of func(name string, all []string) Strang
 	})
 }
 
+// intrudes reports whether the strangers of this fault still run. Afterwards, their names may be those of another fault's.
+func (in *Injection) intrudes() bool {
+	in.ongoing.mu.Lock()
+	defer in.ongoing.mu.Unlock()
+	return in.ongoing.strangers.holder(in.id)
+}
+
 // expel ends a stranger.
 func (in *Injection) expel(name string) {
 	in.ongoing.mu.Lock()
@@ -164,6 +171,9 @@ func rivalCluster(in *Injection, v values) error {
 		in.patiently(ctx, func(ctx context.Context) error {
 			var problems []error
 			for _, rival := range rivals {
+				if !in.intrudes() {
+					return errNobody
+				}
 				err := in.target.Annex(ctx, rival, one)
 				if err == nil {
 					return nil
