@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -72,11 +73,12 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	}
 }
 
-// knownRights holds the rights and the quota that a principal has according to a list.
+// knownRights holds the rights and the quota that a client has according to a list, and why its certificate is revoked, or "".
 type knownRights struct {
-	list  *rights.List
-	of    *rights.Of
-	quota rights.Quota
+	list    *rights.List
+	of      *rights.Of
+	quota   rights.Quota
+	revoked string
 }
 
 // lookUp returns the present rights and the quota of the client's principal.
@@ -87,7 +89,10 @@ func (c *conn) lookUp(s *Server) knownRights {
 	}
 	known := c.known.Load()
 	if known == nil || known.list != list {
-		known = &knownRights{list, list.Of(c.key.principal), quotaOf(list, c.key.principal)}
+		known = &knownRights{list: list, of: list.Of(c.key.principal), quota: quotaOf(list, c.key.principal)}
+		if c.client.Issued.Unix() != 0 { // a relaying node of an earlier version names no certificate
+			known.revoked = s.Revoked(c.client)
+		}
 		c.known.Store(known)
 	}
 	return *known
@@ -104,6 +109,16 @@ func quotaOf(list *rights.List, principal string) rights.Quota {
 
 // rights returns the present rights of the client's principal.
 func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
+
+// endIfRevoked ends the caller if its certificate is revoked: the node that has its connection may not know that yet.
+// A refusal would be wrong for a request that took effect before, and for a client that has a new certificate.
+func (c *Caller) endIfRevoked() (ended bool) {
+	why := c.conn.lookUp(c.server).revoked
+	if why != "" {
+		c.out.end(errors.New(why))
+	}
+	return why != ""
+}
 
 // barred returns why the principal may not make a request, whatever its paths are, or nil.
 func (q *request) barred() *engine.Refused {

@@ -34,8 +34,8 @@ type conn struct {
 	relay  bool
 	// account counts what the client's principal uses.
 	account *share.Account
-	// address is where the client's requests come from.
-	address string
+	// client has the address and the certificate of the client.
+	client transport.Peer
 
 	mu sync.Mutex
 	// leadership is the leadership in which the sessions in bound were bound.
@@ -132,13 +132,13 @@ type conns struct {
 
 // enter returns the conn that a stream belongs to, and creates it if necessary. The caller must
 // call leave.
-func (r *conns) enter(key connKey, address string, account *share.Account) *conn {
+func (r *conns) enter(key connKey, client transport.Peer, account *share.Account) *conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := r.open[key]
 	if c == nil {
 		r.next++
-		c = &conn{key: key, number: r.next, relay: key.node != "", address: address, account: account}
+		c = &conn{key: key, number: r.next, relay: key.node != "", client: client, account: account}
 		r.open[key] = c
 	}
 	c.uses++
@@ -189,7 +189,7 @@ func (r *conns) closes(c *conn) {
 		r.closed = map[string]noise{}
 	}
 	sum := r.closed[c.key.principal]
-	sum.add(c.requests.perSecond, c.address, at)
+	sum.add(c.requests.perSecond, c.client.Address, at)
 	r.closed[c.key.principal] = sum
 }
 
@@ -217,7 +217,7 @@ func (r *conns) requests(now time.Time) map[string]noise {
 		perSecond := c.requests.now(now)
 		c.mu.Unlock()
 		sum := sums[c.key.principal]
-		sum.add(perSecond, c.address, now)
+		sum.add(perSecond, c.client.Address, now)
 		sums[c.key.principal] = sum
 	}
 	return sums

@@ -25,7 +25,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	if refused != nil {
 		return nil, &ProblemError{refused}
 	}
-	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer.Address, account), in)
+	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
 	c.inbox, in.held = in, unread(account)
 	context.AfterFunc(in.ctx, func() {
 		in.turn <- struct{}{} // for ever

@@ -45,7 +45,7 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
 	}
 	if !q.conn.relay {
-		r.Host = q.conn.address
+		r.Host = q.conn.client.Address
 	}
 	q.server.note(r)
 }

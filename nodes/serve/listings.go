@@ -97,7 +97,7 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 		out := wire.Session(info)
 		out.HeardNs = int64(q.leadership.Heard(info.ID))
 		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.Principal()) {
-			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.address
+			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.client.Address
 		}
 		return out
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
@@ -48,12 +49,14 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 
 // enter returns the client connection that a stream belongs to.
 func (s *Server) enter(ctx context.Context, in *peers.Inbound) *conn {
-	if in.Hello.GetKind() == lockstepv1.Hello_KIND_RELAY {
-		return s.conns.enter(connKey{
-			node: in.Hello.GetFromNode(), number: in.Hello.GetRelayedConnection(), principal: in.Hello.GetRelayedPrincipal(),
-		}, in.Hello.GetRelayedAddress(), in.Account)
+	if h := in.Hello; h.GetKind() == lockstepv1.Hello_KIND_RELAY {
+		client := transport.Peer{
+			Principal: h.GetRelayedPrincipal(), Address: h.GetRelayedAddress(),
+			Serial: h.GetRelayedSerial(), Issued: time.Unix(h.GetRelayedIssuedS(), 0),
+		}
+		return s.conns.enter(connKey{node: h.GetFromNode(), number: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
 	}
-	c := s.conns.enter(connKey{conn: in.Conn, principal: in.Peer.Principal}, in.Peer.Address, in.Account)
+	c := s.conns.enter(connKey{conn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.Account)
 	context.AfterFunc(ctx, func() { s.conns.forget(c) })
 	return c
 }

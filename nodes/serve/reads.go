@@ -160,6 +160,9 @@ func (q *request) answerRead() {
 	if q.row.fresh == asRequested {
 		q.view = q.look()
 	}
+	if q.endIfRevoked() { // the node may have caught up for this read
+		return
+	}
 	if refused := q.hidden(); refused != nil {
 		q.refuse(refused)
 		return

@@ -52,7 +52,8 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 	ctx, cancel := context.WithTimeout(ctx, relayTimeout)
 	defer cancel()
 	out, err := s.peers.Open(ctx, node, lockstepv1.Hello_KIND_RELAY, purpose, &lockstepv1.Hello{
-		RelayedPrincipal: c.key.principal, RelayedConnection: c.number, RelayedAddress: c.address,
+		RelayedPrincipal: c.key.principal, RelayedConnection: c.number, RelayedAddress: c.client.Address,
+		RelayedSerial: c.client.Serial, RelayedIssuedS: c.client.Issued.Unix(),
 	})
 	if err != nil {
 		c.account.Add(share.Relays, -1)

@@ -54,7 +54,7 @@ func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload 
 			c.server.requests.Add(1)
 		}
 	}
-	if q.examine() && q.route(payload) && q.admit() {
+	if q.examine() && q.route(payload) && !q.endIfRevoked() && q.admit() {
 		q.start()
 	}
 	c.rest(ctx)

@@ -503,6 +503,10 @@ type Hello struct {
 	ClusterId string `protobuf:"bytes,11,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// With KIND_RELAY: the address of the client.
 	RelayedAddress string `protobuf:"bytes,12,opt,name=relayed_address,json=relayedAddress,proto3" json:"relayed_address,omitempty"`
+	// With KIND_RELAY: the serial number of the client's certificate, and when it was issued, in seconds since 1970. The leader may
+	// know of a revocation that the relaying node does not. Earlier versions send neither.
+	RelayedSerial  string `protobuf:"bytes,13,opt,name=relayed_serial,json=relayedSerial,proto3" json:"relayed_serial,omitempty"`
+	RelayedIssuedS int64  `protobuf:"varint,14,opt,name=relayed_issued_s,json=relayedIssuedS,proto3" json:"relayed_issued_s,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -619,6 +623,20 @@ func (x *Hello) GetRelayedAddress() string {
 		return x.RelayedAddress
 	}
 	return ""
+}
+
+func (x *Hello) GetRelayedSerial() string {
+	if x != nil {
+		return x.RelayedSerial
+	}
+	return ""
+}
+
+func (x *Hello) GetRelayedIssuedS() int64 {
+	if x != nil {
+		return x.RelayedIssuedS
+	}
+	return 0
 }
 
 // Introduction describes a node's disk. Nodes exchange introductions when they connect. IDs are
@@ -9991,7 +10009,7 @@ var File_lockstep_v1_client_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\n" +
-	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xfb\x03\n" +
+	"\x18lockstep/v1/client.proto\x12\vlockstep.v1\x1a\x16lockstep/v1/lock.proto\"\xcc\x04\n" +
 	"\x05Hello\x12+\n" +
 	"\x04kind\x18\a \x01(\x0e2\x17.lockstep.v1.Hello.KindR\x04kind\x12\x1b\n" +
 	"\tfrom_node\x18\b \x01(\tR\bfromNode\x12\x17\n" +
@@ -10006,7 +10024,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	" \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\v \x01(\tR\tclusterId\x12'\n" +
-	"\x0frelayed_address\x18\f \x01(\tR\x0erelayedAddress\"L\n" +
+	"\x0frelayed_address\x18\f \x01(\tR\x0erelayedAddress\x12%\n" +
+	"\x0erelayed_serial\x18\r \x01(\tR\rrelayedSerial\x12(\n" +
+	"\x10relayed_issued_s\x18\x0e \x01(\x03R\x0erelayedIssuedS\"L\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vKIND_CLIENT\x10\x01\x12\x0e\n" +

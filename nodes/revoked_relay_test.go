@@ -1,0 +1,56 @@
+package nodes_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/rights"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+)
+
+func TestFollowerThatLagsIsNoWayAroundARevocation(t *testing.T) {
+	for name, revoked := range map[string]*lockstepv1.RevokedCertificate{
+		"by serial": {Serial: "ab"},
+		"by age":    {Principal: "ann", Before: 2000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+				ops, _ := governed(t, c)
+				follower := c.Followers()[0]
+				ann := func(serial string, issued int64) handled {
+					caller, err := c.Node(follower).Admit(transport.Peer{Principal: "ann", Serial: serial, Issued: time.Unix(issued, 0)})
+					require.NoError(t, err)
+					return handled{caller, t}
+				}
+				rules := func(version uint64) *lockstepv1.ClientFrame {
+					return aclFrame(ops, version, allow("ann", "/", rights.Admin), allow("ops", "/", rights.Admin))
+				}
+				require.NotNil(t, ops.ops.Must(rules(1)).GetDone())
+				thief, reader, renewed := ann("ab", 1000), ann("ab", 1000), ann("cd", 3000)
+				session := thief.open()
+				sleep(c, time.Second) // any proof of freshness is old now
+				c.Net().SetLatency(c.Leader(), follower, 50*time.Millisecond)
+				revocation := rules(2)
+				revocation.GetSetAcl().Acl.Revoked = []*lockstepv1.RevokedCertificate{revoked}
+				require.NotNil(t, ops.ops.Must(revocation).GetDone())
+
+				read := make(chan error, 1)
+				go func() { // the follower catches up for this read
+					_, err := serve.Handle(t.Context(), reader.Caller, listLocks(new(int64(200*time.Millisecond)), "/", "", 0))
+					read <- err
+				}()
+				_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/x", 0))
+				assert.ErrorIs(t, err, serve.ErrEnded)
+				assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
+				assert.ErrorIs(t, <-read, serve.ErrEnded)
+				renewed.open()
+			})
+		})
+	}
+}
