@@ -49,8 +49,8 @@ func (s *scenario) acl(w words) Command {
 		if len(parts) == 3 && parts[1] == "quota" {
 			c.List.Quotas = append(c.List.Quotas, quota(s.t, parts[0], parts[2]))
 		} else if len(parts) == 3 {
-			verbs, err := rights.ParseVerbs(parts[2])
-			require.NoError(s.t, err)
+			verbs, found := byName[rights.Verbs](parts[2])
+			require.True(s.t, found, parts[2])
 			c.List.Rules = append(c.List.Rules, rights.Rule{Principal: parts[0], Path: parts[1], Verbs: verbs})
 		}
 	}

@@ -81,14 +81,16 @@ func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
 	}
 }
 
-func TestVerbsComeBack(t *testing.T) {
+func TestVerbsNameExactlyTheirMembers(t *testing.T) {
 	for v := Verbs(1); v <= all; v++ {
-		got, err := ParseVerbs(v.String())
-		require.NoError(t, err)
-		assert.Equal(t, v, got)
+		var want []string
+		for i, one := range []Verbs{Read, Acquire, Value, Force, Admin} {
+			if v&one != 0 {
+				want = append(want, []string{"read", "acquire", "value", "force", "admin"}[i])
+			}
+		}
+		assert.Equal(t, want, strings.Split(v.String(), ","))
 	}
-	_, err := ParseVerbs("read,write")
-	require.ErrorContains(t, err, `there is no right "write": want one or more of read, acquire, value, force, admin`)
 	assert.Equal(t, "read,unknown(64)", (Read | 64).String())
 }
 

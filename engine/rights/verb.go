@@ -2,7 +2,6 @@ package rights
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -55,16 +54,4 @@ func (v Verbs) String() string {
 		names = append(names, fmt.Sprintf("unknown(%d)", uint8(v&^all)))
 	}
 	return strings.Join(names, ",")
-}
-
-// ParseVerbs is the inverse of String.
-func ParseVerbs(s string) (v Verbs, err error) {
-	for name := range strings.SplitSeq(s, ",") {
-		i := slices.Index(verbNames[:], strings.TrimSpace(name))
-		if i < 0 {
-			return 0, fmt.Errorf("there is no right %q: want one or more of %s", name, strings.Join(verbNames[:], ", "))
-		}
-		v |= 1 << i
-	}
-	return v, nil
 }
