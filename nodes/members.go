@@ -17,25 +17,15 @@ import (
 
 // Add adds a node to the cluster. The node gets a vote as soon as it runs and has caught up.
 func (n *Node) Add(ctx context.Context, node, address string) error {
-	return n.change(ctx, func(r *raftwire.Raft) error {
-		m, found, err := place(r, node, address, "")
-		switch {
-		case err != nil:
-			return err
-		case found && m.Address != address:
-			return elsewhere(m)
-		case m.Voter || m.Joining:
-			return nil
-		}
-		if err := replaced(r, node); err != nil {
-			return err
-		}
-		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: true})
-	})
+	return n.add(ctx, node, address, true)
 }
 
 // AddReplica adds a node that gets no vote. It serves watches and stale reads.
 func (n *Node) AddReplica(ctx context.Context, node, address string) error {
+	return n.add(ctx, node, address, false)
+}
+
+func (n *Node) add(ctx context.Context, node, address string, withVote bool) error {
 	return n.change(ctx, func(r *raftwire.Raft) error {
 		m, found, err := place(r, node, address, "")
 		switch {
@@ -43,16 +33,16 @@ func (n *Node) AddReplica(ctx context.Context, node, address string) error {
 			return err
 		case found && m.Address != address:
 			return elsewhere(m)
+		case found && withVote == (m.Voter || m.Joining):
+			return nil // it is what was asked for
 		case m.Voter || m.Joining:
 			return fmt.Errorf("%w: %s is no replica, but has a vote or is to get one; to make it a replica, run `lockstep members demote %s`",
 				ErrMember, node, node)
-		case found:
-			return nil
 		}
 		if err := replaced(r, node); err != nil {
 			return err
 		}
-		return r.Put(ctx, raftwire.Server{Node: node, Address: address})
+		return r.Put(ctx, raftwire.Server{Node: node, Address: address, Disk: m.Disk, Joining: withVote})
 	})
 }
 
