@@ -43,6 +43,9 @@ func Everywhere(cmd *cobra.Command) {
 		flags.VisitAll(func(f *pflag.Flag) {
 			if _, already := f.Value.(value); !already && f.Value.Type() == "duration" {
 				f.Value = value{f.Value}
+				if f.DefValue == "0s" {
+					f.DefValue = "0" // pflag's help leaves out "0s" only for its own type
+				}
 			}
 		})
 	}

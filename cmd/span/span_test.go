@@ -36,3 +36,12 @@ func TestEveryFlagReadsDays(t *testing.T) {
 	root.SetArgs([]string{"below", "--ttl", "soon"})
 	assert.ErrorContains(t, root.Execute(), "soon")
 }
+
+func TestHelpNamesNoDefaultOfZero(t *testing.T) {
+	cmd := &cobra.Command{Use: "root"}
+	cmd.Flags().Duration("wait", 0, "")
+	cmd.Flags().Duration("ttl", 30*time.Second, "")
+	Everywhere(cmd)
+	assert.NotContains(t, cmd.Flags().FlagUsages(), "default 0")
+	assert.Contains(t, cmd.Flags().FlagUsages(), "default 30s")
+}
