@@ -42,7 +42,7 @@ A line "new epoch" marks a restore or a recovery. Grants from before it may have
 Every node keeps an audit log. The node that answers asks all others, so nothing is missing if a
 node was down. No quorum is needed. If the log does not go back far enough, or has a gap, the
 answer says so. If nothing is found and a node did not answer, the exit code is 69, because that
-node may know more.
+node may know more. Nodes write records in batches, so those of the last second may not show yet.
 
 --action selects one or more of: granted, converted, released, expired, revoking (the holder was
 asked to release the lock), revoked, broken (taken away without asking), left-locked (the session
