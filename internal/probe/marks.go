@@ -166,6 +166,8 @@ const (
 	RaftOutcomeUnknown
 	RaftStoreFailed
 	RaftStoreStalled
+	RaftFollowerSyncedFirst
+	RaftDeposedBeforeSync
 
 	TransportFrameTornByReset
 	SimnetForgottenConnection
@@ -344,6 +346,8 @@ var markNames = [lastMark]string{
 	RaftOutcomeUnknown:           "raftwire: a proposal failed and its outcome is unknown",
 	RaftStoreFailed:              "raftwire: a node halted because a store failed",
 	RaftStoreStalled:             "raftwire: a node halted because a store stalled",
+	RaftFollowerSyncedFirst:      "raftwire: a follower confirmed an entry that the leader had not synced yet",
+	RaftDeposedBeforeSync:        "raftwire: a leader met a later term before it had synced its last entry",
 
 	TransportFrameTornByReset: "transport: a stream was reset in the middle of a frame",
 	SimnetForgottenConnection: "simnet: a process sent data on a connection that its peer had forgotten",

@@ -15,14 +15,14 @@ const (
 	Received Event = 3
 	// Writing: this node is about to write the entry to its log.
 	Writing Event = 4
-	// Written: the entry is durable on this node.
+	// Written: the entry is durable on this node. A leader sends the entry meanwhile, so this may be before or after Agreed.
 	Written Event = 5
 	// Answering: a follower is about to answer the request.
 	Answering Event = 6
 	// Sending: the leader is about to send the entry to the first follower.
 	Sending Event = 7
 	// Agreed: the first follower's reply has reached the leader. In a cluster of three, this
-	// completes a majority.
+	// completes a majority, together with Written.
 	Agreed Event = 8
 	// Applying: this node is about to apply the entry.
 	Applying Event = 9

@@ -60,6 +60,16 @@ func TestSpansAddUpToTheAcquire(t *testing.T) {
 	assert.Contains(t, out.String(), "2 of 2 acquires")
 }
 
+func TestLeaderThatSyncsFirstAddsNothing(t *testing.T) {
+	s, nodes := acquired(7, 1_000_000)
+	leader := nodes[1][7]
+	leader[tracing.Written] = leader[tracing.Sending] + 1
+	nodes[1][7] = leader
+	r := summarize(match([]clientTimes{s}, nodes))
+	assert.Contains(t, r.Spans, Span{Name: "leader: rest of its own write and sync"})
+	assert.InDelta(t, 1, r.shares(), 1e-9)
+}
+
 // Acquires with missing or misordered timestamps do not count.
 func TestOnlyCompleteTracesCount(t *testing.T) {
 	for name, spoil := range map[string]func(s *clientTimes, nodes []node){

@@ -55,6 +55,9 @@ func assemble(s clientTimes, leader, follower times) (t trace) {
 			t[i] = s[spans[i].moment]
 		case atLeader:
 			t[i] = leader[spans[i].event]
+			if spans[i].event == tracing.Written && t[i] != 0 {
+				t[i] = max(t[i], t[i-1]) // the leader writes while the follower does, and usually ends first
+			}
 		case atFollower:
 			t[i] = follower[spans[i].event]
 		}

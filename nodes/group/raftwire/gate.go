@@ -143,6 +143,7 @@ func (g *gate) install(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
 ) (answer raft.RPCResponse, drained bool, err error) {
 	until := g.clock.Now().Add(g.patience.install)
+	g.log.syncBeforeFollowing() // the response below does not pass through Raft
 	g.passing.Lock()
 	defer g.passing.Unlock()
 	at := position{request.LastLogIndex, request.LastLogTerm}

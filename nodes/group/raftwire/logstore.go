@@ -26,6 +26,8 @@ type logStore struct {
 	// tracing may be nil.
 	tracing *tracing.Recorder
 	changes changes
+	// early is nil while all entries are durable.
+	early atomic.Pointer[earlyWrite]
 
 	bytes atomic.Uint64
 }
@@ -52,6 +54,9 @@ func (s *logStore) FirstIndex() (uint64, error) {
 
 // LastIndex returns the index of the last entry, or 0 if the log is empty.
 func (s *logStore) LastIndex() (uint64, error) {
+	if w := s.early.Load(); w != nil {
+		return w.last, nil
+	}
 	index, err := s.inner.LastIndex()
 	if err != nil {
 		s.guard.failed("log store: last index: %w", err)
@@ -61,6 +66,10 @@ func (s *logStore) LastIndex() (uint64, error) {
 
 // GetLog reads an entry. Its only error is raft.ErrLogNotFound.
 func (s *logStore) GetLog(index uint64, e *raft.Log) error {
+	if w := s.early.Load(); w != nil && index >= w.first && index <= w.last {
+		*e = *w.entries[index-w.first]
+		return nil
+	}
 	if s.cache.get(index, e) {
 		return nil
 	}
@@ -92,8 +101,21 @@ func (s *logStore) term(index uint64) (uint64, bool) {
 // StoreLog writes one entry.
 func (s *logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs writes entries. They are durable when it returns.
+// StoreLogs writes entries. They are durable when it returns, except for a leader's own commands: see earlyWrite.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
+	s.sync() // rule E6
+	s.changes.stored(entries)
+	note(s.tracing, tracing.Writing, entries)
+	if s.mayReturnEarly(entries) {
+		s.writeEarly(entries)
+	} else {
+		s.write(entries)
+	}
+	return nil
+}
+
+// write returns when the entries are durable.
+func (s *logStore) write(entries []*raft.Log) {
 	size := 0
 	for _, e := range entries {
 		size += len(e.Data) + entryTrailer
@@ -108,8 +130,6 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 		sealed[i].Data = slab[begin:len(slab):len(slab)]
 		pointers[i] = &sealed[i]
 	}
-	s.changes.stored(entries)
-	note(s.tracing, tracing.Writing, entries)
 	watch := s.guard.watch("writing to the log store")
 	err := s.inner.StoreLogs(pointers)
 	watch.Stop()
@@ -120,11 +140,11 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	note(s.tracing, tracing.Written, entries)
 	s.bytes.Add(uint64(size))
 	s.cache.put(entries)
-	return nil
 }
 
 // DeleteRange deletes the entries from first to last, inclusive.
 func (s *logStore) DeleteRange(first, last uint64) error {
+	s.sync() // rule E6
 	s.cache.drop(first, last)
 	watch := s.guard.watch("deleting from the log store")
 	err := s.inner.DeleteRange(first, last)

@@ -56,6 +56,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	if r.stable, err = openStable(deps.Stores.Stable, g); err != nil {
 		return nil, err
 	}
+	r.stable.beforeTerm = r.log.syncBeforeFollowing
 	if r.snapshots, err = openSnapshots(deps.Stores.Snapshots, g); err != nil {
 		return nil, err
 	}
@@ -194,7 +195,7 @@ func (r *Raft) LeaderChanges() <-chan struct{} { return r.changes }
 // other results of LastContact, because it does not come from the clocks in Deps.
 func (r *Raft) LastContact() time.Time { return r.raft.LastContact() }
 
-// LastIndex returns the index of the last entry in the log or in the newest snapshot.
+// LastIndex returns the index of the last entry in the log or in the newest snapshot. A leader may still be writing it.
 func (r *Raft) LastIndex() uint64 { return r.raft.LastIndex() }
 
 // LastTerm returns the term of the entry at LastIndex. Of two logs, the one with the greater
@@ -225,7 +226,11 @@ func (r *Raft) Shutdown(ctx context.Context) error {
 	r.transport.Close()
 	ended := make(chan error, 1)
 	future := r.raft.Shutdown()
-	go func() { ended <- future.Error() }()
+	go func() {
+		err := future.Error()
+		r.log.drain() // rule E6
+		ended <- err
+	}()
 	defer r.pending.close()
 	select {
 	case err := <-ended:

@@ -30,6 +30,8 @@ const (
 type stableStore struct {
 	inner raft.StableStore
 	guard *guard
+	// beforeTerm, if not nil, is called before a term is written.
+	beforeTerm func()
 
 	mu     sync.Mutex
 	term   uint64
@@ -94,6 +96,9 @@ func (s *stableStore) load(key string, least int) ([]byte, error) {
 
 // SetUint64 writes the current term, or holds the term of a vote until Set.
 func (s *stableStore) SetUint64(key []byte, value uint64) error {
+	if s.beforeTerm != nil && string(key) == keyCurrentTerm {
+		s.beforeTerm()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch string(key) {

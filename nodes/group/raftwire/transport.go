@@ -97,8 +97,12 @@ func (t *Transport) AppendEntries(
 	return nil
 }
 
-// stored reports which committed entries another node has acknowledged.
+// stored must see every response to an append before Raft does. It waits until this node has synced the entries, too
+// (rule E1). It also reports which committed entries the other node has acknowledged.
 func (t *Transport) stored(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
+	if n := len(request.Entries); n > 0 && response.Success {
+		t.gate.log.syncBeforeCommit(request.Entries[n-1].Index)
+	}
 	if t.acknowledged != nil && response.Success {
 		t.acknowledged(node, request.Term, min(request.PrevLogEntry+uint64(len(request.Entries)), request.LeaderCommitIndex))
 	}
