@@ -121,7 +121,7 @@ func (l *link) guard(c *conn) *conn {
 
 // adopt makes c the link's connection and sends the waiting calls on it.
 func (l *link) adopt(c *conn) {
-	l.client.log.Info("connected", "node", c.node(), "address", c.address, "link", l.index)
+	l.client.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.carrier.Peer().Transport, "link", l.index)
 	l.mu.Lock()
 	l.missed = false
 	now := l.client.mono().Now()

@@ -6,18 +6,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/user"
 	"path/filepath"
 	"strings"
 
 	"lockstep/internal/locate"
+	"lockstep/transport"
+	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 )
 
-// Open connects to a cluster over QUIC with mutual TLS. It fails if no node answers before ctx or the request
+// Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.
 //
 // Open looks for the endpoints and certificates that the options leave out, in this order:
@@ -49,13 +50,8 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	logger := o.logger
-	if logger == nil {
-		logger = slog.New(slog.DiscardHandler)
-	}
-	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: quic.UDP, Credentials: credentials.current, Logger: logger,
-	})
+	gate := secure.New(secure.Deps{Credentials: credentials.current, Logger: o.logger})
+	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Gate: gate})
 	if err != nil {
 		return nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "the network cannot be used", Cause: err}
 	}

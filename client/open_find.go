@@ -30,7 +30,7 @@ func (o *openOptions) find(clocks clocks.Clocks) (*locate.Found, *credentials, e
 func (o *openOptions) request() locate.Request {
 	return locate.Request{
 		Endpoints: o.endpoints, CA: o.ca, Cert: o.cert, Key: o.key, HasCertificates: o.pem != nil,
-		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile,
+		DataDir: o.dataDir, Cluster: o.cluster, ConfigFile: o.configFile, Transport: o.transport,
 	}
 }
 

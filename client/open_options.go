@@ -23,6 +23,8 @@ const (
 	EnvCluster = locate.EnvCluster
 	// EnvConfig, LOCKSTEP_CONFIG, names a configuration file; see WithConfigFile.
 	EnvConfig = locate.EnvConfig
+	// EnvTransport, LOCKSTEP_TRANSPORT, is auto, quic or tcp; see WithTransport.
+	EnvTransport = locate.EnvTransport
 )
 
 // DefaultDataDir is the default data directory of `lockstepd dev`.
@@ -39,6 +41,7 @@ type openOptions struct {
 	dataDir           string
 	configFile        string
 	cluster, agent    string
+	transport         string
 	connections       int
 	requestTimeout    time.Duration
 	requestTimeoutSet bool
@@ -90,6 +93,10 @@ func WithBackgroundConnect() Option { return func(o *openOptions) { o.inBackgrou
 // sessions if WithLabel does not set another one. By default it has the user, the host, the process and the program, such as
 // "app@web3[4711] worker".
 func WithAgent(agent string) Option { return func(o *openOptions) { o.agent = agent } }
+
+// WithTransport chooses "quic", "tcp" or "auto". By default LOCKSTEP_TRANSPORT or the configuration file does, and otherwise
+// it is "auto": the client uses TCP where that works, and QUIC elsewhere. Open returns an ErrInvalid for any other name.
+func WithTransport(name string) Option { return func(o *openOptions) { o.transport = name } }
 
 // WithConnections distributes sessions over n connections, 1 to MaxConnections.
 func WithConnections(n int) Option { return func(o *openOptions) { o.connections = n } }

@@ -22,6 +22,7 @@ import (
 	"lockstep/transport/certs"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 )
 
 // node starts a cluster of one node over QUIC on loopback, and writes what a
@@ -51,8 +52,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	require.NoError(t, err)
 
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Logger: slog.New(slog.DiscardHandler),
-		Credentials: func() *certs.Credentials { return credentials },
+		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Gate: secure.Fixed(credentials),
 	})
 	require.NoError(t, err)
 	cfg := nodes.DefaultConfig()

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -29,6 +28,7 @@ import (
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 )
 
 const (
@@ -155,7 +155,7 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 		return nil, err
 	}
 	return quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: slog.New(slog.DiscardHandler),
+		Sockets: quic.UDP, Gate: secure.Fixed(own),
 	})
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // Network opens connections between named addresses. Nodes and clients get a Network from their
-// caller, so that the same code runs over QUIC in production and over a simulated network in tests.
-// Only the Network interprets an address, which is host:port for QUIC.
+// caller, so that the same code runs over QUIC or TCP in production and over a simulated network in tests.
+// Only the Network interprets an address, which is HOST:PORT.
 //
 // All methods of Network, Listener, Conn and Stream may be called from any goroutine, except where
 // a method says otherwise.
@@ -31,8 +31,8 @@ type Listener interface {
 	Close() error
 }
 
-// Conn is an authenticated connection that carries many independent streams. A lost packet or a
-// slow reader on one stream never delays another stream.
+// Conn is an authenticated connection that carries many independent streams. A slow reader on one
+// stream never delays another stream. A lost packet may: only QUIC keeps streams apart then.
 type Conn interface {
 	// OpenStream opens a stream for a purpose. The peer sees the stream only after the first Write
 	// or CloseWrite. OpenStream blocks while the number of streams is at the peer's limit.
@@ -102,6 +102,8 @@ type Peer struct {
 	Node string
 	// Address is the source address of the peer's packets. It is for logs only.
 	Address string
+	// Transport is QUIC or TCP. It is for logs only.
+	Transport Name
 	// Serial is the serial number of the peer's certificate in hexadecimal digits, and Issued the time at
 	// which it was issued. Both are zero in networks without certificates.
 	Serial string

@@ -14,6 +14,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/client"
 	"lockstep/linearizability/history"
+	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
 
@@ -56,7 +57,7 @@ func (n *node) loseOwn() error {
 // operate connects the operator to the cluster. The caller must close the client.
 func (w *Cluster) operate(ctx context.Context) (*client.Client, error) {
 	logger := slog.New(slog.DiscardHandler)
-	network, err := w.layout.Network(w.block.ip(kindOperator, 1).String()+":0", logger)
+	network, err := w.layout.Network(w.block.ip(kindOperator, 1).String()+":0", transport.Auto)
 	if err != nil {
 		return nil, fmt.Errorf("process: %w", err)
 	}

@@ -52,6 +52,7 @@ LOCKSTEP_CONFIG names one file that is read instead of both.`,
 func (a *app) request() locate.Request {
 	return locate.Request{
 		Endpoints: a.endpoints, CA: a.ca, Cert: a.cert, Key: a.key, DataDir: a.data, Cluster: a.cluster, ConfigFile: a.config,
+		Transport: a.transport,
 	}
 }
 
@@ -83,6 +84,7 @@ func (a *app) configuration(now time.Time) (render.Config, error) {
 	config.Used = &render.Connection{
 		Cluster: flag(found.Cluster, "--cluster"), Endpoints: render.Endpoints{Value: found.Endpoints, From: endpoints.From},
 		CA: flag(found.CA, "--ca"), Cert: flag(found.Cert, "--cert"), Key: flag(found.Key, "--key"), Certificate: certificate,
+		Transport: flag(found.Transport, "--transport"),
 	}
 	return config, err
 }

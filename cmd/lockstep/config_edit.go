@@ -65,8 +65,10 @@ func (a *app) addCluster(name string, replace bool) error {
 		return err
 	}
 	return a.edit(func(edit *clientfile.Edit) (done string, err error) {
-		err = edit.Put(
-			&clientfile.Cluster{Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value}, replace)
+		err = edit.Put(&clientfile.Cluster{
+			Name: name, Endpoints: found.Endpoints, CA: found.CA.Value, Cert: found.Cert.Value, Key: found.Key.Value,
+			Transport: found.Transport.Value,
+		}, replace)
 		if errors.Is(err, clientfile.ErrExists) {
 			return "", usage("lockstep config add: %w; to replace it: --replace", err)
 		}

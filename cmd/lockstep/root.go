@@ -32,6 +32,7 @@ type app struct {
 	stdout, stderr io.Writer
 
 	data, ca, cert, key, cluster, config string
+	transport                            string
 	endpoints                            []string
 	timeout                              time.Duration
 	verbose                              bool
@@ -144,9 +145,12 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	flags.StringVar(&a.key, "key", "", "PEM file of this client's private key")
 	flags.StringVar(&a.cluster, "cluster", "", "name of the cluster to use, as in the configuration file; nodes of any other are refused")
 	flags.StringVar(&a.config, "config", "", "configuration `file` to read instead of the usual ones (default $LOCKSTEP_CONFIG)")
+	flags.StringVar(&a.transport, "transport", "", "tcp, quic, or auto for the one that works (default $LOCKSTEP_TRANSPORT, else auto)")
 	flags.DurationVar(&a.timeout, "timeout", defaultTimeout, "how long to retry while the service does not answer")
 	flags.BoolVarP(&a.verbose, "verbose", "v", false, "log connections and retries to standard error")
 	_ = root.RegisterFlagCompletionFunc("cluster", a.completeCluster)
+	_ = root.RegisterFlagCompletionFunc("transport",
+		cobra.FixedCompletions([]string{"auto", "quic", "tcp"}, cobra.ShellCompDirectiveNoFileComp))
 	addGroup(root, "Use locks:", a.lockCommand(), a.electCommand(), a.acquireCommand(), a.renewCommand(), a.releaseCommand(),
 		a.convertCommand(), a.validateCommand(), a.getCommand(), a.setCommand())
 	addGroup(root, "Look at locks:", a.locksCommand(), a.waitersCommand(), a.sessionsCommand(), a.explainCommand(),
@@ -231,6 +235,7 @@ func (a *app) openWith(ctx context.Context, connections int) (*client.Client, er
 	options := []client.Option{
 		client.WithAgent(cmp.Or(a.label, version.Agent("lockstep"))), client.WithRequestTimeout(a.timeout), client.WithConnections(connections),
 		client.WithDataDir(a.data), client.WithTLSFiles(a.ca, a.cert, a.key), client.WithConfigFile(a.config), client.WithCluster(a.cluster),
+		client.WithTransport(a.transport),
 	}
 	if a.anyNode && len(a.endpoints) > 0 {
 		options = append(options, client.WithPreferredEndpoints())

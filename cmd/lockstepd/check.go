@@ -60,9 +60,9 @@ func usable(s *settings.Settings) error {
 	if s.Backup.Directory != "" { // the node would start nevertheless, and write no backups
 		problems = append(problems, backupDirectory(s.Backup.Directory))
 	}
-	udp, tcp := *s, *s // one of them may be in use, and the other one forbidden
-	udp.Admin.Listen, tcp.Listen = "", "127.0.0.1:0"
-	for _, one := range []*settings.Settings{&udp, &tcp} {
+	service, admin := *s, *s // one of them may be in use, and the other one forbidden
+	service.Admin.Listen, admin.Listen = "", "127.0.0.1:0"
+	for _, one := range []*settings.Settings{&service, &admin} {
 		ports, err := listen(one)
 		if err == nil {
 			ports.Close()

@@ -15,8 +15,8 @@ import (
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/transport/certs"
-	"lockstep/transport/quic"
 	"lockstep/transport/renewal"
+	"lockstep/transport/secure"
 )
 
 // certificateInterval is how often a node looks for changed certificate files. docs/operations.md has the
@@ -101,8 +101,8 @@ func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Keeper, er
 }
 
 // certificateReport returns what the node's status says about its certificates.
-func certificateReport(own *certs.Credentials, network *quic.Network) *lockstepv1.Certificates {
-	clients := network.Clients()
+func certificateReport(own *certs.Credentials, gate *secure.Gate) *lockstepv1.Certificates {
+	clients := gate.Clients()
 	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
 	for _, a := range own.Authorities() {
 		report.Authorities = append(report.Authorities,

@@ -28,8 +28,11 @@ import (
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/tracing"
+	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
 )
 
 // runNode creates a node from its settings and runs it until ctx ends.
@@ -66,9 +69,8 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		}
 	}
 	clocks := system.Clocks()
-	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Credentials: identity.Current, Sockets: ports.sockets, Logger: logger, Refused: refused,
-	})
+	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
+	network, err := choice.New(choice.DefaultConfig(s.Transport), choice.Deps{Gate: gate, UDP: ports.sockets, TCP: ports})
 	if err != nil {
 		return err
 	}
@@ -93,7 +95,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	node, err := nodes.New(cfg, nodes.Deps{
 		Network: network, Stores: stores, Clocks: clocks, Rand: system.Rand(), Logger: logger, Tracing: recorder,
 		Applied: seen, Observer: measured, Audit: records,
-		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), network) },
+		Certificates: func() *lockstepv1.Certificates { return certificateReport(identity.Current(), gate) },
 		DiskFree: func() uint64 {
 			bytes, _ := directory.Free() // 0: unknown
 			return bytes
@@ -195,8 +197,10 @@ func directoryError(s *settings.Settings, err error) error {
 // ports are the sockets of a node. The node opens them first, so that an address in use is reported
 // before anything else has changed.
 type ports struct {
+	tcp.System
 	address string
 	udp     net.PacketConn
+	tcp     net.Listener
 	admin   net.Listener
 }
 
@@ -206,6 +210,11 @@ func listen(s *settings.Settings) (*ports, error) {
 	if p.udp, err = quic.UDP(s.Listen); err != nil {
 		return nil, portError("listen", s.Listen, err)
 	}
+	if p.tcp, err = p.System.Listen(s.Listen); err != nil {
+		p.Close()
+		return nil, portError("listen", s.Listen+" (TCP)", err)
+	}
+	p.From = p.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // firewalls see the same source address as with QUIC
 	if s.Admin.Listen != "" {
 		if p.admin, err = net.Listen("tcp", s.Admin.Listen); err != nil {
 			p.Close()
@@ -237,10 +246,23 @@ func (p *ports) sockets(address string) (net.PacketConn, error) {
 	return quic.UDP(address)
 }
 
+// Listen does for TCP what sockets does for UDP.
+func (p *ports) Listen(address string) (net.Listener, error) {
+	if address == p.address && p.tcp != nil {
+		socket := p.tcp
+		p.tcp = nil
+		return socket, nil
+	}
+	return p.System.Listen(address)
+}
+
 // Close closes the sockets that are still unused.
 func (p *ports) Close() {
 	if p.udp != nil {
 		p.udp.Close()
+	}
+	if p.tcp != nil {
+		p.tcp.Close()
 	}
 	if p.admin != nil {
 		p.admin.Close()

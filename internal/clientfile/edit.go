@@ -96,6 +96,9 @@ func (e *Edit) Put(c *Cluster, replace bool) error {
 		}
 		set(cluster, option.name, text(path))
 	}
+	if c.Transport != "" {
+		set(cluster, keyTransport, text(c.Transport))
+	}
 	return nil
 }
 

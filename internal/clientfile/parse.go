@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"lockstep/internal/configfile"
+	"lockstep/transport"
 )
 
 // Names of the options.
@@ -22,6 +23,7 @@ const (
 	keyCA        = "ca"
 	keyCert      = "cert"
 	keyKey       = "key"
+	keyTransport = "transport"
 )
 
 // Cluster says how to reach one cluster.
@@ -32,6 +34,8 @@ type Cluster struct {
 	Endpoints []string
 	// CA, Cert and Key are paths of PEM files. Parse joins relative ones to the folder of the file.
 	CA, Cert, Key string
+	// Transport is auto, quic or tcp, or empty.
+	Transport string
 	// At is where the cluster is defined, and Lines has the line of each of its options.
 	At    Origin
 	Lines map[string]int
@@ -118,7 +122,7 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 	c := &Cluster{Name: name.Value, At: Origin{r.name, name.Line}, Lines: map[string]int{}}
 	required := []string{keyEndpoints, keyCA, keyCert, keyKey}
 	before := len(r.problems)
-	r.options(key+".", value, required, func(key string, name, value *yaml.Node) {
+	r.options(key+".", value, append(required, keyTransport), func(key string, name, value *yaml.Node) {
 		c.Lines[name.Value] = name.Line
 		switch name.Value {
 		case keyEndpoints:
@@ -129,6 +133,11 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 			c.Cert = r.path(key, value)
 		case keyKey:
 			c.Key = r.path(key, value)
+		case keyTransport:
+			c.Transport = r.text(key, value)
+			if err := transport.Name(c.Transport).Validate(); err != nil {
+				r.wrong(value, key, "%v", err)
+			}
 		}
 	})
 	r.file.All = append(r.file.All, c)

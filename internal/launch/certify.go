@@ -3,16 +3,17 @@ package launch
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
 	"time"
 
 	"lockstep/internal/pki"
+	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/choice"
 	"lockstep/transport/clocks/system"
-	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 )
 
 // Principal is the principal of the clients of a development cluster.
@@ -61,7 +62,7 @@ func (l Layout) certify(p *Plan) error {
 
 // Network returns a network with the certificate of the cluster's clients. It sends from the address
 // from, or from any if that is empty. The caller must close it.
-func (l Layout) Network(from string, logger *slog.Logger) (*quic.Network, error) {
+func (l Layout) Network(from string, via transport.Name) (*choice.Network, error) {
 	var files [3][]byte
 	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
 		var err error
@@ -73,9 +74,9 @@ func (l Layout) Network(from string, logger *slog.Logger) (*quic.Network, error)
 	if err != nil {
 		return nil, err
 	}
-	cfg := quic.DefaultConfig()
-	cfg.DialFrom = from
-	return quic.New(cfg, quic.Deps{Sockets: quic.UDP, Credentials: func() *certs.Credentials { return own }, Logger: logger})
+	cfg := choice.DefaultConfig(via)
+	cfg.QUIC.DialFrom = from
+	return choice.New(cfg, choice.Deps{Gate: secure.Fixed(own)})
 }
 
 // renew renews the certificate in a file if it expires soon.

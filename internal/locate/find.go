@@ -12,6 +12,7 @@ import (
 
 	"lockstep/internal/clientfile"
 	"lockstep/internal/configfile"
+	"lockstep/transport"
 )
 
 // Files in the folder client/ of a data directory.
@@ -80,6 +81,8 @@ func newFinder(r Request, system string) *finder {
 	if r.Cluster != "" {
 		f.found.Cluster = Value{r.Cluster, Option}
 	}
+	f.transport(r.Transport, Option)
+	f.transport(os.Getenv(EnvTransport), EnvTransport)
 	return f
 }
 
@@ -93,18 +96,25 @@ func (f *finder) first(sources ...func() error) error {
 	return nil
 }
 
-// checked returns what was found, unless an address is wrong.
+// checked returns what was found, unless an address or the transport is wrong.
 func (f *finder) checked() (*Found, error) {
 	for _, address := range f.found.Endpoints {
-		err := clientfile.CheckAddress(address)
-		switch {
-		case err != nil && f.found.EndpointsFrom != Option:
-			return nil, fmt.Errorf("%s: %w", f.found.EndpointsFrom, err)
-		case err != nil:
-			return nil, err
+		if err := clientfile.CheckAddress(address); err != nil {
+			return nil, wrongIn(f.found.EndpointsFrom, err)
 		}
 	}
+	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
+		return nil, wrongIn(f.found.Transport.From, err)
+	}
 	return &f.found, nil
+}
+
+// wrongIn adds the origin of a wrong value, unless the caller gave it.
+func wrongIn(from string, err error) error {
+	if from == Option {
+		return err
+	}
+	return fmt.Errorf("%s: %w", from, err)
 }
 
 // certified reports whether no certificates are missing.
@@ -214,6 +224,13 @@ func (f *finder) endpoints(endpoints []string, from string) {
 	}
 }
 
+// transport sets the transport unless an earlier source had one.
+func (f *finder) transport(name, from string) {
+	if f.found.Transport.Value == "" && name != "" {
+		f.found.Transport = Value{name, from}
+	}
+}
+
 // certificates sets the certificates unless an earlier source had some. They always belong together.
 func (f *finder) certificates(ca, cert, key Value) {
 	if !f.certified() {
@@ -245,6 +262,7 @@ func (f *finder) three(ca, cert, key string) error {
 // name.
 func (f *finder) cluster(c *clientfile.Cluster) {
 	f.note(c.At.String())
+	f.transport(c.Transport, c.Origin("transport").String())
 	f.endpoints(c.Endpoints, c.Origin("endpoints").String())
 	f.certificates(Value{c.CA, c.Origin("ca").String()}, Value{c.Cert, c.Origin("cert").String()}, Value{c.Key, c.Origin("key").String()})
 	if f.found.Cluster.Value == "" {

@@ -11,6 +11,7 @@ const (
 	EnvData      = "LOCKSTEP_DATA"
 	EnvCluster   = "LOCKSTEP_CLUSTER"
 	EnvConfig    = "LOCKSTEP_CONFIG"
+	EnvTransport = "LOCKSTEP_TRANSPORT"
 )
 
 // DefaultDataDir is the default data directory of `lockstepd dev`.
@@ -29,6 +30,8 @@ type Request struct {
 	Cluster string
 	// ConfigFile is read instead of the usual configuration files.
 	ConfigFile string
+	// Transport is auto, quic or tcp.
+	Transport string
 }
 
 // Option is the origin of a value that the caller gave.
@@ -52,6 +55,8 @@ type Found struct {
 	DataDir string
 	// CA, Cert and Key name PEM files. They are empty if the caller has certificates.
 	CA, Cert, Key Value
+	// Transport is auto, quic or tcp. It is empty if nothing chooses one.
+	Transport Value
 	// both is the place that had both endpoints and certificates, or empty.
 	both string
 }

@@ -97,7 +97,7 @@ func (l *link) dial(ctx context.Context) error {
 		conn.Close("connected already")
 		return nil
 	}
-	l.m.deps.Logger.Info("connected to a node", "peer", l.node, "address", address)
+	l.m.deps.Logger.Info("connected to a node", "peer", l.node, "address", address, "transport", conn.Peer().Transport)
 	l.m.serve(conn, nil /* account */)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 )
@@ -100,7 +101,7 @@ func overDatagrams(s plan.Settings, h *datagrams.Host, own *certs.Credentials, l
 	cfg.Backlog = backlog
 	cfg.DialFrom = ":0"
 	n, err := quic.New(cfg, quic.Deps{
-		Sockets: h.Sockets, Credentials: func() *certs.Credentials { return own }, Logger: logger,
+		Sockets: h.Sockets, Gate: secure.New(secure.Deps{Credentials: func() *certs.Credentials { return own }, Logger: logger}),
 	})
 	if err != nil {
 		panic("world: the settings make no transport: " + err.Error()) // the bounds of the settings prevent this

@@ -1,6 +1,10 @@
 package quic
 
-import "sync"
+import (
+	"sync"
+
+	"lockstep/transport/internal/fair"
+)
 
 const (
 	// maxAnnounced is how many streams of a client's connection may wait to be accepted. The others wait in quic-go, where
@@ -14,16 +18,16 @@ const (
 // backlogs counts the connections of clients on which many streams wait to be accepted.
 type backlogs struct {
 	mu sync.Mutex
-	tally[string]
+	fair.Tally[string]
 }
 
 // change counts a connection for n = 1, and no longer for n = -1. It returns false if the principal has too many.
 func (b *backlogs) change(principal string, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n > 0 && !b.fits(principal, n, maxBacklogs) {
+	if n > 0 && !b.Fits(principal, n, maxBacklogs) {
 		return false
 	}
-	b.add(principal, n)
+	b.Add(principal, n)
 	return true
 }

@@ -2,7 +2,6 @@ package quic
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
@@ -11,19 +10,13 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
-	"lockstep/transport/certs"
+	"lockstep/transport/secure"
 )
 
 // conn is a connection to a verified peer.
 type conn struct {
-	quic *quicgo.Conn
-	peer transport.Peer
-	// shown is the peer's certificate.
-	shown *x509.Certificate
-	// dialed is set if this process dialed. issuer is the ID of the authority that issued the dialer's
-	// certificate.
-	dialed bool
-	issuer string
+	quic   *quicgo.Conn
+	peer   transport.Peer
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	// incoming holds streams whose purpose was read. announced has a place for each that may wait.
@@ -34,25 +27,12 @@ type conn struct {
 
 var _ transport.Conn = (*conn)(nil)
 
-// newConn wraps a connection whose peer is verified. issuer is the ID of the authority that issued the dialer's
-// certificate.
-func (n *Network) newConn(quicConn *quicgo.Conn, dialed bool, issuer string) (*conn, error) {
-	shown := quicConn.ConnectionState().TLS.PeerCertificates
-	if len(shown) == 0 {
-		return nil, certs.ErrNoCertificate
-	}
-	principal, node, err := certs.Identity(shown[0])
-	if err != nil {
-		return nil, err
-	}
+// newConn wraps a connection whose peer is verified.
+func (n *Network) newConn(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, error) {
 	c := &conn{
-		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced),
-		backlogs: &n.backlogs, shown: shown[0], dialed: dialed, issuer: issuer,
-		peer: transport.Peer{
-			Principal: principal, Node: node, Address: quicConn.RemoteAddr().String(),
-			Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),
-		},
+		quic: quicConn, incoming: make(chan *stream), announced: make(chan struct{}, maxAnnounced), backlogs: &n.backlogs, peer: peer.Peer,
 	}
+	c.peer.Transport = transport.QUIC
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	if !n.track(c) {
 		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
@@ -61,6 +41,7 @@ func (n *Network) newConn(quicConn *quicgo.Conn, dialed bool, issuer string) (*c
 		c.cancel(connError(context.Cause(quicConn.Context())))
 		n.untrack(c)
 	})
+	n.deps.Gate.Track(c, peer)
 	go c.accept()
 	return c, nil
 }

@@ -1,7 +1,6 @@
 package quic_test
 
 import (
-	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,15 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport/certs"
+	"lockstep/transport/certs/certstest"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 	"lockstep/transport/transporttest"
 )
 
 func TestContract(t *testing.T) {
-	home, elsewhere := newAuthority(t), newAuthority(t)
-	node := home.node(t, transporttest.ServerNode)
-	client := home.client(t, transporttest.ClientPrincipal)
-	stranger := elsewhere.node(t, "mallory")
+	home, elsewhere := certstest.New(t), certstest.New(t)
+	node := home.Node(t, transporttest.ServerNode)
+	client := home.Client(t, transporttest.ClientPrincipal)
+	stranger := elsewhere.Node(t, "mallory")
 
 	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
 		cfg := quic.DefaultConfig()
@@ -99,52 +100,11 @@ func nowhere(t *testing.T) string {
 	return packets.LocalAddr().String()
 }
 
-// authority issues credentials for tests.
-type authority struct {
-	*certs.Authority
-	cert []byte
-}
-
-func newAuthority(tb testing.TB) authority {
-	tb.Helper()
-	a, err := certs.NewAuthority("test", validity(time.Hour))
-	require.NoError(tb, err)
-	pair, err := a.Pair()
-	require.NoError(tb, err)
-	return authority{a, pair.Cert}
-}
-
-func validity(d time.Duration) certs.Validity {
-	return certs.Validity{Now: clockwork.NewRealClock().Now(), For: d}
-}
-
-func (a authority) node(tb testing.TB, id string) *certs.Credentials {
-	tb.Helper()
-	pair, err := a.IssueNode(id, nil, validity(time.Hour))
-	require.NoError(tb, err)
-	return a.load(tb, pair)
-}
-
-func (a authority) client(tb testing.TB, principal string) *certs.Credentials {
-	tb.Helper()
-	pair, err := a.IssueClient(principal, validity(time.Hour))
-	require.NoError(tb, err)
-	return a.load(tb, pair)
-}
-
-func (a authority) load(tb testing.TB, pair certs.Pair) *certs.Credentials {
-	tb.Helper()
-	credentials, err := certs.Load(a.cert, pair, clockwork.NewRealClock().Now)
-	require.NoError(tb, err)
-	return credentials
-}
-
 func newNetwork(tb testing.TB, cfg quic.Config, sockets quic.Sockets, credentials *certs.Credentials) *quic.Network {
 	tb.Helper()
 	n, err := quic.New(cfg, quic.Deps{
-		Sockets:     sockets,
-		Credentials: func() *certs.Credentials { return credentials },
-		Logger:      slog.New(slog.DiscardHandler),
+		Sockets: sockets,
+		Gate:    secure.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -3,6 +3,7 @@ package quic
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -11,6 +12,8 @@ import (
 
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/race"
+	"lockstep/transport/secure"
 )
 
 // greeting is the byte that the accepting side sends once it has verified the dialer.
@@ -19,47 +22,30 @@ const greeting = 1
 // Dial implements transport.Network. If the host is a name, it resolves the name, and connects to the
 // address that answers first.
 func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	host, port, err := splitAddress(address)
-	if err != nil {
-		return nil, err
-	}
-	if host == "" || port == 0 {
-		return nil, fmt.Errorf("%w: %q names nobody", transport.ErrAddress, address)
-	}
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("transport: dial %s: %w", address, context.Cause(ctx))
-	}
+	return race.Dial(ctx, n.deps.Resolver, address, n.dialOne)
+}
+
+// dialOne is a race.Attempt.
+func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
 	from, err := n.dialSocket()
 	if err != nil {
 		return nil, err
 	}
-	var c *conn
-	if ip, notIP := netip.ParseAddr(host); notIP == nil {
-		c, err = n.dialOne(ctx, from, address, netip.AddrPortFrom(ip, port))
-	} else {
-		c, err = (&race{network: n, from: from, address: address, port: port}).run(ctx, host)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return c, nil
-}
-
-// dialOne connects to one of the addresses of the host that the caller dials.
-func (n *Network) dialOne(ctx context.Context, from *socket, address string, to netip.AddrPort) (*conn, error) {
-	own := n.deps.Credentials()
+	own := n.deps.Gate.Credentials()
 	c, err := n.handshake(ctx, from, to, own)
-	if err == nil {
+	switch {
+	case err == nil:
 		return c, nil
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("transport: dial %s: %w", label, context.Cause(ctx))
+	case errors.Is(err, quicgo.ErrTransportClosed):
+		return nil, fmt.Errorf("%w: network", transport.ErrClosed)
 	}
-	if direct := to.String(); direct != address {
-		address += " (" + to.Addr().String() + ")"
-	}
-	return nil, dialError(ctx, address, own, err)
+	return nil, secure.At(label, dialError(own, err))
 }
 
 func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort, own *certs.Credentials) (*conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, errHandshakeTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
 	defer cancel()
 	quicConn, err := from.quic.Dial(ctx, net.UDPAddrFromAddrPort(to), own.ClientTLS(Protocol), n.cfg.quic())
 	if err != nil {
@@ -69,7 +55,11 @@ func (n *Network) handshake(ctx context.Context, from *socket, to netip.AddrPort
 		_ = quicConn.CloseWithError(codeClosed, "dial given up")
 		return nil, err
 	}
-	c, err := n.newConn(quicConn, true /* dialed */, own.Issuer)
+	var c *conn
+	peer, err := secure.Dialed(own, quicConn.RemoteAddr(), quicConn.ConnectionState().TLS.PeerCertificates)
+	if err == nil {
+		c, err = n.newConn(quicConn, peer)
+	}
 	if err != nil {
 		_ = quicConn.CloseWithError(codeRefused, err.Error())
 		return nil, err

@@ -9,7 +9,7 @@
 // has verified the peer's certificate. Dial waits for that byte. In TLS 1.3, a client completes the
 // handshake before the server has checked the client's certificate. Without the greeting, the
 // client would learn of a rejection only later, from its first stream. The check itself follows the
-// handshake, because TLS could not tell the client the reason: see refusal.
+// handshake, because TLS could not tell the client the reason: see secure.Refusal.
 //
 // 0-RTT is disabled, because its data can be replayed.
 package quic

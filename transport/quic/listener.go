@@ -8,6 +8,8 @@ import (
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
+	"lockstep/transport/internal/accept"
+	"lockstep/transport/secure"
 )
 
 // listener accepts connections after they were greeted.
@@ -33,18 +35,7 @@ func newListener(n *Network, s *socket) *listener {
 
 // Accept implements transport.Listener.
 func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	for l.ctx.Err() == nil {
-		select {
-		case c := <-l.ready:
-			if c.ctx.Err() == nil {
-				return c, nil
-			}
-		case <-l.ctx.Done():
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-	}
-	return nil, fmt.Errorf("%w: listener of %s", transport.ErrClosed, l.Addr())
+	return accept.Next(ctx, l.ctx, l, l.ready)
 }
 
 // Addr implements transport.Listener.
@@ -85,32 +76,23 @@ func (l *listener) run() {
 // admit verifies and greets a peer that has proven that it has the key of its certificate. It never waits for
 // the peer.
 func (l *listener) admit(quicConn *quicgo.Conn) {
-	own := l.network.deps.Credentials()
 	shown := quicConn.ConnectionState().TLS.PeerCertificates
-	issuer, err := own.VerifyDialer(shown)
+	peer, err := l.network.deps.Gate.Admit(arrivalOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
 	if err != nil {
-		l.network.refused(quicConn.RemoteAddr(), err)
-		code, reason := refusal(err)
-		_ = quicConn.CloseWithError(code, reason)
+		code, reason := secure.Refusal(err)
+		_ = quicConn.CloseWithError(quicgo.ApplicationErrorCode(code), reason)
 		return
 	}
-	l.network.handshakes.accepted(quicConn.Context(), shown[0])
 	if len(l.ready) == cap(l.ready) { // only this goroutine adds to it
-		l.network.deps.Logger.Warn("refused a connection: too many wait to be accepted", "remote", quicConn.RemoteAddr().String())
 		_ = quicConn.CloseWithError(codeBusy, "too many connections wait to be accepted")
 		return
 	}
-	c, err := l.greet(quicConn, issuer)
+	c, err := l.greet(quicConn, peer)
 	if err != nil {
 		_ = quicConn.CloseWithError(codeRefused, transport.ClipReason(err.Error()))
 		return
 	}
 	l.network.windows.accept(quicConn.Context(), c.peer)
-	formerly := ""
-	if own.Former(issuer) {
-		formerly = issuer
-	}
-	l.network.outdated.note(c.peer, formerly, c.shown.NotAfter)
 	l.mu.Lock()
 	open := l.ctx.Err() == nil
 	if open {
@@ -129,7 +111,7 @@ func (l *listener) admit(quicConn *quicgo.Conn) {
 	l.ready <- c
 }
 
-func (l *listener) greet(quicConn *quicgo.Conn, issuer string) (*conn, error) {
+func (l *listener) greet(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, error) {
 	stream, err := quicConn.OpenUniStream()
 	if err != nil {
 		return nil, fmt.Errorf("the dialer takes no greeting: %w", err)
@@ -140,5 +122,5 @@ func (l *listener) greet(quicConn *quicgo.Conn, issuer string) (*conn, error) {
 	if err := stream.Close(); err != nil {
 		return nil, err
 	}
-	return l.network.newConn(quicConn, false /* dialed */, issuer)
+	return l.network.newConn(quicConn, peer)
 }

@@ -5,20 +5,18 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"syscall"
 
-	"github.com/jonboulle/clockwork"
 	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport"
-	"lockstep/transport/certs"
+	"lockstep/transport/race"
+	"lockstep/transport/secure"
 )
 
 var _ transport.Network = (*Network)(nil)
@@ -30,26 +28,17 @@ type Sockets func(address string) (net.PacketConn, error)
 // Deps are the dependencies of a Network.
 type Deps struct {
 	Sockets Sockets
-	// Credentials is called at every handshake, so that a rotation needs no restart.
-	Credentials func() *certs.Credentials
-	Logger      *slog.Logger
-	// Refused, if not nil, is called with the address of each peer whose certificate is refused, and with
-	// the reason. It must return quickly.
-	Refused func(remote string, why error)
+	Gate    *secure.Gate
 	// Resolver finds the addresses of names. If nil, the machine's own resolver does. Every Dial asks it.
-	Resolver Resolver
+	Resolver race.Resolver
 }
 
 // Network implements transport.Network over the sockets that it opens. The caller must close it.
 type Network struct {
 	cfg      Config
 	deps     Deps
-	refusals *refusals
-	outdated *outdated
-	// handshakes counts those that others begin.
-	handshakes *handshakes
-	windows    windows
-	backlogs   backlogs
+	windows  windows
+	backlogs backlogs
 
 	mu     sync.Mutex
 	closed bool
@@ -75,11 +64,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if deps.Resolver == nil {
 		deps.Resolver = net.DefaultResolver
 	}
-	clock := clockwork.NewRealClock()
-	return &Network{
-		cfg: cfg, deps: deps, handshakes: &handshakes{clock: clock}, conns: map[*conn]struct{}{},
-		refusals: &refusals{logger: deps.Logger, clock: clock}, outdated: &outdated{logger: deps.Logger, clock: clock},
-	}, nil
+	return &Network{cfg: cfg, deps: deps, conns: map[*conn]struct{}{}}, nil
 }
 
 // quiet keeps quic-go from writing to standard error when it cannot enlarge a socket's buffers. It
@@ -94,7 +79,7 @@ var quiet = sync.OnceFunc(func() {
 // Listen implements transport.Network. An address is HOST:PORT. HOST is a host of this machine or
 // empty.
 func (n *Network) Listen(address string) (transport.Listener, error) {
-	if _, _, err := splitAddress(address); err != nil {
+	if _, _, err := race.Split(address); err != nil {
 		return nil, err
 	}
 	n.mu.Lock()
@@ -183,12 +168,12 @@ func (n *Network) open(address string) (*socket, error) {
 	case err != nil:
 		return nil, fmt.Errorf("transport: open socket at %s: %w", address, err)
 	}
-	resetKey := quicgo.StatelessResetKey(n.deps.Credentials().ResetKey())
+	resetKey := quicgo.StatelessResetKey(n.deps.Gate.Credentials().ResetKey())
 	return &socket{
 		packets: packets,
 		quic: &quicgo.Transport{
 			Conn: packets, StatelessResetKey: &resetKey,
-			ConnContext: n.incoming, VerifySourceAddress: n.handshakes.doubt,
+			ConnContext: n.incoming, VerifySourceAddress: func(net.Addr) bool { return n.deps.Gate.Crowded() },
 		},
 	}, nil
 }
@@ -200,12 +185,12 @@ func (n *Network) serverTLS(closed <-chan struct{}) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if err := n.handshakes.proceed(hello.Context(), closed); err != nil {
+			if err := arrivalOf(hello.Context()).Proceed(closed); err != nil { // the listener's Close waits for all handshakes
 				return nil, err
 			}
-			own := n.deps.Credentials()
-			if n.handshakes.many() {
-				return own.ServerTLS(Protocol, func(why error) { n.refused(hello.Conn.RemoteAddr(), why) }), nil
+			own := n.deps.Gate.Credentials()
+			if n.deps.Gate.Crowded() {
+				return own.ServerTLS(Protocol, func(why error) { n.deps.Gate.Report(hello.Conn.RemoteAddr(), why) }), nil
 			}
 			return own.UnverifiedServerTLS(Protocol), nil
 		},
@@ -227,22 +212,19 @@ func (n *Network) serverConfig() *quicgo.Config {
 	return cfg
 }
 
-// refused reports a peer whose certificate is refused.
-func (n *Network) refused(remote net.Addr, why error) {
-	n.refusals.note(remote, why)
-	if report := n.deps.Refused; report != nil {
-		report(remote.String(), why)
-	}
-}
-
 // incoming is called with the context of each new connection before its handshake.
 func (n *Network) incoming(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
-	ctx, err := n.handshakes.incoming(ctx, info)
+	arrival, err := n.deps.Gate.Arrive(ctx, info.RemoteAddr, info.AddrVerified, secure.WeightQUIC)
 	if err != nil {
 		return nil, err
 	}
-	return n.windows.begin(ctx), nil
+	return n.windows.begin(context.WithValue(ctx, arrivalKey{}, arrival)), nil
 }
+
+// arrivalKey is the key of the arrival in the context of an incoming connection.
+type arrivalKey struct{}
+
+func arrivalOf(ctx context.Context) *secure.Arrival { return ctx.Value(arrivalKey{}).(*secure.Arrival) }
 
 // track registers a connection until it ends. It returns false if the network is closed.
 func (n *Network) track(c *conn) bool {
@@ -259,17 +241,4 @@ func (n *Network) untrack(c *conn) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.conns, c)
-}
-
-// splitAddress parses HOST:PORT.
-func splitAddress(address string) (host string, port uint16, err error) {
-	host, text, err := net.SplitHostPort(address)
-	if err != nil {
-		return "", 0, fmt.Errorf("%w: %q is not HOST:PORT", transport.ErrAddress, address)
-	}
-	number, err := strconv.ParseUint(text, 10, 16)
-	if err != nil {
-		return "", 0, fmt.Errorf("%w: %q: the port must be a number up to 65535", transport.ErrAddress, address)
-	}
-	return host, uint16(number), nil
 }

@@ -9,17 +9,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport"
+	"lockstep/transport/certs/certstest"
 	"lockstep/transport/quic"
 )
 
 // benchPair returns both ends of a stream between two networks on loopback.
 func benchPair(b *testing.B) (client, server transport.Stream) {
 	b.Helper()
-	home := newAuthority(b)
+	home := certstest.New(b)
 	ctx := b.Context()
-	listener, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.node(b, "n1")).Listen("127.0.0.1:0")
+	listener, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.Node(b, "n1")).Listen("127.0.0.1:0")
 	require.NoError(b, err)
-	conn, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.client(b, "alice")).Dial(ctx, listener.Addr())
+	conn, err := newNetwork(b, quic.DefaultConfig(), quic.UDP, home.Client(b, "alice")).Dial(ctx, listener.Addr())
 	require.NoError(b, err)
 	accepted, err := listener.Accept(ctx)
 	require.NoError(b, err)

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"lockstep/transport"
+	"lockstep/transport/internal/fair"
 )
 
 const (
@@ -24,8 +25,8 @@ const (
 type windows struct {
 	mu   sync.Mutex
 	open int
-	// tally counts by how much the windows of each principal have grown.
-	tally[string]
+	// Tally counts by how much the windows of each principal have grown.
+	fair.Tally[string]
 }
 
 // window is the window of an accepted connection. Its fields are guarded by windows.mu.
@@ -75,11 +76,11 @@ func (s *windows) grow(ctx context.Context, change int64) bool {
 		return false
 	case w.node:
 		return true
-	case !s.fits(w.principal, change, maxGrowth):
+	case !s.Fits(w.principal, change, maxGrowth):
 		return false
 	}
 	w.grown += change
-	s.add(w.principal, change)
+	s.Add(w.principal, change)
 	return true
 }
 
@@ -88,5 +89,5 @@ func (s *windows) end(w *window) {
 	defer s.mu.Unlock()
 	s.open--
 	w.ended = true
-	s.add(w.principal, -w.grown)
+	s.Add(w.principal, -w.grown)
 }

@@ -36,7 +36,7 @@ func TestWindowsOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		synctest.Wait()
 		assert.False(t, s.grow(greedy, 1))
 		assert.True(t, s.grow(second, maxGrowth/2))
-		assert.Equal(t, map[string]int64{"greedy": maxGrowth/2 + 1, "other": maxGrowth / 2}, s.of)
+		assert.Equal(t, map[string]int64{"greedy": maxGrowth/2 + 1, "other": maxGrowth / 2}, s.Of)
 	})
 }
 

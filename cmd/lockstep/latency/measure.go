@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"lockstep/client"
 	"lockstep/internal/launch"
+	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
 
@@ -69,7 +69,7 @@ func Measure(ctx context.Context, cfg Config) (Breakdown, error) {
 
 // acquire runs the acquires and releases, and returns the client's timestamps of each acquire.
 func acquire(ctx context.Context, cfg Config, plan *launch.Plan) ([]clientTimes, error) {
-	network, err := launch.Layout{Root: cfg.Data}.Network("", slog.New(slog.DiscardHandler))
+	network, err := launch.Layout{Root: cfg.Data}.Network("", transport.Auto)
 	if err != nil {
 		return nil, err
 	}

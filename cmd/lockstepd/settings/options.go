@@ -14,8 +14,10 @@ func options(s *Settings) *pflag.FlagSet {
 	f.SortFlags = false
 	f.StringVar(&s.Node, "node", s.Node, "ID of this node, as in its certificate; never reuse it for another node of the cluster")
 	f.StringVar(&s.Cluster, "cluster", s.Cluster, "name of the cluster; nodes and data directories of other clusters are refused")
-	f.StringVar(&s.Listen, "listen", s.Listen, "UDP address for nodes and clients")
+	f.StringVar(&s.Listen, "listen", s.Listen, "address for nodes and clients, with the same port for UDP and TCP")
 	f.StringVar(&s.Advertise, "advertise", s.Advertise, "address at which others reach this node; empty: same as listen")
+	f.StringVar((*string)(&s.Transport), "transport", string(s.Transport),
+		"how this node connects to other nodes: quic, tcp, or auto for QUIC where UDP passes; it always accepts both")
 	f.StringVar(&s.Data, "data", s.Data, "directory for the log, the snapshots and the node's identity")
 	f.Var((*members)(&s.Members), "members", "nodes and addresses of a new cluster, identical on all nodes; "+
 		"used only while the data directory is empty; leave it empty to join an existing cluster")

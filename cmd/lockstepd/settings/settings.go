@@ -10,6 +10,7 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"
+	"lockstep/transport"
 )
 
 // Settings is the configuration of one node. options.go documents every field.
@@ -18,6 +19,7 @@ type Settings struct {
 	Cluster   string
 	Listen    string
 	Advertise string
+	Transport transport.Name
 	Data      string
 	Members   map[string]string
 	Operators []string
@@ -88,6 +90,7 @@ const (
 func Default() Settings {
 	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
 	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
+	s.Transport = transport.Auto
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)

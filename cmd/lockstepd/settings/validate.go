@@ -114,9 +114,17 @@ func (c *checker) names() {
 	c.verdict("cluster", CheckCluster(l.Cluster))
 }
 
+// samePort reports whether two addresses cannot both be listened on.
+func samePort(a, b string) bool {
+	hostA, portA, _ := net.SplitHostPort(a)
+	hostB, portB, _ := net.SplitHostPort(b)
+	return portA != "" && portA == portB && (hostA == hostB || Anywhere(hostA) || Anywhere(hostB))
+}
+
 func (c *checker) addresses() {
 	l := c.loaded
 	c.address("listen", l.Listen)
+	c.verdict("transport", l.Transport.Validate())
 	if l.Advertise != "" {
 		c.address("advertise", l.Advertise)
 	}
@@ -125,6 +133,7 @@ func (c *checker) addresses() {
 		"%q is not reachable from other machines: set the address at which others reach this node", l.AdvertiseAddress())
 	if l.Admin.Listen != "" {
 		c.address("admin.listen", l.Admin.Listen)
+		c.check("admin.listen", !samePort(l.Listen, l.Admin.Listen), "has the port of listen, which takes it for TCP, too: choose another one")
 		c.check("admin.certificate", l.Admin.Certificate != "" || l.Admin.Key == "", "is missing, but admin.key is set")
 		c.check("admin.key", l.Admin.Key != "" || l.Admin.Certificate == "", "is missing, but admin.certificate is set")
 		c.check("admin.principals", len(l.Admin.Principals) == 0 || l.Admin.TLS(),

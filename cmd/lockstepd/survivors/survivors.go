@@ -6,7 +6,6 @@ package survivors
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"sync"
 	"time"
 
@@ -15,7 +14,8 @@ import (
 	"lockstep/nodes/peers"
 	"lockstep/transport"
 	"lockstep/transport/certs"
-	"lockstep/transport/quic"
+	"lockstep/transport/choice"
+	"lockstep/transport/secure"
 )
 
 // patience bounds how long Find waits for answers.
@@ -42,9 +42,7 @@ func Find(
 	if err != nil {
 		return nil, err
 	}
-	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Credentials: func() *certs.Credentials { return own }, Sockets: quic.UDP, Logger: slog.New(slog.DiscardHandler),
-	})
+	network, err := choice.New(choice.DefaultConfig(transport.Auto), choice.Deps{Gate: secure.Fixed(own)})
 	if err != nil {
 		return nil, err
 	}

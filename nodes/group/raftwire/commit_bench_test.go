@@ -19,6 +19,7 @@ import (
 	"lockstep/nodes/peers/peerstest"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 )
 
 // BenchmarkCommit runs three nodes with real disks (in TMPDIR) that communicate over QUIC on
@@ -85,8 +86,8 @@ func startReal(b *testing.B) *raftwire.Raft {
 		credentials, err := certs.Load(pair.Cert, own, mono.Now)
 		require.NoError(b, err)
 		network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets:     func(address string) (net.PacketConn, error) { return quic.UDP(address) },
-			Credentials: func() *certs.Credentials { return credentials }, Logger: logger(),
+			Sockets: func(address string) (net.PacketConn, error) { return quic.UDP(address) },
+			Gate:    secure.Fixed(credentials),
 		})
 		require.NoError(b, err)
 		l, err := network.Listen("127.0.0.1:0")

@@ -1,7 +1,6 @@
 package datagrams_test
 
 import (
-	"log/slog"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 	"lockstep/transport/transporttest"
@@ -133,9 +133,8 @@ func newNetwork(tb testing.TB, cfg quic.Config, h *datagrams.Host, credentials *
 	tb.Helper()
 	h.SetResetKey(credentials.ResetKey())
 	n, err := quic.New(cfg, quic.Deps{
-		Sockets:     h.Sockets,
-		Credentials: func() *certs.Credentials { return credentials },
-		Logger:      slog.New(slog.DiscardHandler),
+		Sockets: h.Sockets,
+		Gate:    secure.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

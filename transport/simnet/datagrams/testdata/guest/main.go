@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -22,6 +21,7 @@ import (
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/quic"
+	"lockstep/transport/secure"
 	"lockstep/transport/simnet"
 	"lockstep/transport/simnet/datagrams"
 )
@@ -80,8 +80,7 @@ func newWorld() *world {
 		h.SetResetKey(own.ResetKey())
 		w.at = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: h.Sockets, Credentials: func() *certs.Credentials { return own },
-			Logger: slog.New(slog.NewTextHandler(os.Stdout, nil)),
+			Sockets: h.Sockets, Gate: secure.Fixed(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {

@@ -1,4 +1,4 @@
-package quic
+package secure
 
 import (
 	"context"
@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/jonboulle/clockwork"
-	quicgo "github.com/quic-go/quic-go"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -21,6 +20,7 @@ import (
 // flood begins handshakes from addresses, as clients and strangers do.
 type flood struct {
 	*handshakes
+	gate  *Gate
 	t     *testing.T
 	clock *clockwork.FakeClock
 }
@@ -28,31 +28,32 @@ type flood struct {
 func newFlood(t *testing.T) flood {
 	t.Helper()
 	clock := clockwork.NewFakeClock()
-	return flood{&handshakes{clock: clock}, t, clock}
+	gate := New(Deps{Clock: clock})
+	return flood{&gate.handshakes, gate, t, clock}
 }
 
 // begin begins a handshake. end ends the connection, or lets the handshake fail.
-func (f flood) begin(address string) (ctx context.Context, end func(), err error) {
+func (f flood) begin(address string) (a *Arrival, end func(), err error) {
 	f.t.Helper()
 	at, err := net.ResolveUDPAddr("udp", address)
 	require.NoError(f.t, err)
-	ctx, end = context.WithCancel(f.t.Context())
-	ctx, err = f.incoming(ctx, &quicgo.ClientInfo{RemoteAddr: at, AddrVerified: true})
-	if err == nil && ctx.Value(arrivalKey{}).(*arrival).began == nil {
+	ctx, end := context.WithCancel(f.t.Context())
+	a, err = f.gate.Arrive(ctx, at, true /* verified */, WeightQUIC)
+	if err == nil && a.began == nil {
 		err = errManyHandshakes // it would have to wait
 	}
 	if err != nil {
 		end()
 	}
-	return ctx, end, err
+	return a, end, err
 }
 
 // connect begins a handshake that succeeds.
 func (f flood) connect(address string) (end func()) {
 	f.t.Helper()
-	ctx, end, err := f.begin(address)
+	a, end, err := f.begin(address)
 	require.NoError(f.t, err, address)
-	f.accepted(ctx, &x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
+	a.accept(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
 	return end
 }
 
@@ -79,7 +80,7 @@ func TestHandshakesOfOneHostLeaveRoomForOthers(t *testing.T) {
 		for range 2 * maxHandshakes {
 			f.connect("192.0.2.9:1") // clients that are accepted may come all at once
 		}
-		assert.Zero(t, f.all)
+		assert.Zero(t, f.All)
 		began, fail := f.fill("[2001:db8::1]:1")
 		assert.Equal(t, maxHandshakes, began)
 		_, _, err := f.begin("[2001:db8::2]:2")
@@ -141,7 +142,7 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 			end()
 		}
 		synctest.Wait()
-		assert.Empty(t, f.open.of)
+		assert.Empty(t, f.open.Of)
 	})
 }
 
@@ -160,19 +161,18 @@ func TestShortConnectionsCount(t *testing.T) {
 		f.clock.Advance(countedFor + time.Millisecond)
 		end()
 		synctest.Wait()
-		assert.Zero(t, f.all)
+		assert.Zero(t, f.All)
 	})
 }
 
 func TestAddressesAreVerifiedInAFlood(t *testing.T) {
 	f := newFlood(t)
-	from := &net.UDPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 1}
 	for range doubtful {
-		assert.False(t, f.doubt(from))
+		assert.False(t, f.gate.Crowded())
 		_, _, err := f.begin("192.0.2.9:1")
 		require.NoError(t, err)
 	}
-	assert.True(t, f.doubt(from))
+	assert.True(t, f.gate.Crowded())
 }
 
 // A handshake for which there is no room waits, so that who connects again and again does not keep the node busy.
@@ -181,17 +181,17 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		f, closed := newFlood(t), make(chan struct{})
 		_, fail := f.fill("192.0.2.1:1")
 		fail()
-		waits := func(address string) (ctx context.Context, proceeded chan error) {
+		waits := func(address string) (a *Arrival, proceeded chan error) {
 			at, err := net.ResolveUDPAddr("udp", address)
 			require.NoError(t, err)
-			ctx, err = f.incoming(t.Context(), &quicgo.ClientInfo{RemoteAddr: at, AddrVerified: true})
+			a, err = f.gate.Arrive(t.Context(), at, true /* verified */, WeightQUIC)
 			if err != nil {
 				return nil, nil
 			}
 			proceeded = make(chan error, 1)
-			go func() { proceeded <- f.proceed(ctx, closed) }()
+			go func() { proceeded <- a.Proceed(closed) }()
 			synctest.Wait()
-			return ctx, proceeded
+			return a, proceeded
 		}
 		var all []chan error
 		for {
@@ -216,8 +216,8 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		_, last := waits("192.0.2.1:1")
 		close(closed)
 		require.ErrorIs(t, <-last, errManyHandshakes)
-		assert.Empty(t, f.waiting.of)
-		assert.Zero(t, f.waiting.all)
+		assert.Empty(t, f.waiting.Of)
+		assert.Zero(t, f.waiting.All)
 	})
 }
 
@@ -242,9 +242,9 @@ func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
 		f := newFlood(t)
 		roomAfter := func(address string, connections int) int {
 			for range connections {
-				ctx, end, err := f.begin(address)
+				a, end, err := f.begin(address)
 				require.NoError(t, err)
-				f.accepted(ctx, nodeCertificate("n9", 1))
+				a.accept(nodeCertificate("n9", 1))
 				end()
 			}
 			synctest.Wait()
@@ -271,9 +271,9 @@ func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
 		const thief, member = "192.0.2.1:1", "192.0.2.2:1"
 		f := newFlood(t)
 		connect := func(address string, serial int64) {
-			ctx, end, err := f.begin(address)
+			a, end, err := f.begin(address)
 			require.NoError(t, err)
-			f.accepted(ctx, nodeCertificate("n2", serial))
+			a.accept(nodeCertificate("n2", serial))
 			end()
 		}
 		for range maxOfNode + 1 {
@@ -283,6 +283,39 @@ func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
 		synctest.Wait()
 		f.clock.Advance(countedFor + time.Millisecond)
 		began, _ := f.fill(member)
+		assert.Equal(t, maxHandshakes, began)
+	})
+}
+
+// A thousand clients behind one address connect as fast as the node can shake hands. The clock stands still.
+func TestSuccessMakesRoomAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		arrivals := make([]*Arrival, 1000)
+		for i := range arrivals {
+			var err error
+			arrivals[i], err = f.gate.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+			require.NoError(t, err)
+		}
+		for _, a := range arrivals {
+			require.NoError(t, a.Proceed(nil))
+			require.LessOrEqual(t, f.All, int64(maxHandshakes))
+			a.accept(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
+		}
+		assert.Empty(t, f.queues)
+	})
+}
+
+// All clients may come through the load balancer that checks the port.
+func TestHealthCheckMakesNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		a, end, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		a.Withdraw()
+		end()
+		synctest.Wait()
+		began, _ := f.fill("192.0.2.1:1")
 		assert.Equal(t, maxHandshakes, began)
 	})
 }

@@ -1,4 +1,4 @@
-package quic
+package secure
 
 import (
 	"net/netip"

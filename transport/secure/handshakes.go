@@ -1,10 +1,8 @@
-package quic
+package secure
 
 import (
-	"context"
 	"crypto/x509"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,9 +10,9 @@ import (
 	"time"
 
 	"github.com/jonboulle/clockwork"
-	quicgo "github.com/quic-go/quic-go"
 
 	"lockstep/transport/certs"
+	"lockstep/transport/internal/fair"
 )
 
 const (
@@ -32,9 +30,11 @@ const (
 	// is connected: after a change of the leader, all clients connect at once.
 	countedFor = time.Second
 	// waitFor is how long a handshake waits at least if there are too many, and at most twice as long, so that those that begin
-	// together do not end together. Somebody who is refused and connects again at once costs more than one who waits. As many
-	// handshakes can wait as can count.
+	// together do not end together. Somebody who is refused and connects again at once costs more than one who waits.
+	// The wait ends earlier if other handshakes of the host succeed.
 	waitFor = time.Second
+	// maxWaiting is the Weight of the handshakes of one host that may wait.
+	maxWaiting = maxHandshakes * int64(WeightQUIC)
 	// doubtful is the number of handshakes from which on a host has to show first that its address is its own.
 	doubtful = 16
 )
@@ -42,14 +42,16 @@ const (
 var errManyHandshakes = errors.New("too many handshakes")
 
 // handshakes bounds the handshakes of each host. A host may have as many as are still free, so it cannot keep
-// others out.
+// others out. The callers of its methods hold mu.
 type handshakes struct {
 	clock clockwork.Clock
 
 	mu sync.Mutex
-	// tally counts the handshakes, open the accepted connections, and waiting the handshakes that wait until they may begin.
-	tally[netip.Prefix]
-	open, waiting tally[netip.Prefix]
+	// Tally counts the handshakes, open the accepted connections, and waiting the handshakes that wait until they may begin.
+	fair.Tally[netip.Prefix]
+	open, waiting fair.Tally[netip.Prefix]
+	// queues has the waiting handshakes of each host, the oldest first.
+	queues map[netip.Prefix][]*Arrival
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun    []*handshake
 	suspects suspects
@@ -66,8 +68,6 @@ type handshake struct {
 
 // begin counts a handshake. It returns nil if the host has too many.
 func (h *handshakes) begin(host netip.Prefix) *handshake {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	if !h.room(host) {
 		return nil
 	}
@@ -81,25 +81,16 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 func (h *handshakes) room(host netip.Prefix) bool {
 	h.forget()
 	if h.suspects.has(host, h.clock.Now()) {
-		return h.fits(host, 1, min(maxHandshakes, maxSuspect+h.open.of[host]/4))
+		return h.Fits(host, 1, min(maxHandshakes, maxSuspect+h.open.Of[host]/4))
 	}
-	return h.fits(host, 1, maxHandshakes)
-}
-
-// fail is called when a handshake has failed, or its peer was refused.
-func (h *handshakes) fail(host netip.Prefix) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.suspects.add(host, h.clock.Now())
+	return h.Fits(host, 1, maxHandshakes)
 }
 
 // succeed is called when a peer is accepted. node is from nodeOf.
 func (h *handshakes) succeed(s *handshake, node string) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.forget()
 	h.drop(s)
-	h.open.add(s.host, 1)
+	h.open.Add(s.host, 1)
 	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}
@@ -108,7 +99,7 @@ func (h *handshakes) succeed(s *handshake, node string) {
 // nodeOf returns the name and the serial number in the certificate of a node, or "" for a client. With the name alone, the
 // holder of a revoked certificate could make a suspect of the member that has this name now.
 func nodeOf(shown *x509.Certificate) string {
-	_, node, _ := certs.Identity(shown) // greet reports the error
+	_, node, _ := certs.Identity(shown) // the certificate is verified
 	if node == "" {
 		return ""
 	}
@@ -127,9 +118,7 @@ func (h *handshakes) begunBy(node string) (n int) {
 
 // end is called when the connection to an accepted peer has ended.
 func (h *handshakes) end(s *handshake) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.open.add(s.host, -1)
+	h.open.Add(s.host, -1)
 	if h.forget(); !s.old {
 		h.count(s)
 	}
@@ -137,13 +126,13 @@ func (h *handshakes) end(s *handshake) {
 
 func (h *handshakes) count(s *handshake) {
 	s.counts = true
-	h.add(s.host, 1)
+	h.Add(s.host, 1)
 }
 
 func (h *handshakes) drop(s *handshake) {
 	if s.counts {
 		s.counts = false
-		h.add(s.host, -1)
+		h.Add(s.host, -1)
 	}
 }
 
@@ -154,97 +143,6 @@ func (h *handshakes) forget() {
 		h.drop(h.begun[old])
 	}
 	h.begun = slices.Delete(h.begun, 0, old)
-}
-
-// doubt reports whether an address should be verified before a handshake begins.
-func (h *handshakes) doubt(net.Addr) bool { return h.many() }
-
-// many reports whether strangers may be at work.
-func (h *handshakes) many() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.forget()
-	return h.all >= doubtful
-}
-
-// wait takes a place among the waiting handshakes, or returns false if the host has too many of them.
-func (h *handshakes) wait(host netip.Prefix, places int64) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if places > 0 && !h.waiting.fits(host, places, maxHandshakes) {
-		return false
-	}
-	h.waiting.add(host, places)
-	return true
-}
-
-// arrival is an incoming connection.
-type arrival struct {
-	host     netip.Prefix
-	verified bool
-	// began is nil while the handshake waits, and unlessEnded gives its place back then.
-	began                     *handshake
-	unlessEnded, unlessFailed func() bool
-}
-
-// arrivalKey is the key of the arrival in the context of an incoming connection.
-type arrivalKey struct{}
-
-// incoming is called with the context of each new connection before its handshake.
-func (h *handshakes) incoming(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
-	a := &arrival{host: hostOf(info.RemoteAddr), verified: info.AddrVerified}
-	if !h.start(ctx, a) {
-		if !h.wait(a.host, 1) {
-			return nil, errManyHandshakes
-		}
-		a.unlessEnded = context.AfterFunc(ctx, func() { h.wait(a.host, -1) })
-	}
-	return context.WithValue(ctx, arrivalKey{}, a), nil
-}
-
-// start returns false if the host has too many handshakes.
-func (h *handshakes) start(ctx context.Context, a *arrival) bool {
-	if a.began = h.begin(a.host); a.began == nil {
-		return false
-	}
-	a.unlessFailed = context.AfterFunc(ctx, func() {
-		if a.verified { // anybody can send packets from other addresses
-			h.fail(a.host)
-		}
-	})
-	return true
-}
-
-// proceed is called with the context of a connection when its handshake has arrived. It returns when the handshake may go
-// on, at the latest when the listener is closed: its Close waits for all handshakes.
-func (h *handshakes) proceed(ctx context.Context, closed <-chan struct{}) error {
-	a, known := ctx.Value(arrivalKey{}).(*arrival)
-	if !known || a.began != nil {
-		return nil
-	}
-	timer := h.clock.NewTimer(waitFor + rand.N(waitFor))
-	defer timer.Stop()
-	select {
-	case <-timer.Chan():
-	case <-ctx.Done():
-	case <-closed:
-	}
-	if !a.unlessEnded() {
-		return context.Cause(ctx)
-	}
-	h.wait(a.host, -1)
-	if !h.start(ctx, a) {
-		return errManyHandshakes
-	}
-	return nil
-}
-
-// accepted is called with the context of a connection whose peer is accepted, and with the peer's certificate.
-func (h *handshakes) accepted(ctx context.Context, shown *x509.Certificate) {
-	if a, known := ctx.Value(arrivalKey{}).(*arrival); known && a.unlessFailed() {
-		h.succeed(a.began, nodeOf(shown))
-		context.AfterFunc(ctx, func() { h.end(a.began) })
-	}
 }
 
 // hostOf returns the address without the port. A host can choose any address of its IPv6 subnet, so the subnet counts

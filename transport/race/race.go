@@ -1,4 +1,4 @@
-package quic
+package race
 
 import (
 	"context"
@@ -30,8 +30,8 @@ type Resolver interface {
 // name may stand for several nodes, and some of its addresses may be dead. Packets to a dead address get no
 // answer at all, so trying one address after the other would take all the time that the caller has.
 type race struct {
-	network *Network
-	from    *socket
+	resolver Resolver
+	dial     Attempt
 	// address is what the caller dials, HOST:PORT.
 	address string
 	port    uint16
@@ -54,12 +54,12 @@ type lookup struct {
 
 // attempt is the result of dialing one address.
 type attempt struct {
-	conn *conn
+	conn transport.Conn
 	err  error
 }
 
 // run returns the first connection. It closes all others.
-func (r *race) run(ctx context.Context, host string) (*conn, error) {
+func (r *race) run(ctx context.Context, host string) (transport.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer r.closeLate()
@@ -110,7 +110,7 @@ func (r *race) lookUp(ctx context.Context, host string) {
 	r.found, r.results, r.looking = make(chan lookup, len(families)), make(chan attempt), len(families)
 	for _, family := range families {
 		go func() {
-			ips, err := r.network.deps.Resolver.LookupNetIP(ctx, family, host)
+			ips, err := r.resolver.LookupNetIP(ctx, family, host)
 			r.found <- lookup{ips, err}
 		}()
 	}
@@ -153,7 +153,7 @@ func (r *race) next(ctx context.Context) {
 	r.ready, r.tried = r.ready[1:], append(r.tried, ip)
 	r.running++
 	go func() {
-		c, err := r.network.dialOne(ctx, r.from, r.address, netip.AddrPortFrom(ip, r.port))
+		c, err := r.dial(ctx, netip.AddrPortFrom(ip, r.port), r.address+" ("+ip.String()+")")
 		r.results <- attempt{c, err}
 	}()
 }

@@ -1,4 +1,4 @@
-package quic
+package secure
 
 import (
 	"log/slog"

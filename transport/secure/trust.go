@@ -1,4 +1,4 @@
-package quic
+package secure
 
 import (
 	"log/slog"
@@ -12,37 +12,37 @@ import (
 
 // Distrusted returns the connections to peers whose certificates no trusted authority has issued, because the
 // credentials have changed since the connections began. The caller closes them.
-func (n *Network) Distrusted() []transport.Conn {
-	own := n.deps.Credentials()
-	return n.which(func(c *conn) bool { return !own.Trusts(c.shown) })
+func (g *Gate) Distrusted() []transport.Conn {
+	own := g.deps.Credentials()
+	return g.which(func(c *Verified) bool { return !own.Trusts(c.shown) })
 }
 
 // Outdated returns the connections that this process has dialed with a certificate of another authority
 // than the one that it has now.
-func (n *Network) Outdated() []transport.Conn {
-	own := n.deps.Credentials()
-	return n.which(func(c *conn) bool { return c.dialed && c.issuer != own.Issuer })
+func (g *Gate) Outdated() []transport.Conn {
+	own := g.deps.Credentials()
+	return g.which(func(c *Verified) bool { return c.dialed && c.issuer != own.Issuer })
 }
 
-func (n *Network) which(wanted func(*conn) bool) []transport.Conn {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (g *Gate) which(wanted func(*Verified) bool) []transport.Conn {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	var found []transport.Conn
-	for c := range n.conns {
+	for conn, c := range g.conns {
 		if wanted(c) {
-			found = append(found, c)
+			found = append(found, conn)
 		}
 	}
 	return found
 }
 
 // Clients returns how many clients are connected, by the ID of the authority that issued their certificates.
-func (n *Network) Clients() map[string]int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+func (g *Gate) Clients() map[string]int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	count := map[string]int{}
-	for c := range n.conns {
-		if !c.dialed && c.peer.Node == "" {
+	for _, c := range g.conns {
+		if !c.dialed && c.Node == "" {
 			count[c.issuer]++
 		}
 	}

@@ -1,0 +1,77 @@
+package choice
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport"
+	"lockstep/transport/quic"
+	"lockstep/transport/race"
+	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
+)
+
+// Config configures a Network.
+type Config struct {
+	// Dial says with which transport the Network dials. It always listens with both.
+	Dial transport.Name
+	QUIC quic.Config
+	TCP  tcp.Config
+}
+
+// DefaultConfig returns the defaults of both transports.
+func DefaultConfig(via transport.Name) Config {
+	return Config{Dial: via, QUIC: quic.DefaultConfig(), TCP: tcp.DefaultConfig()}
+}
+
+// Deps are the dependencies of a Network. It runs on the machine's clock, because quic-go can use no other.
+type Deps struct {
+	Gate *secure.Gate
+	// If UDP, TCP or Resolver is nil, the machine's own is used. TCP then dials from the host of Config.QUIC.DialFrom.
+	UDP      quic.Sockets
+	TCP      tcp.Sockets
+	Resolver race.Resolver
+}
+
+// Network implements transport.Network. The caller must close it.
+type Network struct {
+	*dialer
+	*secure.Gate
+	quic *quic.Network
+	tcp  *tcp.Network
+}
+
+var _ transport.Network = (*Network)(nil)
+
+// New returns a Network. It opens no socket before it is used.
+func New(cfg Config, deps Deps) (*Network, error) {
+	if deps.UDP == nil {
+		deps.UDP = quic.UDP
+	}
+	if deps.TCP == nil {
+		from, _ := netip.ParseAddrPort(cfg.QUIC.DialFrom) // without a host, the kernel chooses
+		deps.TCP = tcp.System{From: from.Addr()}
+	}
+	if deps.Resolver == nil {
+		deps.Resolver = net.DefaultResolver
+	}
+	clock := clockwork.NewRealClock()
+	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Gate: deps.Gate, Resolver: deps.Resolver})
+	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
+		Sockets: telling{deps.TCP}, Security: tcp.TLS(deps.Gate), Clock: clock, Resolver: deps.Resolver,
+	})
+	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
+		return nil, err
+	}
+	d := &dialer{clock: clock, networks: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP}}
+	d.fellBack = map[string]time.Time{}
+	d.preferred, d.fallback = choose(cfg.Dial, deps.Gate.Credentials().Node != "")
+	return &Network{dialer: d, Gate: deps.Gate, quic: overUDP, tcp: overTCP}, nil
+}
+
+// Close closes every connection and every socket. It notifies the peers.
+func (n *Network) Close() error { return errors.Join(n.tcp.Close(), n.quic.Close()) }

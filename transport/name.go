@@ -1,0 +1,23 @@
+package transport
+
+import "fmt"
+
+// Name is the name of a transport, or Auto.
+type Name string
+
+const (
+	// Auto tries both transports. The empty Name means the same.
+	Auto Name = "auto"
+	// QUIC runs over UDP.
+	QUIC Name = "quic"
+	// TCP is TLS over TCP.
+	TCP Name = "tcp"
+)
+
+// Validate returns an error unless the Name is one of the three, or empty.
+func (n Name) Validate() error {
+	if n != "" && n != Auto && n != QUIC && n != TCP {
+		return fmt.Errorf("%q is no transport: use auto, quic or tcp", string(n))
+	}
+	return nil
+}

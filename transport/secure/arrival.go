@@ -1,0 +1,145 @@
+package secure
+
+import (
+	"context"
+	"crypto/x509"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+)
+
+// Weight is how many places a waiting handshake takes. It is in proportion to its memory.
+type Weight int64
+
+const (
+	// WeightTCP is the weight of a socket and a goroutine.
+	WeightTCP Weight = 1
+	// WeightQUIC is the weight of a whole QUIC connection.
+	WeightQUIC Weight = 8
+)
+
+// Arrival is an incoming connection. Its methods must not be called concurrently.
+type Arrival struct {
+	all      *handshakes
+	ctx      context.Context
+	host     netip.Prefix
+	verified bool
+	weight   Weight
+
+	// These are guarded by all.mu. began is nil while the handshake waits, and turn is closed when the wait is over.
+	began               *handshake
+	turn                chan struct{}
+	accepted, withdrawn bool
+}
+
+// Arrive counts a connection before its handshake. ctx must end with the connection. verified says that the peer has shown that
+// the address is its own. Arrive returns an error if too many handshakes of that host wait already.
+func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Arrival, error) {
+	h := &g.handshakes
+	a := &Arrival{all: h, ctx: ctx, host: hostOf(from), verified: verified, weight: weight}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a.began = h.begin(a.host); a.began == nil {
+		if !h.waiting.Fits(a.host, int64(weight), maxWaiting) {
+			return nil, errManyHandshakes
+		}
+		if h.queues == nil {
+			h.queues = map[netip.Prefix][]*Arrival{}
+		}
+		h.waiting.Add(a.host, int64(weight))
+		h.queues[a.host], a.turn = append(h.queues[a.host], a), make(chan struct{})
+	}
+	context.AfterFunc(ctx, a.end)
+	return a, nil
+}
+
+// Crowded reports whether so many handshakes count that strangers may be at work.
+func (g *Gate) Crowded() bool {
+	h := &g.handshakes
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.forget()
+	return h.All >= doubtful
+}
+
+// Proceed returns nil when the handshake may go on. It waits for at most two seconds, and no longer than until giveUp is closed.
+func (a *Arrival) Proceed(giveUp <-chan struct{}) error {
+	if a.turn == nil {
+		return nil
+	}
+	h := a.all
+	timer := h.clock.NewTimer(waitFor + rand.N(waitFor))
+	defer timer.Stop()
+	select {
+	case <-a.turn:
+	case <-timer.Chan():
+	case <-giveUp:
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a.leaveQueue() {
+		a.began = h.begin(a.host)
+	}
+	if a.began == nil {
+		return errManyHandshakes
+	}
+	return nil
+}
+
+// Withdraw says that the peer has left without sending a byte, as the health check of a load balancer does. That has cost
+// next to nothing, and does not count.
+func (a *Arrival) Withdraw() {
+	a.all.mu.Lock()
+	defer a.all.mu.Unlock()
+	if a.withdrawn = true; a.began != nil {
+		a.all.drop(a.began)
+	}
+}
+
+// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest.
+func (a *Arrival) accept(shown *x509.Certificate) {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a.ctx.Err() != nil {
+		return // end may have run
+	}
+	a.accepted = true
+	h.succeed(a.began, nodeOf(shown))
+	if queue := h.queues[a.host]; len(queue) > 0 {
+		if queue[0].began = h.begin(a.host); queue[0].began != nil {
+			queue[0].leaveQueue()
+		}
+	}
+}
+
+// end is called when the connection has ended.
+func (a *Arrival) end() {
+	h := a.all
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	switch {
+	case a.began == nil:
+		a.leaveQueue()
+	case a.accepted:
+		h.end(a.began)
+	case a.verified && !a.withdrawn: // anybody can send packets from other addresses
+		h.suspects.add(a.host, h.clock.Now())
+	}
+}
+
+// leaveQueue reports whether the handshake was still waiting. The caller holds all.mu.
+func (a *Arrival) leaveQueue() bool {
+	h := a.all
+	i := slices.Index(h.queues[a.host], a)
+	if i < 0 {
+		return false
+	}
+	if h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1); len(h.queues[a.host]) == 0 {
+		delete(h.queues, a.host)
+	}
+	h.waiting.Add(a.host, -int64(a.weight))
+	close(a.turn)
+	return true
+}

@@ -1,0 +1,6 @@
+// Package secure decides with whom a process talks, whichever transport carries the connection. It bounds the handshakes of
+// each host, verifies certificates, words and reports refusals, and knows which certificate each open connection began with.
+// It moves no bytes.
+//
+// A process has one Gate, which transport/quic and transport/tcp share. So a stranger gains nothing by changing the transport.
+package secure

@@ -1,0 +1,129 @@
+package secure
+
+import (
+	"context"
+	"crypto/x509"
+	"log/slog"
+	"net"
+	"sync"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+// Deps are the dependencies of a Gate.
+type Deps struct {
+	// Credentials is called at every handshake, so that a rotation needs no restart.
+	Credentials func() *certs.Credentials
+	// Logger may be nil.
+	Logger *slog.Logger
+	// Refused, if not nil, is called with the address of each peer whose certificate is refused, and with
+	// the reason. It must return quickly.
+	Refused func(remote string, why error)
+	// Clock paces handshakes and log lines. If nil, the machine's own clock does.
+	Clock clockwork.Clock
+}
+
+// Gate admits the peers of one process. Its methods may be called from any goroutine.
+type Gate struct {
+	deps       Deps
+	refusals   refusals
+	outdated   outdated
+	handshakes handshakes
+
+	mu    sync.Mutex
+	conns map[transport.Conn]*Verified
+}
+
+// New returns a Gate.
+func New(deps Deps) *Gate {
+	if deps.Logger == nil {
+		deps.Logger = slog.New(slog.DiscardHandler)
+	}
+	if deps.Clock == nil {
+		deps.Clock = clockwork.NewRealClock()
+	}
+	return &Gate{
+		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{},
+		refusals: refusals{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
+	}
+}
+
+// Fixed returns a Gate that logs nothing, and whose credentials never change.
+func Fixed(own *certs.Credentials) *Gate {
+	return New(Deps{Credentials: func() *certs.Credentials { return own }})
+}
+
+// Credentials returns those for the next handshake.
+func (g *Gate) Credentials() *certs.Credentials { return g.deps.Credentials() }
+
+// Verified is a peer whose certificate was accepted.
+type Verified struct {
+	transport.Peer
+	shown *x509.Certificate
+	// dialed is set if this process dialed. issuer is the ID of the authority that issued the dialer's certificate.
+	dialed bool
+	issuer string
+}
+
+// Dialed returns the node that has shown these certificates in a handshake with own.ClientTLS, which has verified them.
+func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	return verified(remote, shown, true /* dialed */, own.Issuer)
+}
+
+// Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
+// refuses the dialer, and has reported that. The transport then sends the Refusal.
+func (g *Gate) Admit(a *Arrival, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	own := g.Credentials()
+	issuer, err := own.VerifyDialer(shown)
+	if err != nil {
+		g.Report(remote, err)
+		return nil, err
+	}
+	peer, err := verified(remote, shown, false /* dialed */, issuer)
+	if err != nil {
+		return nil, err
+	}
+	a.accept(peer.shown)
+	formerly := ""
+	if own.Former(issuer) {
+		formerly = issuer
+	}
+	g.outdated.note(peer.Peer, formerly, peer.shown.NotAfter)
+	return peer, nil
+}
+
+func verified(remote net.Addr, shown []*x509.Certificate, dialed bool, issuer string) (*Verified, error) {
+	if len(shown) == 0 {
+		return nil, certs.ErrNoCertificate
+	}
+	principal, node, err := certs.Identity(shown[0])
+	if err != nil {
+		return nil, err
+	}
+	return &Verified{shown: shown[0], dialed: dialed, issuer: issuer, Peer: transport.Peer{
+		Principal: principal, Node: node, Address: remote.String(), Serial: shown[0].SerialNumber.Text(16), Issued: certs.Issued(shown[0]),
+	}}, nil
+}
+
+// Report tells the log and Deps.Refused of a peer whose certificate is refused.
+func (g *Gate) Report(remote net.Addr, why error) {
+	g.refusals.note(remote, why)
+	if report := g.deps.Refused; report != nil {
+		report(remote.String(), why)
+	}
+}
+
+// Track registers a connection until it ends, for Distrusted, Outdated and Clients.
+func (g *Gate) Track(conn transport.Conn, peer *Verified) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.conns[conn] = peer
+	context.AfterFunc(conn.Context(), func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.conns, conn)
+	})
+}

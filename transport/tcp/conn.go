@@ -1,0 +1,203 @@
+package tcp
+
+import (
+	"container/list"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"lockstep/transport"
+)
+
+// conn is a connection to a verified peer. One goroutine reads it, and never waits for a stream's reader. Whoever has something
+// to send writes it.
+type conn struct {
+	network *Network
+	// listener is nil if this process dialed.
+	listener *listener
+	// tracked is the place in network.conns, and is guarded by network.mu.
+	tracked *list.Element
+	socket  *socket
+	secured io.Writer
+	frames  frames
+	peer    transport.Peer
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+
+	// mu guards everything below, and all streams.
+	mu sync.Mutex
+	// changed wakes OpenStream and AcceptStream.
+	changed sync.Cond
+	// err is why the connection has ended.
+	err error
+	// silent counts the steps since bytes have arrived, or since the connection has ended.
+	silent int
+	// streams has the streams that are not over. lastID is the last one that this side has opened.
+	streams map[uint32]*stream
+	lastID  uint32
+
+	// peerWindow is from the peer's kindHello, and zero before it.
+	peerWindow int
+	// places is how many more streams this side may open.
+	places credit
+	// offered is how many more streams the peer may open, and wanted says that it waits for more. theirs counts its
+	// streams that are not over, and announced has those that wait to be accepted.
+	offered, theirs int
+	wanted          bool
+	announced       []*stream
+
+	// noted has frames that travel with the next write.
+	noted []byte
+	// turns has the streams that wait for the socket, the next one first.
+	turns []*stream
+}
+
+var _ transport.Conn = (*conn)(nil)
+
+func (n *Network) newConn(l *listener, s *socket, secured Secured) *conn {
+	c := &conn{
+		network: n, listener: l, socket: s, secured: secured.ReadWriter, frames: frames{from: secured.ReadWriter}, peer: secured.Peer,
+		streams: map[uint32]*stream{},
+	}
+	c.peer.Transport, c.changed.L = transport.TCP, &c.mu
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	if l == nil {
+		c.lastID = 1
+	}
+	limit := nodeBacklog
+	if c.ofClient() {
+		limit = clientBacklog
+	}
+	s.attach(limit, c.drained)
+	if secured.Established != nil {
+		secured.Established(c)
+	}
+	return c
+}
+
+// ofClient reports whether the peer is a client, and therefore gets little memory.
+func (c *conn) ofClient() bool { return c.peer.Node == "" }
+
+// greet tells the peer what it may send.
+func (c *conn) greet() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.note(header{kindHello, wholeConn, uint32(c.firstWindow())})
+	c.offerStreams()
+}
+
+// OpenStream implements transport.Conn.
+func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.await(ctx, func() bool { return c.has(&c.places, wholeConn) }); err != nil {
+		return nil, err
+	}
+	c.places.left--
+	c.lastID += 2
+	for c.lastID == wholeConn || c.streams[c.lastID] != nil { // the numbers have wrapped around
+		c.lastID += 2
+	}
+	s := c.newStream(c.lastID, purpose)
+	s.unannounced = true
+	return s, nil
+}
+
+// AcceptStream implements transport.Conn.
+func (c *conn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err := c.await(ctx, func() bool { return len(c.announced) > 0 }); err != nil {
+		return nil, err
+	}
+	s := c.announced[0]
+	c.announced[0], c.announced = nil, c.announced[1:]
+	c.offerStreams()
+	return s, nil
+}
+
+// await waits until ready returns true, or until the connection or ctx ends. The caller holds mu.
+func (c *conn) await(ctx context.Context, ready func() bool) error {
+	for watching := false; ; watching = true {
+		switch isReady := ready(); { // it may end the connection
+		case c.err != nil:
+			return c.err
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case isReady:
+			return nil
+		case !watching:
+			defer context.AfterFunc(ctx, func() { wake(&c.changed) })()
+		}
+		c.changed.Wait()
+	}
+}
+
+// wake wakes those who wait for a condition, also those who are about to.
+func wake(cond *sync.Cond) {
+	cond.L.Lock()
+	defer cond.L.Unlock()
+	cond.Broadcast()
+}
+
+// Peer implements transport.Conn.
+func (c *conn) Peer() transport.Peer { return c.peer }
+
+// Context implements transport.Conn.
+func (c *conn) Context() context.Context { return c.ctx }
+
+// Close implements transport.Conn. The socket stays open until the peer has closed its own, or for lingerSteps.
+func (c *conn) Close(reason string) error {
+	reason = transport.ClipReason(reason)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.err == nil {
+		c.send(header{kindClose, wholeConn, uint32(len(reason))}, []byte(reason))
+		c.socket.closeWrite()
+		c.end(&transport.CloseError{Reason: reason})
+	}
+	return nil
+}
+
+// lose ends the connection without a word to the peer. The caller holds mu.
+func (c *conn) lose(why error) {
+	c.end(fmt.Errorf("%w: %w", transport.ErrLost, why))
+	_ = c.socket.Close()
+}
+
+// end makes all calls fail. The caller holds mu.
+func (c *conn) end(err error) {
+	if c.err != nil {
+		return
+	}
+	c.err, c.silent, c.announced = err, 0, nil
+	c.cancel(err)
+	c.changed.Broadcast()
+	for _, id := range slices.Sorted(maps.Keys(c.streams)) { // the simulator needs an order
+		c.streams[id].forget()
+	}
+}
+
+// step counts a step of silence. The kernel's keep-alives would not do, because the kernel also answers for a frozen process.
+func (c *conn) step() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	cfg := &c.network.cfg
+	c.silent++
+	switch {
+	case c.err != nil:
+		if c.silent >= lingerSteps {
+			_ = c.socket.Close()
+		}
+	case c.socket.heard.Swap(false):
+		c.silent = 0
+	case time.Duration(c.silent)*cfg.step() >= cfg.IdleTimeout:
+		c.lose(errSilent)
+	case c.silent >= 2:
+		c.send(header{kind: kindPing}, nil)
+	}
+}

@@ -1,0 +1,101 @@
+package tcp
+
+import (
+	"sync"
+
+	"lockstep/transport/internal/fair"
+)
+
+// credit is how many bytes or streams the peer has allowed. It is guarded by conn.mu.
+type credit struct {
+	left int
+	// asked says that the peer knows that none are left.
+	asked bool
+}
+
+func (c *credit) add(h header) error {
+	if int(h.value) > maxCredit-c.left {
+		return h.violates("too much credit")
+	}
+	c.left, c.asked = c.left+int(h.value), false
+	return nil
+}
+
+// has reports whether credit is left, and otherwise asks for more.
+func (c *conn) has(credit *credit, stream uint32) bool {
+	if credit.left == 0 && !credit.asked {
+		credit.asked = true
+		c.send(header{kind: kindBlocked, stream: stream}, nil)
+	}
+	return credit.left > 0
+}
+
+// offerStreams lets the peer open more streams if there is room, and if the peer will need them soon.
+func (c *conn) offerStreams() {
+	room := c.network.cfg.MaxStreams - c.theirs
+	if c.ofClient() {
+		room = min(room, maxAnnounced-len(c.announced))
+	}
+	if more := room - c.offered; more > 0 && (c.wanted || more >= c.offered) {
+		c.offered, c.wanted = room, false
+		c.send(header{kindCredit, wholeConn, uint32(more)}, nil)
+	}
+}
+
+// firstWindow returns how many bytes the peer may send on a new stream.
+func (c *conn) firstWindow() int {
+	if c.ofClient() {
+		return min(clientWindow, c.network.cfg.StreamWindow)
+	}
+	return c.network.cfg.StreamWindow
+}
+
+// offerBytes lets the peer send more once half of the window was read.
+func (s *stream) offerBytes() {
+	c := s.conn
+	read := s.window - s.allowed - s.unread.Len()
+	if 2*read < s.window || s.peerEnded || s.reset != nil || s.over {
+		return
+	}
+	// The credit for a few small requests can wait for the next answer, which saves a packet.
+	urgent := s.starved || s.window > clientWindow || len(c.noted) > keptBuffer
+	if s.starved {
+		read += s.grow()
+	}
+	s.allowed, s.starved = s.allowed+read, false
+	if c.note(header{kindCredit, s.id, uint32(read)}); urgent {
+		c.flush(nil)
+	}
+}
+
+// grow enlarges the window if it may, and returns by how many bytes.
+func (s *stream) grow() int {
+	c, most := s.conn, s.conn.network.cfg.MaxStreamWindow
+	if c.ofClient() {
+		most = c.network.cfg.StreamWindow
+	}
+	more := int(min(growthFactor*int64(s.window), int64(most))) - s.window
+	if c.ofClient() && !c.network.growth.change(c.peer.Principal, more) {
+		return 0
+	}
+	s.window += more
+	return more
+}
+
+// growth counts by how much the windows of each principal have grown. Without a bound, a client could fill the memory with
+// data that the node does not read.
+type growth struct {
+	mu sync.Mutex
+	fair.Tally[string]
+}
+
+// change returns false if the windows of the principal may not grow by n bytes. A negative n gives back.
+func (g *growth) change(principal string, n int) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if n > 0 && !g.Fits(principal, int64(n), maxGrowth) {
+		return false
+	}
+	g.Add(principal, int64(n))
+	return true
+}

@@ -1,0 +1,121 @@
+package tcp
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+
+	"lockstep/transport"
+	"lockstep/transport/clocks"
+	"lockstep/transport/internal/accept"
+	"lockstep/transport/secure"
+)
+
+// listener accepts connections after they were greeted.
+type listener struct {
+	network *Network
+	socket  net.Listener
+	ctx     context.Context
+	stop    context.CancelFunc
+
+	// mu is held while a connection is added to ready, and while the listener is closed.
+	mu    sync.Mutex
+	ready chan *conn
+}
+
+var _ transport.Listener = (*listener)(nil)
+
+// Listen implements transport.Network.
+func (n *Network) Listen(address string) (transport.Listener, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		return nil, errNetworkClosed
+	}
+	socket, err := n.deps.Sockets.Listen(address)
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, fmt.Errorf("%w: %s: %w", transport.ErrAddressInUse, address, err)
+	case err != nil:
+		return nil, fmt.Errorf("transport: listen on %s: %w", address, err)
+	}
+	l := &listener{network: n, socket: socket, ready: make(chan *conn, n.cfg.Backlog)}
+	l.ctx, l.stop = context.WithCancel(context.Background())
+	n.listeners = append(n.listeners, l)
+	go l.run()
+	return l, nil
+}
+
+// Accept implements transport.Listener.
+func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
+	return accept.Next(ctx, l.ctx, l, l.ready)
+}
+
+// Addr implements transport.Listener.
+func (l *listener) Addr() string { return l.socket.Addr().String() }
+
+// Close implements transport.Listener.
+func (l *listener) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stop()
+	n := l.network
+	for _, c := range n.all() {
+		if c.listener == l {
+			_ = c.Close("listener closed")
+		}
+	}
+	n.mu.Lock()
+	n.listeners = slices.DeleteFunc(n.listeners, func(other *listener) bool { return other == l })
+	n.mu.Unlock()
+	if err := l.socket.Close(); !errors.Is(err, net.ErrClosed) {
+		return err
+	}
+	return nil
+}
+
+// run accepts sockets until the listener is closed.
+func (l *listener) run() {
+	for l.ctx.Err() == nil {
+		switch raw, err := l.socket.Accept(); {
+		case err == nil:
+			go l.admit(newSocket(raw))
+		case errors.Is(err, net.ErrClosed):
+			l.stop()
+		default:
+			pause, cancel := clocks.WithTimeout(l.ctx, l.network.deps.Clock, acceptPause, err)
+			<-pause.Done()
+			cancel()
+		}
+	}
+}
+
+// admit authenticates and greets a peer. Security bounds how many do this at once.
+func (l *listener) admit(s *socket) {
+	n := l.network
+	ctx, cancel := clocks.WithTimeout(l.ctx, n.deps.Clock, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
+	defer cancel()
+	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
+	secured, err := n.deps.Security.Server(ctx, s)
+	if err != nil {
+		return
+	}
+	keep()
+	c := n.newConn(l, s, secured)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case l.ctx.Err() != nil:
+		_ = c.Close("listener closed")
+	case len(l.ready) == cap(l.ready):
+		_ = c.Close("too many connections wait to be accepted")
+	default:
+		c.greet()
+		l.ready <- c
+	}
+	_ = n.start(c) // the connection has the error
+}

@@ -1,0 +1,211 @@
+package tcp
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport"
+	"lockstep/transport/clocks"
+	"lockstep/transport/race"
+	"lockstep/transport/secure"
+)
+
+// Sockets opens TCP sockets. System is the implementation for production.
+//
+// Closing a net.Conn must wake its Read and Write. The Network sets no deadlines. It uses two more methods where they exist:
+// CloseWrite() error, and TryWrite([]byte) (int, error), which writes what fits without blocking.
+type Sockets interface {
+	Listen(address string) (net.Listener, error)
+	Dial(ctx context.Context, address string) (net.Conn, error)
+}
+
+// Security authenticates the peer of a new socket. TLS returns the implementation for production. The Network closes the socket
+// when ctx ends during a call. An error that wraps neither transport.ErrRefused nor transport.ErrBusy means an unreachable peer.
+type Security interface {
+	Client(ctx context.Context, socket net.Conn) (Secured, error)
+	Server(ctx context.Context, socket net.Conn) (Secured, error)
+}
+
+// Secured carries bytes to and from an authenticated peer.
+type Secured struct {
+	io.ReadWriter
+	Peer transport.Peer
+	// Established, if not nil, is called once with the connection.
+	Established func(transport.Conn)
+}
+
+// Deps are the dependencies of a Network.
+type Deps struct {
+	Sockets  Sockets
+	Security Security
+	// Clock is the clock of all timeouts, and of the deadlines of streams.
+	Clock clockwork.Clock
+	// Resolver finds the addresses of names. Every Dial asks it. If it is nil, Sockets gets each address as it is.
+	Resolver race.Resolver
+}
+
+// Network implements transport.Network. The caller must close it.
+type Network struct {
+	cfg    Config
+	deps   Deps
+	growth growth
+
+	mu        sync.Mutex
+	closed    bool
+	listeners []*listener
+	// conns has each *conn whose socket is open, the oldest first.
+	conns list.List
+	// timer takes the next step for all of them, so that a thousand idle connections wake the process as often as one.
+	// It is nil while no step is due.
+	timer clockwork.Timer
+}
+
+var _ transport.Network = (*Network)(nil)
+
+// New returns a Network. It opens no socket before it is used.
+func New(cfg Config, deps Deps) (*Network, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, err
+	}
+	return &Network{cfg: cfg, deps: deps}, nil
+}
+
+// Dial implements transport.Network.
+func (n *Network) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if n.deps.Resolver == nil {
+		return n.dialOne(ctx, address, address)
+	}
+	return race.Dial(ctx, n.deps.Resolver, address, func(ctx context.Context, to netip.AddrPort, label string) (transport.Conn, error) {
+		return n.dialOne(ctx, to.String(), label)
+	})
+}
+
+func (n *Network) dialOne(ctx context.Context, to, label string) (transport.Conn, error) {
+	limited, cancel := clocks.WithTimeout(ctx, n.deps.Clock, n.cfg.HandshakeTimeout, secure.ErrNoAnswer)
+	defer cancel()
+	c, err := n.connect(limited, to)
+	switch {
+	case err == nil:
+		return c, nil
+	case ctx.Err() != nil:
+		return nil, fmt.Errorf("transport: dial %s: %w", label, context.Cause(ctx))
+	case limited.Err() != nil:
+		err = secure.ErrNoAnswer
+	case errors.Is(err, errNetworkClosed), errors.Is(err, transport.ErrAddress):
+		return nil, err
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		err = errors.New("the connection ended during the handshake")
+	}
+	if failed, is := err.(*net.OpError); is { //nolint:errorlint // only its own text repeats the address
+		err = failed.Err
+	}
+	return nil, secure.At(label, err)
+}
+
+// connect returns when the listener has greeted.
+func (n *Network) connect(ctx context.Context, to string) (*conn, error) {
+	raw, err := n.deps.Sockets.Dial(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	s := newSocket(raw)
+	inTime := context.AfterFunc(ctx, func() { _ = s.Close() }) // dialOne ends ctx, so a failure closes the socket, too
+	secured, err := n.deps.Security.Client(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	c := n.newConn(nil /* listener */, s, secured)
+	if err = c.receive(); err == nil && (!inTime() || ctx.Err() != nil) {
+		err = context.Cause(ctx)
+	}
+	if closed, is := errors.AsType[*transport.CloseError](err); is {
+		err = &secure.DialError{Kind: transport.ErrBusy, Why: errors.New(closed.Reason)}
+	}
+	if err != nil {
+		c.cancel(err)
+		_ = s.Close()
+		return nil, err
+	}
+	c.greet()
+	return c, n.start(c)
+}
+
+// start lets a connection run, or closes it if the network is closed.
+func (n *Network) start(c *conn) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.closed {
+		c.abort()
+		return errNetworkClosed
+	}
+	c.tracked = n.conns.PushBack(c)
+	n.schedule()
+	go c.run()
+	return nil
+}
+
+func (n *Network) untrack(c *conn) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.conns.Remove(c.tracked); n.conns.Len() == 0 && n.timer != nil && n.timer.Stop() {
+		n.timer = nil
+	}
+}
+
+// schedule plans the next step. Silence is counted in steps and not measured, so that a process that was paused itself does not
+// blame its peers. The caller holds mu.
+func (n *Network) schedule() {
+	if n.timer != nil || n.conns.Len() == 0 {
+		return
+	}
+	n.timer = n.deps.Clock.AfterFunc(n.cfg.step(), func() {
+		for _, c := range n.all() {
+			c.step()
+		}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.timer = nil
+		n.schedule()
+	})
+}
+
+func (n *Network) all() []*conn {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := make([]*conn, 0, n.conns.Len())
+	for e := n.conns.Front(); e != nil; e = e.Next() {
+		all = append(all, e.Value.(*conn))
+	}
+	return all
+}
+
+// Close closes every listener, connection and socket. It notifies the peers, but does not wait for them.
+func (n *Network) Close() error {
+	n.mu.Lock()
+	n.closed = true
+	listeners := slices.Clone(n.listeners)
+	n.mu.Unlock()
+	var errs []error
+	for _, l := range listeners {
+		errs = append(errs, l.Close())
+	}
+	for _, c := range n.all() {
+		c.abort()
+	}
+	return errors.Join(errs...)
+}
+
+// abort closes a connection of a closed network.
+func (c *conn) abort() {
+	_ = c.Close("network closed")
+	_ = c.socket.Close()
+}

@@ -1,0 +1,129 @@
+package tcp
+
+import (
+	"errors"
+	"io"
+	"math"
+
+	"lockstep/transport"
+)
+
+// run reads frames until the socket ends. After Close it discards them.
+func (c *conn) run() {
+	defer c.network.untrack(c)
+	var err error
+	for err == nil {
+		err = c.receive()
+	}
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		err = errGone // a reader must not take this for the end of its stream
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lose(err)
+}
+
+// receive handles one frame. No frame may follow an error.
+func (c *conn) receive() error {
+	h, payload, err := c.frames.next()
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case h.kind == kindClose:
+		c.end(&transport.CloseError{Reason: string(payload), Remote: true})
+		return c.err
+	case c.err != nil:
+		return nil
+	case (h.kind == kindHello) != (c.peerWindow == 0):
+		return h.violates("exactly the first frame must be a hello")
+	case h.stream == wholeConn:
+		return c.receiveOwn(h)
+	case h.kind == kindOpen:
+		return c.receiveOpen(h)
+	}
+	if s := c.streams[h.stream]; s != nil {
+		return s.receive(h, payload)
+	}
+	return nil // the stream is over here, and the peer did not know yet
+}
+
+// receiveOwn handles a frame that concerns the whole connection.
+func (c *conn) receiveOwn(h header) error {
+	switch h.kind { //nolint:exhaustive // the others concern streams
+	case kindHello:
+		if c.peerWindow = int(h.value); c.peerWindow == 0 {
+			return h.violates("a window must not be empty")
+		}
+	case kindCredit:
+		c.changed.Broadcast()
+		return c.places.add(h)
+	case kindBlocked:
+		c.wanted = true
+		c.offerStreams()
+	case kindPing:
+		if c.socket.backlog() == 0 { // otherwise a sign of life is under way
+			c.send(header{kind: kindPong}, nil)
+		}
+	case kindPong:
+	default:
+		return h.violates("no frame of this kind concerns the connection")
+	}
+	return nil
+}
+
+func (c *conn) receiveOpen(h header) error {
+	switch {
+	case c.opens(h.stream) || c.streams[h.stream] != nil:
+		return h.violates("the number of the stream is not free")
+	case h.value > math.MaxUint8:
+		return h.violates("a purpose is one byte")
+	case c.offered == 0:
+		return h.violates("too many streams")
+	}
+	c.offered--
+	c.theirs++
+	c.announced = append(c.announced, c.newStream(h.stream, transport.Purpose(h.value)))
+	c.changed.Broadcast()
+	return nil
+}
+
+// opens reports whether a stream with this number is opened by this side.
+func (c *conn) opens(id uint32) bool { return id%2 == c.lastID%2 }
+
+func (s *stream) receive(h header, payload []byte) error {
+	if s.unannounced {
+		return h.violates("the peer cannot know this stream")
+	}
+	switch h.kind { //nolint:exhaustive // the others concern the connection
+	case kindData:
+		if s.allowed -= len(payload); s.allowed < 0 || s.peerEnded || s.reset != nil {
+			return h.violates("the stream has ended, or its window is full")
+		}
+		n := copy(s.into, payload)
+		s.into = s.into[n:]
+		s.unread.Write(payload[n:])
+		s.reader.Signal()
+	case kindEnd:
+		s.peerEnded = s.peerEnded || s.reset == nil
+		s.reader.Signal()
+		s.settle()
+	case kindReset:
+		s.reset = errResetByPeer
+		s.reader.Signal()
+		s.writer.Signal()
+		s.settle()
+	case kindCredit:
+		s.writer.Signal()
+		return s.credit.add(h)
+	case kindBlocked:
+		s.starved = true
+		s.offerBytes()
+		s.conn.flush(nil) // credit may be noted
+	default:
+		return h.violates("no frame of this kind concerns a stream")
+	}
+	return nil
+}

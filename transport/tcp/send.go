@@ -1,0 +1,75 @@
+package tcp
+
+import (
+	"slices"
+
+	"lockstep/transport"
+)
+
+// The callers of everything in this file hold conn.mu, except that of drained.
+
+// note lets a frame travel with the next write.
+func (c *conn) note(h header) { c.noted = h.appendTo(c.noted) }
+
+// send writes the noted frames and another one. It does not block. It may end the connection.
+func (c *conn) send(h header, payload []byte) {
+	c.note(h)
+	c.flush(payload)
+}
+
+// flush writes the noted frames, and the payload of the last one.
+func (c *conn) flush(payload []byte) {
+	if c.err == nil && len(c.noted) > 0 {
+		buffer := buffers.Get().(*[record]byte)
+		if _, err := c.secured.Write(append(append(buffer[:0], c.noted...), payload...)); err != nil {
+			c.lose(err)
+		}
+		buffers.Put(buffer)
+	}
+	c.noted = emptied(c.noted)
+}
+
+// emptied returns an empty buffer. It keeps the memory if that is little.
+func emptied(buffer []byte) []byte {
+	if cap(buffer) > keptBuffer {
+		return nil
+	}
+	return buffer[:0]
+}
+
+// hasTurn reports whether a stream may send a frame of data now. If not, the stream is in the queue until passTurn.
+func (c *conn) hasTurn(s *stream) bool {
+	backlog := c.socket.backlog()
+	if s.purpose == transport.PurposeHeartbeat && backlog < urgentBacklog {
+		return true
+	}
+	if backlog < record && (len(c.turns) == 0 || c.turns[0] == s) {
+		return true
+	}
+	if !s.queued {
+		s.queued, c.turns = true, append(c.turns, s)
+	}
+	return false
+}
+
+// passTurn takes a stream out of the queue.
+func (c *conn) passTurn(s *stream) {
+	if s.queued {
+		i := slices.Index(c.turns, s)
+		s.queued, c.turns = false, slices.Delete(c.turns, i, i+1)
+		c.wakeNext()
+	}
+}
+
+// drained is called when the kernel has taken bytes that had to wait.
+func (c *conn) drained() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.wakeNext()
+}
+
+func (c *conn) wakeNext() {
+	if len(c.turns) > 0 {
+		c.turns[0].writer.Signal()
+	}
+}

@@ -1,0 +1,105 @@
+package tcp
+
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+)
+
+// socket is a net.Conn whose Write never blocks. It keeps what the kernel does not take, and a goroutine writes that. So no
+// lock is held while the network stalls, neither the connection's nor that of TLS.
+type socket struct {
+	net.Conn
+	// heard is set when bytes arrive.
+	heard atomic.Bool
+
+	mu sync.Mutex
+	// queued waits for the goroutine. unwritten also counts what the goroutine is writing, and is at most limit.
+	queued           []byte
+	unwritten, limit int
+	// drained, if not nil, is called without mu after each write of the goroutine.
+	drained func()
+	// finish, if not nil, is called once when everything is written.
+	finish func()
+}
+
+func newSocket(conn net.Conn) *socket { return &socket{Conn: conn, limit: clientBacklog} }
+
+func (s *socket) Read(p []byte) (int, error) {
+	n, err := s.Conn.Read(p)
+	if n > 0 {
+		s.heard.Store(true)
+	}
+	return n, err
+}
+
+// Write fails only if too much waits. It leaves the errors of the network to Read, which first gets the peer's reason for closing.
+func (s *socket) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rest := p
+	if eager, is := s.Conn.(interface{ TryWrite([]byte) (int, error) }); is && s.unwritten == 0 {
+		n, _ := eager.TryWrite(p)
+		rest = p[n:]
+	}
+	switch {
+	case len(rest) == 0:
+		return len(p), nil
+	case s.unwritten+len(rest) > s.limit:
+		return 0, errDeaf
+	case s.unwritten == 0:
+		go s.drain()
+	}
+	s.queued, s.unwritten = append(s.queued, rest...), s.unwritten+len(rest)
+	return len(p), nil
+}
+
+func (s *socket) drain() {
+	for more := true; more; {
+		s.mu.Lock()
+		taken := s.queued
+		s.queued = nil
+		s.mu.Unlock()
+		if _, err := s.Conn.Write(taken); err != nil {
+			return // the bytes stay unwritten, so nothing follows the gap
+		}
+		s.mu.Lock()
+		s.unwritten -= len(taken)
+		if more = s.unwritten > 0; !more && s.finish != nil {
+			s.finish()
+		}
+		drained := s.drained
+		s.mu.Unlock()
+		if drained != nil {
+			drained()
+		}
+	}
+}
+
+// attach hands the socket to its connection.
+func (s *socket) attach(limit int, drained func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.limit, s.drained = limit, drained
+}
+
+// backlog returns how many bytes the kernel has not taken yet.
+func (s *socket) backlog() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.unwritten
+}
+
+// closeWrite sends a FIN after everything that was written. Close would send a reset if bytes are unread, and a reset
+// discards what is under way.
+func (s *socket) closeWrite() {
+	half, can := s.Conn.(interface{ CloseWrite() error })
+	if !can {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.finish = func() { _ = half.CloseWrite() }; s.unwritten == 0 {
+		s.finish()
+	}
+}

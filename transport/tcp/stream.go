@@ -1,0 +1,223 @@
+package tcp
+
+import (
+	"bytes"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/transport"
+)
+
+// stream is one stream of a connection. Its fields are guarded by conn.mu.
+type stream struct {
+	conn    *conn
+	id      uint32
+	purpose transport.Purpose
+	// unannounced says that the peer does not know the stream yet. queued says that it is in conn.turns.
+	unannounced, queued bool
+	// ended and peerEnded say which side writes no more. over says that the connection has forgotten the stream.
+	ended, peerEnded, over bool
+	// starved says that the peer waits for credit.
+	starved bool
+	// reset is set when either side has abandoned the stream.
+	reset error
+
+	reader, writer waiter
+	// credit is how many bytes this side may send, and allowed how many the peer may.
+	credit  credit
+	allowed int
+	// window bounds allowed and unread together.
+	window int
+	unread bytes.Buffer
+	// into is the rest of the buffer of a Read that waits. Data goes there first, which saves a copy.
+	into []byte
+}
+
+var _ transport.Stream = (*stream)(nil)
+
+func (c *conn) newStream(id uint32, purpose transport.Purpose) *stream {
+	s := &stream{conn: c, id: id, purpose: purpose, credit: credit{left: c.peerWindow}, window: c.firstWindow(), allowed: c.firstWindow()}
+	s.reader.L, s.writer.L = &c.mu, &c.mu
+	c.streams[id] = s
+	return s
+}
+
+// Purpose implements transport.Stream.
+func (s *stream) Purpose() transport.Purpose { return s.purpose }
+
+// Read implements transport.Stream.
+func (s *stream) Read(p []byte) (n int, err error) {
+	c, clock := s.conn, s.conn.network.deps.Clock
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for n == 0 {
+		switch {
+		case s.peerEnded && s.unread.Len() == 0:
+			return 0, io.EOF
+		case s.reset != nil && !s.peerEnded:
+			s.forget()
+			return 0, s.reset
+		case c.err != nil:
+			return 0, c.err
+		case s.reader.late(clock):
+			return 0, errReadDeadline
+		case len(p) == 0:
+			return 0, nil
+		case s.unread.Len() > 0:
+			n, _ = s.unread.Read(p)
+		default:
+			if s.unread.Cap() > keptBuffer {
+				s.unread = bytes.Buffer{}
+			}
+			s.into = p
+			s.reader.wait(clock)
+			n, s.into = len(p)-len(s.into), nil
+		}
+	}
+	s.offerBytes()
+	s.settle()
+	return n, nil
+}
+
+// Write implements transport.Stream.
+func (s *stream) Write(p []byte) (written int, err error) {
+	for {
+		n, err := s.writeFrame(p[written:])
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
+	}
+}
+
+// writeFrame sends as much of p as fits into a frame and into the window.
+func (s *stream) writeFrame(p []byte) (int, error) {
+	c, clock := s.conn, s.conn.network.deps.Clock
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer c.passTurn(s)
+	for {
+		switch {
+		case s.reset != nil:
+			return 0, s.reset
+		case c.err != nil:
+			return 0, c.err
+		case s.ended:
+			return 0, errWriteAfterEnd
+		case s.writer.late(clock):
+			return 0, errWriteDeadline
+		case len(p) == 0:
+			return 0, nil
+		case c.has(&s.credit, s.id) && c.hasTurn(s):
+			n := min(len(p), s.credit.left, maxPayload)
+			s.credit.left -= n
+			s.send(kindData, p[:n])
+			return n, c.err
+		case c.err == nil: // asking for credit may have ended the connection
+			s.writer.wait(clock)
+		}
+	}
+}
+
+func (s *stream) send(k kind, payload []byte) {
+	if s.unannounced {
+		s.unannounced = false
+		s.conn.note(header{kindOpen, s.id, uint32(s.purpose)})
+	}
+	s.conn.send(header{k, s.id, uint32(len(payload))}, payload)
+}
+
+// CloseWrite implements transport.Stream.
+func (s *stream) CloseWrite() error {
+	s.conn.mu.Lock()
+	defer s.conn.mu.Unlock()
+	switch {
+	case s.ended:
+		return nil
+	case s.reset != nil:
+		return s.reset
+	}
+	s.ended = true
+	s.send(kindEnd, nil)
+	s.settle()
+	return s.conn.err
+}
+
+// Reset implements transport.Stream.
+func (s *stream) Reset() {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case s.over || s.reset != nil:
+	case s.unannounced:
+		c.places.left++
+		c.changed.Broadcast()
+	default:
+		s.send(kindReset, nil)
+	}
+	if s.reset == nil && c.err == nil {
+		s.reset = errResetHere
+	}
+	s.peerEnded, s.unread = false, bytes.Buffer{}
+	s.forget()
+}
+
+// settle forgets the stream if both directions are over.
+func (s *stream) settle() {
+	if s.peerEnded && s.unread.Len() == 0 && (s.ended || s.reset != nil) {
+		s.forget()
+	}
+}
+
+// forget wakes the stream's callers, and gives back its window and its place.
+func (s *stream) forget() {
+	if s.over {
+		return
+	}
+	c := s.conn
+	s.over = true
+	delete(c.streams, s.id)
+	s.reader.Signal()
+	s.writer.Signal()
+	if grown := s.window - c.firstWindow(); grown > 0 && c.ofClient() {
+		c.network.growth.change(c.peer.Principal, -grown)
+	}
+	if !c.opens(s.id) {
+		c.theirs--
+		c.offerStreams()
+	}
+}
+
+// SetReadDeadline implements transport.Stream.
+func (s *stream) SetReadDeadline(t time.Time) error { return s.reader.setDeadline(t) }
+
+// SetWriteDeadline implements transport.Stream.
+func (s *stream) SetWriteDeadline(t time.Time) error { return s.writer.setDeadline(t) }
+
+// waiter is where the reader or the writer of a stream waits. A deadline has a timer only during a wait.
+type waiter struct {
+	sync.Cond
+	deadline time.Time
+}
+
+func (w *waiter) setDeadline(t time.Time) error {
+	w.L.Lock()
+	defer w.L.Unlock()
+	w.deadline = t
+	w.Signal()
+	return nil
+}
+
+func (w *waiter) late(clock clockwork.Clock) bool {
+	return !w.deadline.IsZero() && clock.Until(w.deadline) <= 0
+}
+
+func (w *waiter) wait(clock clockwork.Clock) {
+	if !w.deadline.IsZero() {
+		defer clock.AfterFunc(clock.Until(w.deadline), func() { wake(&w.Cond) }).Stop()
+	}
+	w.Wait()
+}

@@ -1,0 +1,80 @@
+package tcp
+
+import (
+	"io"
+	"net"
+	"os"
+	"syscall"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// tuned is a socket with TryWrite. One goroutine at a time may call Read, and one TryWrite or Write.
+type tuned struct {
+	*net.TCPConn
+	raw         syscall.RawConn
+	read, write call
+}
+
+func tune(conn *net.TCPConn) net.Conn {
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return conn
+	}
+	// A kernel without this option keeps more, which only delays heartbeats on a slow line.
+	_ = raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, kernelBacklog)
+	})
+	t := &tuned{TCPConn: conn, raw: raw}
+	t.read.try = func(fd uintptr) bool { return t.read.do(unix.SYS_RECVFROM, fd, 0) }
+	t.write.try = func(fd uintptr) bool {
+		t.write.do(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL)
+		return true
+	}
+	return t
+}
+
+func (t *tuned) Read(p []byte) (int, error) {
+	t.read.buffer = p
+	n, err := t.read.result("read", t.raw.Read(t.read.try))
+	if n == 0 && err == nil && len(p) > 0 {
+		err = io.EOF
+	}
+	return n, err
+}
+
+// TryWrite writes what the kernel takes without blocking.
+func (t *tuned) TryWrite(p []byte) (int, error) {
+	t.write.buffer = p
+	return t.write.result("write", t.raw.Write(t.write.try))
+}
+
+// call is a system call on a socket that never blocks. The Go scheduler is not told of it. Otherwise it would wake its monitor
+// thread for each message to an idle process, and hand the processor to another thread during a long send.
+type call struct {
+	// try is kept, because a new function value for each call would be allocated.
+	try    func(fd uintptr) bool
+	buffer []byte
+	n      uintptr
+	errno  syscall.Errno
+}
+
+// do reports whether the socket was ready.
+func (c *call) do(trap, fd, flags uintptr) bool {
+	for c.errno = unix.EINTR; c.errno == unix.EINTR; {
+		c.n, _, c.errno = unix.RawSyscall6(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(c.buffer))), uintptr(len(c.buffer)), flags, 0, 0)
+	}
+	return c.errno != unix.EAGAIN
+}
+
+func (c *call) result(name string, err error) (int, error) {
+	c.buffer = nil
+	switch {
+	case err != nil || c.errno == unix.EAGAIN:
+		return 0, err
+	case c.errno != 0:
+		return 0, os.NewSyscallError(name, c.errno)
+	}
+	return int(c.n), nil
+}

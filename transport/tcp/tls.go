@@ -1,0 +1,150 @@
+package tcp
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"lockstep/transport"
+	"lockstep/transport/certs"
+	"lockstep/transport/secure"
+)
+
+// Protocol is the application protocol that TLS negotiates (ALPN). Its version changes only when the frames change.
+const Protocol = "lockstep-tcp/1"
+
+const (
+	// admitted is the verdict on a dialer that is accepted. Any other verdict is a secure.Code, followed by the reason.
+	admitted = 0
+	// alertCrowded ends a handshake for which there is no room. It is TLS's internal_error, as with QUIC.
+	alertCrowded tls.AlertError = 80
+	// maxHandshake is how many bytes a dialer may send before it is verified. crypto/tls would keep 256 KiB of certificates.
+	maxHandshake = 32 << 10
+)
+
+// crowded is the TLS record of that alert (RFC 8446, sections 5.1 and 6).
+var crowded = []byte{21, 3, 3, 0, 2, 2, byte(alertCrowded)}
+
+// TLS returns the Security of mutual TLS 1.3.
+//
+// A client completes such a handshake before the server has checked the client's certificate. So the server follows the
+// handshake with its verdict, and the client waits for it. Otherwise a refusal would look like a lost connection.
+func TLS(gate *secure.Gate) Security { return mutualTLS{gate} }
+
+type mutualTLS struct{ gate *secure.Gate }
+
+// Client implements Security.
+func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
+	own := m.gate.Credentials()
+	conn := tls.Client(socket, fullRecords(own.ClientTLS(Protocol)))
+	if err := handshake(conn); err != nil {
+		return Secured{}, handshakeError(own, err)
+	}
+	var verdict [1]byte
+	if _, err := io.ReadFull(conn, verdict[:]); err != nil {
+		return Secured{}, handshakeError(own, err)
+	}
+	if verdict[0] != admitted {
+		reason, _ := io.ReadAll(io.LimitReader(conn, transport.MaxCloseReason)) // the code says the most
+		return Secured{}, secure.Declined(own, secure.Code(verdict[0]), string(reason))
+	}
+	peer, err := secure.Dialed(own, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	if err != nil {
+		return Secured{}, secure.Rejected(err)
+	}
+	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) { m.gate.Track(c, peer) }}, nil
+}
+
+// Server implements Security.
+func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err error) {
+	lasts, end := context.WithCancel(context.Background())
+	defer func() {
+		if err != nil {
+			end()
+		}
+	}()
+	arrival, err := m.gate.Arrive(lasts, socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
+	if err == nil {
+		err = arrival.Proceed(ctx.Done())
+	}
+	if err != nil {
+		_, _ = socket.Write(crowded)
+		return Secured{}, err
+	}
+	stranger := &probation{Conn: socket, left: maxHandshake}
+	conn := tls.Server(stranger, fullRecords(m.gate.Credentials().UnverifiedServerTLS(Protocol)))
+	if err := handshake(conn); err != nil {
+		if stranger.left == maxHandshake && ctx.Err() == nil {
+			arrival.Withdraw()
+		}
+		return Secured{}, err
+	}
+	peer, err := m.gate.Admit(arrival, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	if err != nil {
+		code, reason := secure.Refusal(err)
+		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
+		return Secured{}, err
+	}
+	stranger.over = true
+	_, err = conn.Write([]byte{admitted})
+	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) {
+		m.gate.Track(c, peer)
+		context.AfterFunc(c.Context(), end)
+	}}, err
+}
+
+// fullRecords keeps TLS from cutting a frame into small records, each of which would cost a system call.
+func fullRecords(cfg *tls.Config) *tls.Config {
+	cfg.DynamicRecordSizingDisabled = true
+	return cfg
+}
+
+// handshake fails for a peer that negotiates no protocol. TLS itself refuses only a peer that asks for another one.
+func handshake(conn *tls.Conn) error {
+	if err := conn.Handshake(); err != nil {
+		return err
+	}
+	if conn.ConnectionState().NegotiatedProtocol != Protocol {
+		return secure.Rejected(fmt.Errorf("the peer does not speak %s", Protocol))
+	}
+	return nil
+}
+
+// handshakeError converts the error of a dialer's handshake for secure.At.
+func handshakeError(own *certs.Credentials, err error) error {
+	if alert, is := errors.AsType[*net.OpError](err); is && alert.Op == "remote error" { // crypto/tls has no type for it
+		if alert.Err.Error() == alertCrowded.Error() {
+			return secure.ErrCrowded
+		}
+		return secure.Alerted(own, alert.Err.Error())
+	}
+	if secure.OfCertificate(err) {
+		return secure.Rejected(err)
+	}
+	if errors.As(err, new(tls.RecordHeaderError)) {
+		return errors.New("what answers there does not speak TLS: is this the admin port, or that of another service?")
+	}
+	return err
+}
+
+// probation bounds what is read from a socket until its peer is verified.
+type probation struct {
+	net.Conn
+	left int
+	over bool
+}
+
+func (p *probation) Read(b []byte) (int, error) {
+	if p.over {
+		return p.Conn.Read(b)
+	}
+	if p.left == 0 {
+		return 0, errors.New("the handshake is too large")
+	}
+	n, err := p.Conn.Read(b[:min(len(b), p.left)])
+	p.left -= n
+	return n, err
+}
