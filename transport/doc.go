@@ -5,9 +5,10 @@
 // Nodes and clients use the interface Network. It has two implementations, and both pass the
 // contract tests in transporttest:
 //
-//   - transport/quic: QUIC with mutual TLS 1.3, for production.
-//   - transport/simnet: hosts in memory on a clock of the caller's choice, with faults that the
-//     caller injects.
+//   - transport/quic: QUIC with mutual TLS 1.3.
+//   - transport/tcp: streams over one TCP connection with mutual TLS 1.3.
+//
+// transport/choice joins them for production. transport/simnet simulates the network below them.
 //
 // FrameReader and FrameWriter put frames on a stream: a length of four bytes, big endian, followed
 // by that number of bytes. A message larger than MaxFrame takes several frames, so no response is

@@ -25,7 +25,7 @@ func devCommand(stdout io.Writer) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a whole cluster on this machine",
-		Long: `Starts a cluster of real node processes on loopback, with QUIC, mutual TLS and disks, and keeps
+		Long: `Starts a cluster of real node processes on loopback, with mutual TLS and disks, and keeps
 it running until Ctrl-C.
 
 The first start creates everything below the data directory: certificates, a configuration for

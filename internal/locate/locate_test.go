@@ -23,7 +23,7 @@ const (
 // the system's configuration file.
 func machine(t *testing.T) (system string) {
 	t.Helper()
-	for _, name := range []string{EnvEndpoints, EnvCA, EnvCert, EnvKey, EnvData, EnvCluster, EnvConfig, "XDG_CONFIG_HOME"} {
+	for _, name := range []string{EnvEndpoints, EnvCA, EnvCert, EnvKey, EnvData, EnvCluster, EnvConfig, EnvTransport, "XDG_CONFIG_HOME"} {
 		t.Setenv(name, "")
 	}
 	t.Setenv("HOME", t.TempDir())
@@ -234,4 +234,25 @@ func TestOrigins(t *testing.T) {
 			assert.Equal(t, c.want, found.Origins())
 		})
 	}
+}
+
+func TestTransport(t *testing.T) {
+	system := machine(t)
+	const file = "clusters:\n  a:\n    endpoints: [a:1]\n    ca: x\n    cert: x\n    key: x\n    transport: "
+	chosen := func(r Request) string {
+		found, err := find(r, system)
+		if err != nil {
+			return err.Error()
+		}
+		return found.Transport.Value
+	}
+	save(t, system, file+"udp")
+	require.Contains(t, chosen(Request{}), `clusters.a.transport: "udp" is no transport`)
+	save(t, system, file+"quic")
+	require.Equal(t, "quic", chosen(Request{}))
+	t.Setenv(EnvTransport, "tcp")
+	require.Equal(t, "tcp", chosen(Request{}))
+	t.Setenv(EnvTransport, "udp")
+	require.Contains(t, chosen(Request{}), `LOCKSTEP_TRANSPORT: "udp" is no transport`)
+	require.Equal(t, "auto", chosen(Request{Transport: "auto"}))
 }

@@ -58,6 +58,15 @@ type dialer struct {
 	fellBack map[string]time.Time
 }
 
+func newDialer(asked transport.Name, node bool, overUDP, overTCP transport.Network) *dialer {
+	d := &dialer{
+		clock: clockwork.NewRealClock(), fellBack: map[string]time.Time{},
+		networks: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP},
+	}
+	d.preferred, d.fallback = choose(asked, node)
+	return d
+}
+
 // Dial implements transport.Network.
 func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	if d.fallback == "" {

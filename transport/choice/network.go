@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"time"
 
 	"github.com/jonboulle/clockwork"
 
@@ -67,9 +66,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err
 	}
-	d := &dialer{clock: clock, networks: map[transport.Name]transport.Network{transport.QUIC: overUDP, transport.TCP: overTCP}}
-	d.fellBack = map[string]time.Time{}
-	d.preferred, d.fallback = choose(cfg.Dial, deps.Gate.Credentials().Node != "")
+	d := newDialer(cfg.Dial, deps.Gate.Credentials().Node != "", overUDP, overTCP)
 	return &Network{dialer: d, Gate: deps.Gate, quic: overUDP, tcp: overTCP}, nil
 }
 

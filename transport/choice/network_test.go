@@ -2,7 +2,11 @@ package choice_test
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
+	"net/netip"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +16,9 @@ import (
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/certstest"
+	"lockstep/transport/choice"
+	"lockstep/transport/quic"
+	"lockstep/transport/tcp"
 )
 
 // A server's clock may reject a certificate that the dialer considers valid. Dial must return that
@@ -107,6 +114,27 @@ func TestRotation(t *testing.T) {
 	})
 }
 
+func TestBacklog(t *testing.T) {
+	eachTransport(t, func(t *testing.T, via transport.Name) {
+		home := certstest.New(t)
+		short := func(cfg *choice.Config, _ *choice.Deps) { cfg.QUIC.Backlog, cfg.TCP.Backlog = 1, 1 }
+		listener := listen(t, newParty(t, via, home.Node(t, "n1"), short), "127.0.0.1:0")
+		client := newParty(t, via, home.Client(t, "alice"))
+		first, err := client.Dial(limited(t), listener.Addr())
+		require.NoError(t, err)
+		for tries := 0; err == nil && tries < 2; tries++ { // one more waits in the joined listener
+			_, err = client.Dial(limited(t), listener.Addr())
+		}
+		require.ErrorIs(t, err, transport.ErrBusy)
+		require.NotErrorIs(t, err, transport.ErrRefused)
+		require.ErrorContains(t, err, "too many")
+		accepted, err := listener.Accept(limited(t))
+		require.NoError(t, err)
+		require.NoError(t, accepted.Context().Err())
+		require.NoError(t, first.Context().Err())
+	})
+}
+
 func TestNetwork_Close(t *testing.T) {
 	eachTransport(t, func(t *testing.T, via transport.Name) {
 		home := certstest.New(t)
@@ -193,4 +221,39 @@ func TestHandshakesCount(t *testing.T) {
 			require.ErrorIs(t, err, transport.ErrRefused)
 		}))
 	})
+}
+
+func TestAutoOverRealSockets(t *testing.T) {
+	home := certstest.New(t)
+	listener := listen(t, newParty(t, transport.Auto, home.Node(t, "n1")), "127.0.0.1:0")
+	for want, block := range map[transport.Name]func(*choice.Config, *choice.Deps){
+		transport.QUIC: func(_ *choice.Config, deps *choice.Deps) { deps.TCP = tcp.System{From: netip.MustParseAddr("::1")} },
+		transport.TCP: func(_ *choice.Config, deps *choice.Deps) {
+			deps.UDP = func(string) (net.PacketConn, error) { return nil, syscall.EPERM }
+		},
+	} {
+		for _, own := range []*certs.Credentials{home.Node(t, "n2"), home.Client(t, "alice")} {
+			_, err := newParty(t, transport.Auto, own, block).Dial(limited(t), listener.Addr())
+			require.NoError(t, err)
+			accepted, err := listener.Accept(limited(t))
+			require.NoError(t, err)
+			require.Equal(t, want, accepted.Peer().Transport)
+		}
+	}
+}
+
+// The port is shared by ALPN, so a valid certificate alone does not lead to Lockstep's frames.
+func TestOtherProtocolsAreRefused(t *testing.T) {
+	home := certstest.New(t)
+	listener := listen(t, newParty(t, transport.Auto, home.Node(t, "n1")), "127.0.0.1:0")
+	for _, protocols := range [][]string{nil, {"h2"}, {quic.Protocol}, {"h2", tcp.Protocol}} {
+		cfg := home.Client(t, "alice").ClientTLS("")
+		cfg.NextProtos = protocols
+		conn, err := tls.Dial("tcp", listener.Addr(), cfg)
+		if err == nil {
+			_, err = conn.Read(make([]byte, 1))
+			conn.Close()
+		}
+		require.Equal(t, slices.Contains(protocols, tcp.Protocol), err == nil, "%v: %v", protocols, err)
+	}
 }

@@ -240,29 +240,6 @@ func TestRestartedPeerIsNoticedAtOnce(t *testing.T) {
 	}
 }
 
-func TestBacklog(t *testing.T) {
-	home := certstest.New(t)
-	cfg := quic.DefaultConfig()
-	cfg.Backlog = 1
-	listener := listen(t, newNetwork(t, cfg, quic.UDP, home.Node(t, "n1")), "127.0.0.1:0")
-	client := newNetwork(t, cfg, quic.UDP, home.Client(t, "alice"))
-	first, err := client.Dial(limited(t), listener.Addr())
-	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		_, err := client.Dial(limited(t), listener.Addr())
-		return err != nil
-	}, patience, time.Millisecond)
-	_, err = client.Dial(limited(t), listener.Addr())
-	require.ErrorIs(t, err, transport.ErrBusy)
-	require.NotErrorIs(t, err, transport.ErrRefused)
-	require.ErrorContains(t, err, "too many")
-
-	accepted, err := listener.Accept(limited(t))
-	require.NoError(t, err)
-	require.NoError(t, accepted.Context().Err())
-	require.NoError(t, first.Context().Err())
-}
-
 // A small message takes one packet, which also carries the stream's purpose and the acknowledgement
 // of earlier packets.
 func TestSmallWriteIsOnePacket(t *testing.T) {

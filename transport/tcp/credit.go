@@ -32,7 +32,7 @@ func (c *conn) has(credit *credit, stream uint32) bool {
 
 // offerStreams lets the peer open more streams if there is room, and if the peer will need them soon.
 func (c *conn) offerStreams() {
-	room := c.network.cfg.MaxStreams - c.theirs
+	room := c.network.cfg.MaxStreams - max(c.theirs, len(c.announced)) // a stream may be over before it is accepted
 	if c.ofClient() {
 		room = min(room, maxAnnounced-len(c.announced))
 	}

@@ -1,0 +1,252 @@
+package tcp
+
+import (
+	"context"
+	"io"
+	"net"
+	"os"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport"
+)
+
+// wire is an accepted connection of a client, whose frames the test writes and reads itself. Nothing is buffered between them.
+type wire struct {
+	*conn
+	t   *testing.T
+	far net.Conn
+	in  frames
+}
+
+// newWire returns when the connection has greeted. It must run in a synctest bubble.
+func newWire(t *testing.T) *wire {
+	t.Helper()
+	n, err := New(DefaultConfig(), Deps{Clock: clockwork.NewRealClock()})
+	require.NoError(t, err)
+	t.Cleanup(func() { n.Close() })
+	near, far := net.Pipe()
+	s := newSocket(near)
+	c := n.newConn(new(listener), s, Secured{ReadWriter: s, Peer: transport.Peer{Principal: "alice"}})
+	w := &wire{conn: c, t: t, far: far, in: frames{from: far}}
+	c.greet()
+	require.NoError(t, n.start(c))
+	require.Equal(t, header{kindHello, wholeConn, clientWindow}, w.next())
+	require.Equal(t, header{kindCredit, wholeConn, maxAnnounced}, w.next())
+	w.say(header{kindHello, wholeConn, maxCredit}, header{kindCredit, wholeConn, 100})
+	return w
+}
+
+func encode(headers ...header) (b []byte) {
+	for _, h := range headers {
+		if b = h.appendTo(b); h.kind == kindData {
+			b = append(b, make([]byte, h.value)...)
+		}
+	}
+	return b
+}
+
+func (w *wire) say(headers ...header) {
+	_, _ = w.far.Write(encode(headers...))
+	synctest.Wait()
+}
+
+func (w *wire) next() header {
+	h, _, err := w.in.next()
+	require.NoError(w.t, err)
+	synctest.Wait()
+	return h
+}
+
+func (w *wire) open(purpose transport.Purpose) *stream {
+	s, err := w.OpenStream(w.t.Context(), purpose)
+	require.NoError(w.t, err)
+	return s.(*stream)
+}
+
+func opening(n int) (headers []header) {
+	for i := range uint32(n) {
+		headers = append(headers, header{kindOpen, 2*i + 1, 1})
+	}
+	return headers
+}
+
+var violations = map[string][]header{
+	"a second hello":        {{kindHello, wholeConn, 1}},
+	"an unknown kind":       {{200, wholeConn, 0}},
+	"a stream of the node":  {{kindOpen, 2, 1}},
+	"a stream twice":        {{kindOpen, 1, 1}, {kindOpen, 1, 1}},
+	"a long purpose":        {{kindOpen, 1, 256}},
+	"too many streams":      opening(maxAnnounced + 1),
+	"beyond the window":     {{kindOpen, 1, 1}, {kindData, 1, clientWindow}, {kindData, 1, 1}},
+	"data after the end":    {{kindOpen, 1, 1}, {kindEnd, 1, 0}, {kindData, 1, 1}},
+	"a long frame":          {{kindData, 7, maxPayload + 1}},
+	"a long reason":         {{kindClose, wholeConn, transport.MaxCloseReason + 1}},
+	"credit that overflows": {{kindOpen, 1, 1}, {kindCredit, 1, 1}},
+	"a ping on a stream":    {{kindOpen, 1, 1}, {kindPing, 1, 0}},
+	"streams that are reset before they are accepted": slices.Repeat(
+		[]header{{kindOpen, 1, 1}, {kindEnd, 1, 0}, {kindReset, 1, 0}}, maxAnnounced+1),
+}
+
+func TestViolationsEndTheConnection(t *testing.T) {
+	for name, headers := range violations {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWire(t)
+				w.say(headers...)
+				require.ErrorIs(t, context.Cause(w.ctx), transport.ErrLost)
+				require.ErrorContains(t, context.Cause(w.ctx), "invalid frame")
+			})
+		})
+	}
+}
+
+// Whatever a client sends, every call returns when it leaves, and nothing stays behind.
+func FuzzFrames(f *testing.F) {
+	for _, headers := range violations {
+		f.Add(encode(headers...))
+	}
+	f.Add(encode(header{kindOpen, 1, 1}, header{kindBlocked, 1, 0}, header{kindData, 1, clientWindow}, header{kindEnd, 1, 0}))
+	f.Fuzz(func(t *testing.T, input []byte) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWire(t)
+			go func() {
+				for s, err := w.AcceptStream(w.ctx); err == nil; s, err = w.AcceptStream(w.ctx) {
+					go func() {
+						_, _ = io.Copy(s, s)
+						_ = s.CloseWrite()
+					}()
+				}
+			}()
+			for part := range slices.Chunk(input, 64) {
+				_, _ = w.far.Write(part)
+				synctest.Wait()
+			}
+			w.far.Close()
+			synctest.Wait()
+			require.Error(t, w.ctx.Err())
+			require.NotErrorIs(t, context.Cause(w.ctx), io.EOF)
+			require.Empty(t, w.streams)
+			require.Zero(t, w.theirs)
+			require.Zero(t, w.network.growth.All)
+			require.Empty(t, w.network.all())
+		})
+	})
+}
+
+func TestHeartbeatsPassLargeAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		const large = 10
+		for range large {
+			go w.open(transport.PurposeBulk).Write(make([]byte, 1<<20))
+			synctest.Wait()
+		}
+		framesBefore := func(purpose transport.Purpose) (n int) {
+			s := w.open(purpose)
+			go s.Write([]byte("!"))
+			synctest.Wait()
+			for h := w.next(); h.stream != s.id; h = w.next() {
+				if h.value == maxPayload {
+					n++
+				}
+			}
+			return n
+		}
+		assert.Equal(t, 2, framesBefore(transport.PurposeHeartbeat))
+		assert.LessOrEqual(t, framesBefore(transport.PurposeOps), 2+large, "other streams take turns")
+	})
+}
+
+func TestStalledSocketDelaysNoDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		go w.open(transport.PurposeBulk).Write(make([]byte, 1<<20))
+		synctest.Wait()
+		s, deadline := w.open(transport.PurposeOps), w.network.deps.Clock.Now().Add(time.Millisecond)
+		require.NoError(t, s.SetWriteDeadline(deadline))
+		_, err := s.Write([]byte("!"))
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+		require.Equal(t, deadline, w.network.deps.Clock.Now())
+		require.Len(t, w.turns, 1)
+	})
+}
+
+func TestClientThatAsksAndNeverReadsIsGivenUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		for range clientBacklog / headerSize {
+			w.say(header{kindOpen, 1, 1})
+			if s, err := w.AcceptStream(t.Context()); err == nil {
+				s.Reset()
+			}
+		}
+		require.ErrorIs(t, context.Cause(w.ctx), errDeaf)
+	})
+}
+
+func TestWindowsGrowWithinTheShareOfAPrincipal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		creditAfterAWindow := func(id uint32) uint32 {
+			w.say(header{kindOpen, id, 1}, header{kindData, id, clientWindow}, header{kindBlocked, id, 0})
+			s, err := w.AcceptStream(t.Context())
+			require.NoError(t, err)
+			_, err = s.Read(make([]byte, clientWindow))
+			require.NoError(t, err)
+			return w.next().value
+		}
+		require.EqualValues(t, growthFactor*clientWindow, creditAfterAWindow(1))
+		w.network.growth.Add("alice", maxGrowth)
+		require.EqualValues(t, clientWindow, creditAfterAWindow(3))
+		require.True(t, w.network.growth.change("bob", maxGrowth/4))
+	})
+}
+
+func TestOnlyASilentPeerIsPinged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		clock, cfg := w.network.deps.Clock, w.network.cfg
+		for range 10 {
+			clock.Sleep(cfg.KeepAlive - time.Millisecond)
+			w.say(header{kind: kindPong})
+		}
+		require.Zero(t, w.socket.backlog())
+		heard := clock.Now()
+		require.Equal(t, kindPing, w.next().kind)
+		<-w.ctx.Done()
+		require.ErrorIs(t, context.Cause(w.ctx), errSilent)
+		require.WithinRange(t, clock.Now(), heard.Add(cfg.IdleTimeout), heard.Add(cfg.IdleTimeout+cfg.step()))
+	})
+}
+
+func TestNumbersOfStreamsWrapAround(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		require.EqualValues(t, 2, w.open(transport.PurposeOps).id)
+		w.lastID = 1<<32 - 2
+		require.EqualValues(t, 4, w.open(transport.PurposeOps).id)
+	})
+}
+
+func TestConfig_Validate(t *testing.T) {
+	for name, change := range map[string]func(*Config){
+		"KeepAlive":        func(c *Config) { c.KeepAlive = c.IdleTimeout },
+		"HandshakeTimeout": func(c *Config) { c.HandshakeTimeout = 0 },
+		"StreamWindow":     func(c *Config) { c.StreamWindow = 0 },
+		"MaxStreamWindow":  func(c *Config) { c.MaxStreamWindow = maxCredit + 1 },
+		"MaxStreams":       func(c *Config) { c.MaxStreams = 0 },
+		"Backlog":          func(c *Config) { c.Backlog = 0 },
+	} {
+		cfg := DefaultConfig()
+		change(&cfg)
+		_, err := New(cfg, Deps{})
+		assert.ErrorContains(t, err, "tcp: "+name+" is")
+	}
+}
