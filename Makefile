@@ -340,11 +340,11 @@ COUNT ?= 3
 bench: build ## acquire-release pairs a second of a cluster with syncs on, as a table
 	$(BIN)/lockstep bench --cluster-binary $(BIN)/lockstepd --runs $(COUNT)
 
-# A module of its own: nothing of etcd gets into the product's.
+# A module of its own: nothing of etcd or Redis gets into the product's.
 .PHONY: bench-peers
-bench-peers: build ## the same in turns with etcd and its own lock library, with the ratios (COUNT runs of each)
-	cd internal/tools/peers && $(GO) build -trimpath -o ../../../$(BIN)/peers .
-	$(BIN)/peers --lockstep $(BIN)/lockstep --lockstepd $(BIN)/lockstepd --runs $(COUNT)
+bench-peers: service ## measure in turns with etcd and one Redis, for 8 minutes (needs redis-server; PEERS_ARGS=--help)
+	cd internal/tools/peers && $(GO) build -o $(abspath $(BIN))/peers .
+	$(BIN)/peers --lockstepd $(BIN)/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
 .PHONY: bench-go
 bench-go: ## Go benchmarks of engine, codec, framing and proposer (RUN=regexp chooses)

@@ -3,12 +3,12 @@ package main
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
 )
 
@@ -25,13 +25,13 @@ type etcdCluster struct {
 	leader string
 }
 
-func startEtcd(ctx context.Context, dir string) (*etcdCluster, error) {
+func startEtcd(dir string, _ options) (service, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	const nodes = 3
-	urls, err := freeURLs(2 * nodes)
+	urls, err := freeAddresses("http://", 2*nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -52,30 +52,21 @@ func startEtcd(ctx context.Context, dir string) (*etcdCluster, error) {
 			return nil, err
 		}
 	}
-	if err := until(ctx, c.findLeader); err != nil {
-		c.stop()
-		return nil, fmt.Errorf("etcd: %w", err)
-	}
 	return c, nil
 }
 
-// freeURLs returns URLs with unused ports.
-func freeURLs(n int) ([]string, error) {
-	urls := make([]string, n)
-	for i := range urls {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = l.Close() }() // keeps each port taken until all are found
-		urls[i] = "http://" + l.Addr().String()
+// stop kills the nodes. Otherwise the leader would try for seconds to hand over to a node that stops, too.
+func (c *etcdCluster) stop() {
+	for _, cmd := range c.processes {
+		_ = cmd.Process.Kill() // the process may have ended already
 	}
-	return urls, nil
+	c.processes.stop()
 }
 
-func (c *etcdCluster) findLeader(ctx context.Context) error {
+// ready finds the leader, which may have changed.
+func (c *etcdCluster) ready(ctx context.Context) error {
 	for _, url := range c.urls {
-		client, err := dial(url)
+		client, err := dialEtcd(url)
 		if err != nil {
 			return err
 		}
@@ -92,6 +83,33 @@ func (c *etcdCluster) findLeader(ctx context.Context) error {
 	return fmt.Errorf("there is no leader yet")
 }
 
-func dial(url string) (*clientv3.Client, error) {
+func dialEtcd(url string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{url}, Logger: zap.NewNop()})
 }
+
+func (c *etcdCluster) dial(context.Context) (connection, error) {
+	client, err := dialEtcd(c.leader)
+	if err != nil {
+		return nil, err
+	}
+	return etcdConnection{client}, nil
+}
+
+type etcdConnection struct{ *clientv3.Client }
+
+func (c etcdConnection) open(ctx context.Context, path string) (locker, error) {
+	session, err := concurrency.NewSession(c.Client, concurrency.WithTTL(int(ttl.Seconds())), concurrency.WithContext(ctx))
+	if err != nil {
+		return nil, err
+	}
+	return etcdLocker{session, concurrency.NewMutex(session, path)}, nil
+}
+
+type etcdLocker struct {
+	session *concurrency.Session
+	mutex   *concurrency.Mutex
+}
+
+func (l etcdLocker) acquire(ctx context.Context) error { return l.mutex.Lock(ctx) }
+func (l etcdLocker) release(ctx context.Context) error { return l.mutex.Unlock(ctx) }
+func (l etcdLocker) end(context.Context) error         { return l.session.Close() }

@@ -2,57 +2,68 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"os/exec"
+	"errors"
 	"path/filepath"
-	"strconv"
-	"time"
+
+	"lockstep/client"
 )
 
-// lockstepCluster is a cluster of three nodes as `lockstepd dev` starts it, with mutual TLS and
-// syncs.
+// lockstepCluster is a cluster of three nodes as `lockstepd dev` starts it, with mutual TLS and syncs. Its clients have the
+// default options, and find the leader themselves.
 type lockstepCluster struct {
 	processes
-	command string
-	data    string
+	data string
 }
 
-func startLockstep(ctx context.Context, dir string, o options) (*lockstepCluster, error) {
-	c := &lockstepCluster{command: o.lockstep, data: filepath.Join(dir, "lockstep")}
-	if err := c.start(dir, "lockstep", o.lockstepd, "dev", "--data", c.data); err != nil {
+func startLockstep(dir string, o options) (service, error) {
+	c := &lockstepCluster{data: filepath.Join(dir, "lockstep")}
+	return c, c.start(dir, "lockstep", o.lockstepd, "dev", "--data", c.data)
+}
+
+func (c *lockstepCluster) ready(ctx context.Context) error {
+	conn, err := c.dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	l, err := conn.open(ctx, "/ready")
+	if err != nil {
+		return err
+	}
+	return l.end(ctx)
+}
+
+func (c *lockstepCluster) dial(ctx context.Context) (connection, error) {
+	opened, err := client.Open(ctx, client.WithDataDir(c.data))
+	if err != nil {
 		return nil, err
 	}
-	err := until(ctx, func(ctx context.Context) error {
-		return exec.CommandContext(ctx, c.command, "--data", c.data, "lock", "/ready", "--", "true").Run()
-	})
-	if err != nil {
-		c.stop()
-		return nil, fmt.Errorf("lockstep: %w", err)
-	}
-	return c, nil
+	return lockstepConnection{opened}, nil
 }
 
-// measure runs `lockstep bench` for one row.
-func (c *lockstepCluster) measure(ctx context.Context, clients int, o options) (sample, error) {
-	cmd := exec.CommandContext(ctx, c.command, "--data", c.data, "bench", "-o", "json", "--breakdown=false", "--runs", "1",
-		"--clients", strconv.Itoa(clients), "--connections", strconv.Itoa(o.connections),
-		"--duration", o.duration.String(), "--warmup", o.warmup.String())
-	before := c.computed()
-	out, err := cmd.Output()
+type lockstepConnection struct{ *client.Client }
+
+func (c lockstepConnection) open(ctx context.Context, path string) (locker, error) {
+	session, err := c.NewSession(ctx, client.WithTTL(ttl))
 	if err != nil {
-		return sample{}, err
+		return nil, err
 	}
-	var told struct {
-		Rows []struct {
-			PairsPerSecond float64       `json:"pairs_per_second"`
-			AcquireP50     time.Duration `json:"acquire_p50_ns"`
-		} `json:"rows"`
-	}
-	if err := json.Unmarshal(out, &told); err != nil || len(told.Rows) != 1 {
-		return sample{}, fmt.Errorf("%s bench told something else than one row: %w", c.command, err)
-	}
-	computed := c.computed() - before + cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-	pairs := told.Rows[0].PairsPerSecond
-	return sample{pairs, told.Rows[0].AcquireP50, perPair(computed, pairs, o)}, nil
+	return &lockstepLocker{session: session, lock: session.Lock(path)}, nil
+}
+
+type lockstepLocker struct {
+	session *client.Session
+	lock    *client.Lock
+	grant   *client.Grant
+}
+
+func (l *lockstepLocker) acquire(ctx context.Context) (err error) {
+	l.grant, err = l.lock.Acquire(ctx)
+	return err
+}
+
+func (l *lockstepLocker) release(ctx context.Context) error { return l.grant.Release(ctx) }
+
+func (l *lockstepLocker) end(ctx context.Context) error {
+	return errors.Join(context.Cause(l.session.Context()), l.session.End(ctx))
 }

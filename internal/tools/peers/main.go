@@ -1,14 +1,15 @@
-// Command peers compares the throughput of Lockstep and of etcd with its own lock library, in
-// acquire-release pairs a second. It measures them alternately on one machine and prints the
-// ratios. It is a separate module to keep etcd out of the product's dependencies.
+// Command peers measures Lockstep beside etcd and Redis, in turns on one machine, and prints the ratios. One load generator
+// drives all three, each through its usual Go library. It is a separate module to keep them out of the product's dependencies.
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,17 +18,37 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdmain"
 )
 
-// options configure the measurement.
+// options configure the measurement. The flags in parse describe them.
 type options struct {
-	lockstep  string
-	lockstepd string
-	// clients has one row for each number of clients. They share at most connections connections.
-	clients     []int
-	connections int
-	runs        int
-	duration    time.Duration
-	warmup      time.Duration
-	json        bool
+	lockstepd         string
+	rows              []string
+	clients, overload numbers
+	connections       int
+	many              int
+	runs              int
+	duration, warmup  time.Duration
+	json, picture     string
+}
+
+// numbers is a flag with several numbers of clients, in ascending order.
+type numbers []int
+
+func (n *numbers) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint(*n), "[]"), " ", ",")
+}
+
+func (n *numbers) Set(text string) error {
+	*n = nil
+	for one := range strings.SplitSeq(text, ",") {
+		count, err := strconv.Atoi(one)
+		if err != nil || count < 1 {
+			return errors.New("want numbers from 1, separated by commas")
+		}
+		*n = append(*n, count)
+	}
+	slices.Sort(*n)
+	*n = slices.Compact(*n)
+	return nil
 }
 
 func main() {
@@ -51,81 +72,60 @@ func main() {
 }
 
 func parse(args []string) (options, error) {
-	var o options
+	o := options{clients: numbers{1, 16, 64, 256}, overload: numbers{256, 1024, 4096}}
+	var known []string
+	for _, e := range experiments {
+		known = append(known, e.name)
+	}
 	f := flag.NewFlagSet("peers", flag.ExitOnError)
-	clients := f.String("clients", "1,16,64,256", "how many clients, one row each")
-	output := f.String("o", "table", "table or json")
-	f.StringVar(&o.lockstep, "lockstep", "bin/lockstep", "the command line that measures Lockstep")
+	rows := f.String("rows", strings.Join(known, ","), "what to measure")
 	f.StringVar(&o.lockstepd, "lockstepd", "bin/lockstepd", "the server to measure")
-	f.IntVar(&o.connections, "connections", 4, "over at most how many connections, on both")
-	f.IntVar(&o.runs, "runs", 3, "how often each row is measured")
-	f.DurationVar(&o.duration, "duration", 3*time.Second, "how long one measurement takes")
-	f.DurationVar(&o.warmup, "warmup", time.Second, "what runs before it and is not counted")
+	f.Var(&o.clients, "clients", "the `numbers` of clients for pairs")
+	f.Var(&o.overload, "overload", "the `numbers` of clients for overload")
+	f.IntVar(&o.many, "many", 1000, "the number of clients for connect and idle-clients")
+	f.IntVar(&o.connections, "connections", 4, "how many connections the clients use if they share them")
+	f.IntVar(&o.runs, "runs", 5, "how often each figure is measured")
+	f.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "how long one measurement under load takes")
+	f.DurationVar(&o.warmup, "warmup", 300*time.Millisecond, "what runs before it and is not counted")
+	f.StringVar(&o.json, "json", "", "write every measurement to this `file`")
+	f.StringVar(&o.picture, "picture", "", "draw throughput and latency of pairs into this SVG `file`")
 	_ = f.Parse(args) // a wrong flag ends the program
-	for n := range strings.SplitSeq(*clients, ",") {
-		count, err := strconv.Atoi(n)
-		if err != nil || count < 1 {
-			return o, fmt.Errorf("--clients %s: want numbers from 1, separated by commas", *clients)
+	o.rows = strings.Split(*rows, ",")
+	for _, row := range o.rows {
+		if !slices.Contains(known, row) {
+			return o, fmt.Errorf("--rows %s: want some of %s", *rows, strings.Join(known, ","))
 		}
-		o.clients = append(o.clients, count)
 	}
-	if o.runs < 1 || o.connections < 1 || o.duration <= 0 || o.warmup < 0 || *output != "table" && *output != "json" {
-		return o, fmt.Errorf("want at least one run, one connection and some time, and -o table or json")
+	if o.runs < 1 || o.connections < 1 || o.many < 1 || o.duration <= 0 || o.warmup < 0 {
+		return o, errors.New("want at least one run, one connection, one client and some time")
 	}
-	o.json = *output == "json"
 	return o, nil
 }
 
-// attempts bounds the attempts at one measurement. On a busy machine a node may miss its
-// heartbeats, and an election invalidates a measurement.
-const attempts = 5
-
-func patiently(
-	ctx context.Context, name string, clients int, o options, measure func(context.Context, int, options) (sample, error),
-) (sample, error) {
-	for attempt := 1; ; attempt++ {
-		s, err := measure(ctx, clients, o)
-		if err == nil || ctx.Err() != nil || attempt == attempts {
-			return s, err
-		}
-		fmt.Fprintf(os.Stderr, "%s, %d clients: measured again after: %v\n", name, clients, err)
-	}
-}
-
-// run starts both clusters and measures each row on both, alternately and as often as requested.
-// The idle cluster costs little, because it only sends heartbeats.
+// run makes the chosen experiments. If one fails, it still reports the others.
 func run(ctx context.Context, o options) error {
-	dir, err := os.MkdirTemp("", "lockstep-peers-") // one disk for both
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.RemoveAll(dir) }()
-	theirs, err := startEtcd(ctx, dir)
-	if err != nil {
-		return err
-	}
-	defer theirs.stop()
-	ours, err := startLockstep(ctx, dir, o)
-	if err != nil {
-		return err
-	}
-	defer ours.stop()
-
-	rows := make([]row, len(o.clients))
-	for run := range o.runs {
-		for i, n := range o.clients {
-			fmt.Fprintf(os.Stderr, "%d clients, run %d of %d ...\n", n, run+1, o.runs)
-			rows[i].Clients = n
-			them, err := patiently(ctx, "etcd", n, o, theirs.measure)
-			if err != nil {
-				return err
-			}
-			us, err := patiently(ctx, "lockstep", n, o, ours.measure)
-			if err != nil {
-				return err
-			}
-			rows[i].add(us, them)
+	chosen := slices.DeleteFunc(slices.Clone(experiments), func(e experiment) bool { return !slices.Contains(o.rows, e.name) })
+	if slices.ContainsFunc(chosen, func(e experiment) bool { return slices.Contains(e.services, redisName) }) {
+		if err := findRedis(); err != nil {
+			return err
 		}
 	}
-	return write(os.Stdout, rows, o.json)
+	b := &bench{options: o, began: time.Now()}
+	var errs []error
+	for _, e := range chosen {
+		if ctx.Err() != nil {
+			break
+		}
+		if err := b.conduct(ctx, e); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", e.name, err))
+		}
+	}
+	fmt.Print(markdown(b.results, o))
+	if o.json != "" {
+		errs = append(errs, b.results.write(o.json))
+	}
+	if o.picture != "" && b.results.has(rowPairs) {
+		errs = append(errs, os.WriteFile(o.picture, []byte(picture(b.results, o.clients)), 0o644))
+	}
+	return errors.Join(append(errs, ctx.Err())...)
 }

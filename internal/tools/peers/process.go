@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,4 +59,18 @@ func until(ctx context.Context, try func(context.Context) error) error {
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
+}
+
+// freeAddresses returns n addresses with unused ports, each after a prefix.
+func freeAddresses(prefix string, n int) ([]string, error) {
+	addresses := make([]string, n)
+	for i := range addresses {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = l.Close() }() // keeps each port taken until all are found
+		addresses[i] = prefix + l.Addr().String()
+	}
+	return addresses, nil
 }

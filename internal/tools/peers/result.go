@@ -1,79 +1,102 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
-	"fmt"
-	"io"
+	"maps"
+	"os"
 	"slices"
-	"text/tabwriter"
-	"time"
+	"strings"
 )
 
-// sample is one measurement of one row on one service.
-type sample struct {
-	Pairs   float64       `json:"pairs_per_second"`
-	Acquire time.Duration `json:"acquire_p50_ns"`
-	// Computed is the CPU time of nodes and clients for each pair.
-	Computed time.Duration `json:"computed_per_pair_ns"`
-}
+// quantity is something that is measured. Its value is its name in JSON.
+type quantity string
 
-// row holds the samples of each run, and the ratio of the two samples in each run. A disturbance of
-// the machine that lasts longer than a run affects both samples.
-type row struct {
-	Clients  int      `json:"clients"`
-	Lockstep []sample `json:"lockstep"`
-	Etcd     []sample `json:"etcd"`
-	// Ratio is the median of the ratios of all runs.
-	Ratio  float64   `json:"ratio"`
-	Ratios []float64 `json:"ratios"`
-}
+const (
+	pairs         quantity = "pairs_per_second"
+	p50           quantity = "acquire_p50_ms"
+	p99           quantity = "acquire_p99_ms"
+	serverCPU     quantity = "server_us_per_pair"
+	clientCPU     quantity = "client_us_per_pair"
+	core          quantity = "percent_of_a_core"
+	seconds       quantity = "seconds"
+	serverSeconds quantity = "server_cpu_seconds"
+	failed        quantity = "failed_requests"
+	lost          quantity = "lost_sessions"
+)
 
-func (r *row) add(ours, theirs sample) {
-	r.Lockstep, r.Etcd = append(r.Lockstep, ours), append(r.Etcd, theirs)
-	r.Ratios = append(r.Ratios, ours.Pairs/theirs.Pairs)
-	slices.Sort(r.Ratios)
-	r.Ratio = median(r.Ratios)
-}
+// sample is the outcome of one measurement.
+type sample map[quantity]float64
 
-// median returns the median of a sorted slice, or zero if it is empty.
-func median[T any](values []T) (middle T) {
-	if len(values) > 0 {
-		middle = values[len(values)/2]
+func (s sample) String() string {
+	var parts []string
+	for _, q := range slices.Sorted(maps.Keys(s)) {
+		if s[q] != 0 {
+			parts = append(parts, string(q)+"="+number(s[q]))
+		}
 	}
-	return middle
+	return strings.Join(parts, " ")
 }
 
-// middle returns the median of one quantity of the samples.
-func middle[T cmp.Ordered](samples []sample, of func(sample) T) T {
-	values := make([]T, len(samples))
-	for i, s := range samples {
-		values[i] = of(s)
-	}
-	slices.Sort(values)
-	return median(values)
+// cell says what is measured.
+type cell struct {
+	Row     string `json:"row"`
+	Clients int    `json:"clients"`
+	column
 }
 
-// columns formats the medians of one service.
-func columns(samples []sample) string {
-	return fmt.Sprintf("%.0f\t%.2f ms\t%d µs",
-		middle(samples, func(s sample) float64 { return s.Pairs }),
-		middle(samples, func(s sample) time.Duration { return s.Acquire }).Seconds()*1e3,
-		middle(samples, func(s sample) time.Duration { return s.Computed }).Microseconds())
+type result struct {
+	cell
+	Run    int    `json:"run"`
+	Sample sample `json:"measured"`
 }
 
-// write prints the rows as text or as JSON.
-func write(out io.Writer, rows []row, asJSON bool) error {
-	if asJSON {
-		e := json.NewEncoder(out)
-		e.SetIndent("", "  ")
-		return e.Encode(rows)
+// results are in the order of their measurement.
+type results []result
+
+func (all results) has(row string) bool {
+	return slices.ContainsFunc(all, func(r result) bool { return r.Row == row })
+}
+
+func (all results) of(c cell, q quantity) (s series) {
+	for _, r := range all {
+		if r.cell == c {
+			s = append(s, r.Sample[q])
+		}
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	_, _ = fmt.Fprintln(w, "clients\tlockstep pairs/s\tacquire p50\tcpu/pair\tetcd pairs/s\tacquire p50\tcpu/pair\tratio\tlowest\thighest\t")
-	for _, r := range rows {
-		_, _ = fmt.Fprintf(w, "%d\t%s\t%s\t%.1f\t%.1f\t%.1f\t\n", r.Clients, columns(r.Lockstep), columns(r.Etcd),
-			r.Ratio, r.Ratios[0], r.Ratios[len(r.Ratios)-1])
+	return s
+}
+
+// total adds up a quantity over all measurements of a service.
+func (all results) total(service string, q quantity) (sum float64) {
+	for _, r := range all {
+		if r.Service == service {
+			sum += r.Sample[q]
+		}
 	}
-	return w.Flush()
+	return sum
+}
+
+func (all results) write(file string) error {
+	data, err := json.MarshalIndent(all, "", "  ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(file, append(data, '\n'), 0o644)
+}
+
+// series has one value for each run.
+type series []float64
+
+func (s series) median() float64 {
+	sorted := slices.Sorted(slices.Values(s))
+	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
+}
+
+// over divides each value by that of the same run.
+func (s series) over(other series) series {
+	ratios := make(series, len(s))
+	for run := range s {
+		ratios[run] = s[run] / other[run]
+	}
+	return ratios
 }

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// usualAtOnce is how many clients connect or leave at the same time, where that is not what is measured.
+const usualAtOnce = 64
+
+// shape says how many of everything a set of clients has, and how many of its clients connect at once.
+type shape struct{ clients, connections, locks, atOnce int }
+
+// clientSet is the clients of one measurement.
+type clientSet struct {
+	service     service
+	connections []connection
+	lockers     []locker
+}
+
+// gather connects a set of clients. The caller must call leave, unless there is an error.
+func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
+	c := &clientSet{service: s, connections: make([]connection, of.connections), lockers: make([]locker, of.clients)}
+	dials := make([]func() error, of.connections)
+	for i := range dials {
+		dials[i] = sync.OnceValue(func() (err error) {
+			c.connections[i], err = s.dial(ctx)
+			return err
+		})
+	}
+	// Each set of clients has new paths, because etcd gets slower with the history of a key.
+	prefix := time.Now().UnixMilli()
+	err := each(of.clients, of.atOnce, func(i int) (err error) {
+		if err = dials[i%of.connections](); err == nil {
+			c.lockers[i], err = c.connections[i%of.connections].open(ctx, fmt.Sprintf("/%x/%d", prefix, i%of.locks))
+		}
+		return err
+	})
+	if err != nil {
+		c.leave(ctx)
+		return nil, err
+	}
+	return c, nil
+}
+
+// leave ends the sessions and closes the connections. It returns how many sessions were lost.
+func (c *clientSet) leave(ctx context.Context) int {
+	var lost atomic.Int64
+	_ = each(len(c.lockers), usualAtOnce, func(i int) error {
+		if c.lockers[i] != nil && c.lockers[i].end(ctx) != nil {
+			lost.Add(1)
+		}
+		return nil
+	})
+	_ = each(len(c.connections), usualAtOnce, func(i int) error {
+		if c.connections[i] == nil {
+			return nil
+		}
+		return c.connections[i].Close()
+	})
+	return int(lost.Load())
+}
+
+// each calls do for 0 to n-1, and returns the first error.
+func each(n, atOnce int, do func(i int) error) error {
+	var all errgroup.Group
+	all.SetLimit(atOnce)
+	for i := range n {
+		all.Go(func() error { return do(i) })
+	}
+	return all.Wait()
+}
+
+// load lets every client acquire and release again and again. It counts the pairs that end within the duration after the
+// warm-up, and the CPU time of the same span. A client stops at its first error.
+func (c *clientSet) load(ctx context.Context, warmup, duration time.Duration) (sample, error) {
+	var counting, over atomic.Bool
+	times, errs := make([][]time.Duration, len(c.lockers)), make([]error, len(c.lockers))
+	var all sync.WaitGroup
+	for i, l := range c.lockers {
+		all.Go(func() { times[i], errs[i] = work(ctx, l, &counting, &over) })
+	}
+	sleep(ctx, warmup)
+	servers, own, began := c.service.computed(), cpuTime(os.Getpid()), time.Now()
+	counting.Store(true)
+	sleep(ctx, duration)
+	counting.Store(false)
+	took := time.Since(began)
+	over.Store(true)
+	own, servers = cpuTime(os.Getpid())-own, c.service.computed()-servers
+	all.Wait()
+
+	acquires := slices.Concat(times...)
+	n := len(acquires)
+	if n == 0 {
+		return nil, cmp.Or(cmp.Or(errs...), errors.New("no pair was completed"))
+	}
+	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+		fmt.Fprintf(os.Stderr, "%d requests failed, such as: %v\n", len(errs), errs[0])
+	}
+	slices.Sort(acquires)
+	return sample{
+		pairs: float64(n) / took.Seconds(), p50: acquires[n/2].Seconds() * 1e3, p99: acquires[n*99/100].Seconds() * 1e3,
+		serverCPU: servers.Seconds() * 1e6 / float64(n), clientCPU: own.Seconds() * 1e6 / float64(n), failed: float64(len(errs)),
+	}, nil
+}
+
+// work returns how long the counted acquires took.
+func work(ctx context.Context, l locker, counting, over *atomic.Bool) (acquires []time.Duration, err error) {
+	ctx, cancel := context.WithCancel(ctx) // or all clients would contend for the mutex of one context
+	defer cancel()
+	for !over.Load() {
+		began := time.Now()
+		if err := l.acquire(ctx); err != nil {
+			return acquires, err
+		}
+		took := time.Since(began)
+		if err := l.release(ctx); err != nil {
+			return acquires, err
+		}
+		if counting.Load() {
+			acquires = append(acquires, took)
+		}
+	}
+	return acquires, nil
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}

@@ -1,0 +1,190 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// goals are the figures that Lockstep is to reach on two cores, by the text of their row.
+var goals = map[string]goal{
+	"1 client, a connection each, of Redis":                     {least: 0.4},
+	"16 clients, shared connections, of Redis":                  {least: 0.55},
+	"64 clients, shared connections, of Redis":                  {least: 0.75},
+	"256 clients, shared connections, of Redis":                 {least: 1.1},
+	"16 clients, a connection each, of Redis":                   {least: 0.4},
+	"64 clients, a connection each, of Redis":                   {least: 0.45},
+	"256 clients, a connection each, of Redis":                  {least: 0.55},
+	"256 clients, a connection each: server CPU a pair, µs":     {most: 80},
+	"hand-offs of one lock with 16 waiters, of etcd":            {least: 8},
+	"idle cluster of three, % of a core":                        {most: 1.5},
+	"1,000 clients idle, a connection each, % of a core":        {most: 6},
+	"1,000 clients connect at once, s":                          {most: 1.5},
+	"1,024 clients, shared connections, of the best with fewer": {least: 0.8},
+	"4,096 clients, shared connections, of the best with fewer": {least: 0.8},
+	"1,024 clients, a connection each, of the best with fewer":  {least: 0.8},
+	"4,096 clients, a connection each, of the best with fewer":  {least: 0.8},
+}
+
+// goal has at most one bound.
+type goal struct{ least, most float64 }
+
+func (g goal) judge(v float64) string {
+	switch {
+	case g == goal{}:
+		return ""
+	case v < g.least || g.most > 0 && v > g.most:
+		return fmt.Sprintf("%v: **missed**", cmp.Or(g.least, g.most))
+	}
+	return fmt.Sprintf("%v: reached", cmp.Or(g.least, g.most))
+}
+
+// compared are the columns of the experiment with pairs.
+var compared = []column{lockstepShared, lockstepEach, redisEach, etcdShared}
+
+// report is Markdown in the making.
+type report struct {
+	strings.Builder
+	results
+	options
+}
+
+// markdown returns the tables of docs/performance.md.
+func markdown(all results, o options) string {
+	if len(all) == 0 {
+		return ""
+	}
+	r := &report{results: all, options: o}
+	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.runs, runtime.NumCPU())
+	r.head("", "Lockstep", "lowest to highest", "goal", "compared with")
+	r.ofRedis()
+	r.besideEtcd()
+	r.ofTheBest()
+	if r.has(rowPairs) {
+		r.table("pairs a second", rowPairs, o.clients, compared, pairs)
+		r.table("acquire p50; p99, ms", rowPairs, o.clients, compared, p50, p99)
+		r.table("CPU a pair of servers; of clients, µs", rowPairs, o.clients, compared, serverCPU, clientCPU)
+	}
+	if r.has(rowOverload) {
+		r.table("overload: pairs a second; acquire p99, ms", rowOverload, o.overload, compared[:2], pairs, p99)
+	}
+	for _, name := range []string{lockstepName, redisName, etcdName} {
+		if f, l := r.total(name, failed), r.total(name, lost); name == lockstepName || f+l > 0 {
+			fmt.Fprintf(r, "\nIn all these measurements, %s failed %.0f requests and lost %.0f sessions.\n", name, f, l)
+		}
+	}
+	return r.String()
+}
+
+func (r *report) ofRedis() {
+	if !r.has(rowPairs) {
+		return
+	}
+	for _, c := range []column{lockstepEach, lockstepShared} {
+		for _, n := range r.clients {
+			if !c.Shared || n > r.connections {
+				r.ratio(clients(n)+", "+c.way()+", of Redis", cell{rowPairs, n, c}, cell{rowPairs, n, redisEach})
+			}
+		}
+	}
+	n := slices.Max(r.clients)
+	r.beside(clients(n)+", a connection each: server CPU a pair, µs", cell{rowPairs, n, redisEach}, serverCPU)
+}
+
+func (r *report) besideEtcd() {
+	if r.has(rowHandOffs) {
+		r.ratio(fmt.Sprintf("hand-offs of one lock with %d waiters, of etcd", waiters),
+			cell{rowHandOffs, waiters, lockstepShared}, cell{rowHandOffs, waiters, etcdShared})
+	}
+	r.beside("idle cluster of three, % of a core", cell{rowIdle, 0, etcdEach}, core)
+	r.beside(clients(r.many)+" idle, a connection each, % of a core", cell{rowIdleClients, r.many, etcdEach}, core)
+	r.beside(clients(r.many)+" connect at once, s", cell{rowConnect, r.many, etcdEach}, seconds)
+}
+
+func (r *report) ofTheBest() {
+	if !r.has(rowOverload) {
+		return
+	}
+	for _, c := range []column{lockstepEach, lockstepShared} {
+		best := cell{rowOverload, r.overload[0], c}
+		for _, n := range r.overload[1:] {
+			more := cell{rowOverload, n, c}
+			r.ratio(clients(n)+", "+c.way()+", of the best with fewer", more, best)
+			if r.of(more, pairs).median() > r.of(best, pairs).median() {
+				best = more
+			}
+		}
+	}
+}
+
+// ratio adds the row that divides the throughput of one cell by that of another.
+func (r *report) ratio(what string, one, other cell) {
+	ours, theirs := r.of(one, pairs), r.of(other, pairs)
+	r.figure(what, ours.over(theirs), number(ours.median())+" against "+number(theirs.median())+" a second")
+}
+
+// beside adds the row that has a quantity of Lockstep beside that of a peer, if it was measured.
+func (r *report) beside(what string, peer cell, q quantity) {
+	if r.has(peer.Row) {
+		r.figure(what, r.of(cell{peer.Row, peer.Clients, lockstepEach}, q), peer.Service+": "+number(r.of(peer, q).median()))
+	}
+}
+
+func (r *report) figure(what string, s series, with string) {
+	r.line(what, number(s.median()), number(slices.Min(s))+" to "+number(slices.Max(s)), goals[what].judge(s.median()), with)
+}
+
+func (r *report) table(title, row string, counts []int, columns []column, quantities ...quantity) {
+	names := []string{title}
+	for _, c := range columns {
+		names = append(names, c.String())
+	}
+	r.head(names...)
+	for _, n := range counts {
+		fields := []string{clients(n)}
+		for _, c := range columns {
+			var values []string
+			for _, q := range quantities {
+				values = append(values, number(r.of(cell{row, n, c}, q).median()))
+			}
+			fields = append(fields, strings.Join(values, "; "))
+		}
+		r.line(fields...)
+	}
+}
+
+func (r *report) head(names ...string) {
+	r.WriteString("\n")
+	r.line(names...)
+	r.WriteString("|---|" + strings.Repeat("---:|", len(names)-1) + "\n")
+}
+
+func (r *report) line(fields ...string) { r.WriteString("| " + strings.Join(fields, " | ") + " |\n") }
+
+func clients(n int) string {
+	if n == 1 {
+		return "1 client"
+	}
+	return thousands(n) + " clients"
+}
+
+// number prints about three digits, or the whole part if that has more.
+func number(v float64) string {
+	switch {
+	case v < 10:
+		return fmt.Sprintf("%.2f", v)
+	case v < 100:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return thousands(int(v + 0.5))
+}
+
+func thousands(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os/exec"
+
+	"github.com/bsm/redislock"
+	"github.com/redis/go-redis/v9"
+)
+
+const redisProgram = "redis-server"
+
+// redisServer is one Redis that syncs before it answers. It does not use TLS, and neither takes snapshots nor rewrites its log.
+// Its clients use bsm/redislock. With Redsync, server and clients together need a sixth more CPU time for a pair.
+type redisServer struct {
+	processes
+	address string
+}
+
+func findRedis() error {
+	if _, err := exec.LookPath(redisProgram); err != nil {
+		return errors.New(redisProgram + " is not in PATH: install it (on Debian: apt install redis-server), or leave pairs out of --rows")
+	}
+	return nil
+}
+
+func startRedis(dir string, _ options) (service, error) {
+	free, err := freeAddresses("", 1)
+	if err != nil {
+		return nil, err
+	}
+	s := &redisServer{address: free[0]}
+	host, port, _ := net.SplitHostPort(s.address)
+	return s, s.start(dir, "redis", redisProgram, "--bind", host, "--port", port, "--dir", dir,
+		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--auto-aof-rewrite-percentage", "0")
+}
+
+func (s *redisServer) ready(ctx context.Context) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+func (s *redisServer) dial(ctx context.Context) (connection, error) {
+	c := redis.NewClient(&redis.Options{Addr: s.address, PoolSize: 1})
+	if err := c.Ping(ctx).Err(); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return redisConnection{c}, nil
+}
+
+type redisConnection struct{ *redis.Client }
+
+func (c redisConnection) open(_ context.Context, path string) (locker, error) {
+	return &redisLocker{client: redislock.New(c.Client), key: path}, nil
+}
+
+type redisLocker struct {
+	client *redislock.Client
+	key    string
+	held   *redislock.Lock
+}
+
+func (l *redisLocker) acquire(ctx context.Context) (err error) {
+	l.held, err = l.client.Obtain(ctx, l.key, ttl, nil)
+	return err
+}
+
+func (l *redisLocker) release(ctx context.Context) error { return l.held.Release(ctx) }
+
+// end does nothing, because Redis has no sessions.
+func (*redisLocker) end(context.Context) error { return nil }

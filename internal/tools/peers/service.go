@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"time"
+)
+
+// The names of the services.
+const (
+	lockstepName = "Lockstep"
+	etcdName     = "etcd"
+	redisName    = "Redis"
+)
+
+// ttl is how long a lock outlives its holder, on every service. It is Lockstep's default.
+const ttl = 10 * time.Second
+
+// service is a running lock service.
+type service interface {
+	// ready returns an error unless the service can be measured now.
+	ready(ctx context.Context) error
+	dial(ctx context.Context) (connection, error)
+	// computed returns the CPU time of the servers so far.
+	computed() time.Duration
+	stop()
+}
+
+// connection is one connection to a service.
+type connection interface {
+	// open returns a client with a session of its own, for the lock at a path.
+	open(ctx context.Context, path string) (locker, error)
+	Close() error
+}
+
+// locker is one client with one lock.
+type locker interface {
+	acquire(ctx context.Context) error
+	release(ctx context.Context) error
+	// end ends the session. It returns an error if the session was lost before.
+	end(ctx context.Context) error
+}
+
+// starters start the services. Each keeps its files below dir.
+var starters = map[string]func(dir string, o options) (service, error){
+	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis,
+}
+
+// column is a service and the way in which clients connect to it.
+type column struct {
+	Service string `json:"service"`
+	// Shared is false if each client has a connection of its own.
+	Shared bool `json:"shared_connections"`
+}
+
+var (
+	lockstepShared = column{lockstepName, true}
+	lockstepEach   = column{lockstepName, false}
+	etcdShared     = column{etcdName, true}
+	etcdEach       = column{etcdName, false}
+	redisEach      = column{redisName, false}
+)
+
+func (c column) String() string { return c.Service + ", " + c.way() }
+
+func (c column) way() string {
+	if c.Shared {
+		return "shared connections"
+	}
+	return "a connection each"
+}
