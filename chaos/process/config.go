@@ -33,9 +33,9 @@ var ErrConfig = errors.New("process: something is missing")
 
 // Can lists the capabilities of this target. Clocks and disks are those of the machine, so only the
 // simulator makes them go wrong. The only supported membership change is a replacement. Transfers
-// and snapshots cannot be requested, QUIC connections cannot be reset from outside, and the processor
+// and snapshots cannot be requested, single streams cannot be reset from outside, and the processor
 // cannot be taken from a single thread.
-const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanCrash | fault.CanPause |
+const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanReset | fault.CanCrash | fault.CanPause |
 	fault.CanExchange | fault.CanReplace | fault.CanIntrude | fault.CanCrashClients | fault.CanTell
 
 // Fit removes from a plan what lockstepd has no settings for, and what a busy machine cannot keep

@@ -13,6 +13,9 @@ func (w *Cluster) Cut(from, to string) error { return w.onLink(from, to, w.relay
 // Join implements fault.Network.
 func (w *Cluster) Join(from, to string) error { return w.onLink(from, to, w.relay.Join) }
 
+// ResetConnections implements fault.Network for TCP. Nobody can reset a QUIC connection from outside.
+func (w *Cluster) ResetConnections(a, b string) error { return w.onLink(a, b, w.relay.Reset) }
+
 // SetLink implements fault.Network.
 func (w *Cluster) SetLink(from, to string, worse fault.LinkQuality) error {
 	return w.onLink(from, to, func(from, to string) { w.relay.SetQuality(from, to, w.plan.Settings.Link(worse)) })

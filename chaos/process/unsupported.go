@@ -19,7 +19,6 @@ func (unsupported) JumpWall(string, time.Duration) error           { return faul
 func (unsupported) Preempt(string, fault.Preemption) error         { return fault.ErrUnsupported }
 func (unsupported) Promote(context.Context, string) error          { return fault.ErrUnsupported }
 func (unsupported) Remove(context.Context, string) error           { return fault.ErrUnsupported }
-func (unsupported) ResetConnections(string, string) error          { return fault.ErrUnsupported }
 func (unsupported) Restore(fault.Restoration) error                { return fault.ErrUnsupported }
 func (unsupported) Rot(string) error                               { return fault.ErrUnsupported }
 func (unsupported) SetDisk(string, fault.DiskQuality) error        { return fault.ErrUnsupported }

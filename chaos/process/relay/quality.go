@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -8,7 +9,8 @@ import (
 )
 
 // Quality is the quality of one direction between two processes. The zero Quality is perfect. Latency and Jitter keep packets
-// in order. Packets that would wait longer than mostQueued for Bandwidth are lost. The fields about streams have no effect.
+// in order. Packets that would wait longer than mostQueued for Bandwidth are lost. Duplicate and Reorder have no effect on TCP,
+// and BulkLag and Reset have none at all.
 type Quality = fault.LinkQuality
 
 const (
@@ -19,6 +21,8 @@ const (
 	// delay between a packet and its duplicate.
 	mostOvertaken = 20 * time.Millisecond
 	mostLater     = 10 * time.Millisecond
+	// usualStall is what a loss costs TCP if LossStall is 0: the shortest retransmission timeout of Linux.
+	usualStall = 200 * time.Millisecond
 )
 
 // way is one direction between two processes.
@@ -39,18 +43,10 @@ func (w *way) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
 	if w.cut || happens(q.Loss, chance) {
 		return nil
 	}
-	at := now
-	if q.Bandwidth > 0 {
-		if w.free.Sub(now) > mostQueued {
-			return nil
-		}
-		if w.free.Before(now) {
-			w.free = now
-		}
-		w.free = w.free.Add(time.Duration(float64(size) / float64(q.Bandwidth) * float64(time.Second)))
-		at = w.free
+	if q.Bandwidth > 0 && w.free.Sub(now) > mostQueued {
+		return nil
 	}
-	at = at.Add(q.Latency + upTo(q.Jitter, chance))
+	at := w.send(now, size).Add(q.Latency + upTo(q.Jitter, chance))
 	if happens(q.Reorder, chance) {
 		at = at.Add(time.Millisecond + upTo(mostOvertaken, chance))
 	} else {
@@ -63,6 +59,28 @@ func (w *way) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
 		return []time.Time{at, at.Add(upTo(mostLater, chance))}
 	}
 	return []time.Time{at}
+}
+
+// segment returns the arrival time of bytes that a TCP connection sends now, and how long it must wait before it sends more.
+func (w *way) segment(now time.Time, size int, chance *rand.Rand) (due time.Time, pause time.Duration) {
+	q, sent := w.quality, w.send(now, size)
+	due = sent.Add(q.Latency + upTo(q.Jitter, chance))
+	if happens(q.Loss, chance) {
+		due = due.Add(cmp.Or(q.LossStall, usualStall))
+	}
+	return due, sent.Sub(now)
+}
+
+// send uses bandwidth, and returns when the last byte has left.
+func (w *way) send(now time.Time, size int) time.Time {
+	if w.quality.Bandwidth <= 0 {
+		return now
+	}
+	if w.free.Before(now) {
+		w.free = now
+	}
+	w.free = w.free.Add(time.Duration(float64(size) / float64(w.quality.Bandwidth) * float64(time.Second)))
+	return w.free
 }
 
 func happens(millionths int, chance *rand.Rand) bool {

@@ -13,7 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// Relay forwards packets between processes, each of which sends from its own IP address. A process
+// Relay forwards traffic between processes, each of which sends from its own IP address. A process
 // that others connect to has a front, the address at which they reach it. The methods of Relay are
 // safe for concurrent use.
 type Relay struct {
@@ -21,23 +21,35 @@ type Relay struct {
 	clock  clockwork.Clock
 	beside sync.WaitGroup
 
-	mu     sync.Mutex
-	chance *rand.Rand
-	base   Quality
-	names  map[netip.Addr]string
-	ways   map[between]*way
-	fronts []*front
-	closed bool
+	mu      sync.Mutex
+	chance  *rand.Rand
+	base    Quality
+	names   map[netip.Addr]string
+	ways    map[between]*way
+	fronts  []*front
+	streams map[*stream]bool
+	blocked Protocol
+	closed  bool
 }
+
+// Protocol is what a firewall can block.
+type Protocol string
+
+// The protocols.
+const (
+	UDP Protocol = "UDP"
+	TCP Protocol = "TCP"
+)
 
 type between struct{ from, to string }
 
 // front is the address at which a process is reached, with the flows of its peers.
 type front struct {
-	relay  *Relay
-	name   string
-	socket *net.UDPConn
-	behind *net.UDPAddr
+	relay    *Relay
+	name     string
+	socket   *net.UDPConn
+	listener *net.TCPListener
+	behind   *net.UDPAddr
 
 	flows map[netip.AddrPort]*flow // guarded by relay.mu
 }
@@ -45,9 +57,15 @@ type front struct {
 // flow connects one peer to the process behind a front. Each flow has its own socket, which tells
 // the answers to different peers apart.
 type flow struct {
-	name   string
+	path
 	socket *net.UDPConn
-	// cut is the time until which the flow loses its packets; guarded by relay.mu.
+}
+
+// path is what a flow and a stream have in common.
+type path struct {
+	// name is that of the peer.
+	name string
+	// cut is the time until which nothing passes; guarded by relay.mu.
 	cut time.Time
 }
 
@@ -63,7 +81,7 @@ func New(base Quality, chance *rand.Rand) *Relay {
 	clock := clockwork.NewRealClock()
 	r := &Relay{
 		queue: newQueue(clock), clock: clock, chance: chance, base: base,
-		names: map[netip.Addr]string{}, ways: map[between]*way{},
+		names: map[netip.Addr]string{}, ways: map[between]*way{}, streams: map[*stream]bool{},
 	}
 	r.beside.Go(r.queue.run)
 	return r
@@ -76,7 +94,7 @@ func (r *Relay) Know(name string, ip netip.Addr) {
 	r.names[ip] = name
 }
 
-// Serve forwards packets that arrive at the address at to the process name, which listens at
+// Serve forwards packets and connections that arrive at the address at to the process name, which listens at
 // behind, and returns its answers.
 func (r *Relay) Serve(name, at, behind string) error {
 	address, err := net.ResolveUDPAddr("udp", at)
@@ -90,11 +108,16 @@ func (r *Relay) Serve(name, at, behind string) error {
 	if f.socket, err = net.ListenUDP("udp", address); err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
+	if f.listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(address.AddrPort())); err != nil {
+		f.socket.Close()
+		return fmt.Errorf("relay: %w", err)
+	}
 	_ = f.socket.SetReadBuffer(socketBuffer) // as much as the system allows
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.fronts = append(r.fronts, f)
 	r.beside.Go(func() { receive(f.socket, f.forward) })
+	r.beside.Go(f.accept)
 	return nil
 }
 
@@ -107,7 +130,7 @@ func (r *Relay) way(from, to string) *way {
 	return r.ways[key]
 }
 
-// Cut drops everything sent in one direction until Join.
+// Cut lets nothing pass in one direction until Join.
 func (r *Relay) Cut(from, to string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,8 +144,8 @@ func (r *Relay) Join(from, to string) {
 	r.way(from, to).cut = false
 }
 
-// CutFlows cuts each current flow to the process name in both directions, for a duration that
-// howLong returns for each. It returns the number of flows.
+// CutFlows cuts each current flow and connection to the process name in both directions, for a duration that
+// howLong returns for each. It returns their number.
 func (r *Relay) CutFlows(name string, howLong func() time.Duration) (flows int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -135,7 +158,36 @@ func (r *Relay) CutFlows(name string, howLong func() time.Duration) (flows int) 
 			flows++
 		}
 	}
+	for s := range r.streams {
+		if s.front.name == name {
+			s.cut = r.clock.Now().Add(howLong())
+			flows++
+		}
+	}
 	return flows
+}
+
+// Reset resets the TCP connections between two processes.
+func (r *Relay) Reset(a, b string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for s := range r.streams {
+		if s.name == a && s.front.name == b || s.name == b && s.front.name == a {
+			s.reset()
+		}
+	}
+}
+
+// Block lets nothing of one protocol pass, and tells no sender, as a firewall does. The other protocol passes from now on.
+func (r *Relay) Block(p Protocol) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocked = p
+}
+
+// passes reports whether neither Block nor CutFlows stands in the way; mu is held.
+func (r *Relay) passes(p Protocol, on *path) bool {
+	return r.blocked != p && !r.clock.Now().Before(on.cut)
 }
 
 // Apart reports whether at least one direction between two processes is cut.
@@ -157,8 +209,12 @@ func (r *Relay) Close() {
 	r.mu.Lock()
 	r.closed = true
 	close(r.queue.stop)
+	for s := range r.streams {
+		s.reset()
+	}
 	for _, f := range r.fronts {
 		f.socket.Close()
+		f.listener.Close()
 		for _, one := range f.flows {
 			one.socket.Close()
 		}
@@ -172,7 +228,7 @@ func (r *Relay) carry(on *flow, from, to string, size int, deliver func()) {
 	r.mu.Lock()
 	now := r.clock.Now()
 	var arrivals []time.Time
-	if !now.Before(on.cut) {
+	if r.passes(UDP, &on.path) {
 		arrivals = r.way(from, to).arrivals(now, size, r.chance)
 	}
 	r.mu.Unlock()
@@ -223,7 +279,7 @@ func (f *front) flow(peer netip.AddrPort) *flow {
 		return nil // as if the packet were lost
 	}
 	_ = socket.SetReadBuffer(socketBuffer) // as much as the system allows
-	one := &flow{name: name, socket: socket}
+	one := &flow{path: path{name: name}, socket: socket}
 	f.flows[peer] = one
 	answer := func(data []byte, _ netip.AddrPort) {
 		r.carry(one, f.name, name, len(data), func() { _, _ = f.socket.WriteToUDPAddrPort(data, peer) })

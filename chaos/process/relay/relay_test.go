@@ -15,11 +15,12 @@ const patience = 5 * time.Second
 
 // ends is a server behind a front, and a peer that reaches it through the relay.
 type ends struct {
-	t      *testing.T
-	relay  *Relay
-	server *net.UDPConn
-	peer   *net.UDPConn
-	front  *net.UDPAddr
+	t        *testing.T
+	relay    *Relay
+	server   *net.UDPConn
+	listener net.Listener
+	peer     *net.UDPConn
+	front    *net.UDPAddr
 }
 
 func listen(t *testing.T, ip string) *net.UDPConn {
@@ -32,12 +33,26 @@ func listen(t *testing.T, ip string) *net.UDPConn {
 	return c
 }
 
+// listenTwice listens on one port number with UDP and TCP. No other test connects from its address.
+func listenTwice(t *testing.T) (*net.UDPConn, net.Listener) {
+	t.Helper()
+	for {
+		socket := listen(t, "127.9.9.1")
+		if listener, err := net.Listen("tcp", socket.LocalAddr().String()); err == nil {
+			t.Cleanup(func() { listener.Close() })
+			return socket, listener
+		}
+	}
+}
+
 func newEnds(t *testing.T) *ends {
 	t.Helper()
 	e := &ends{t: t, relay: New(Quality{}, rand.New(rand.NewPCG(1, 1)))}
 	t.Cleanup(e.relay.Close)
-	e.server, e.peer = listen(t, "127.0.0.1"), listen(t, "127.9.9.9")
-	free := listen(t, "127.0.0.1")
+	e.peer = listen(t, "127.9.9.9")
+	e.server, e.listener = listenTwice(t)
+	free, alsoFree := listenTwice(t)
+	alsoFree.Close()
 	e.front = free.LocalAddr().(*net.UDPAddr)
 	free.Close()
 	require.NoError(t, e.relay.Serve("n1", e.front.String(), e.server.LocalAddr().String()))

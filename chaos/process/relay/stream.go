@@ -1,0 +1,175 @@
+package relay
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"time"
+)
+
+const (
+	// mostSegments bounds the reads that are in flight in one direction. Then the sender has to wait.
+	mostSegments = 256
+	// segmentBytes is the size of the largest read.
+	segmentBytes = 16 << 10
+	// retransmit is how often bytes that are held back try again.
+	retransmit = 10 * time.Millisecond
+)
+
+// stream is one TCP connection between a peer and the process behind a front. It loses no bytes: a fault holds them back, and
+// the end of the connection with them.
+type stream struct {
+	path
+	front *front
+	// reset ends the connection at once for both sides.
+	reset context.CancelFunc
+}
+
+// segment is the result of one read, with the time at which it arrives.
+type segment struct {
+	data []byte
+	err  error
+	due  time.Time
+}
+
+// accept carries the connections that arrive at the front, until its listener is closed.
+func (f *front) accept() {
+	for {
+		peer, err := f.listener.AcceptTCP()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err == nil {
+			f.relay.beside.Go(func() { f.connect(peer) })
+		}
+	}
+}
+
+// connect carries one connection until it ends. It resets those of unknown processes.
+func (f *front) connect(peer *net.TCPConn) {
+	defer abort(peer)
+	ctx, reset := context.WithCancel(context.Background())
+	defer reset()
+	r := f.relay
+	r.mu.Lock()
+	name, known := r.names[peer.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()]
+	if !known || r.closed {
+		r.mu.Unlock()
+		return
+	}
+	s := &stream{path: path{name: name}, front: f, reset: reset}
+	r.streams[s] = true
+	r.mu.Unlock()
+
+	s.carry(ctx, peer)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.streams, s)
+}
+
+func (s *stream) carry(ctx context.Context, peer *net.TCPConn) {
+	there, back := between{s.name, s.front.name}, between{s.front.name, s.name}
+	// TCP's handshake needs both directions. The process never learns of a peer that gives up before.
+	dialing, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	requests := s.read(ctx, peer, there, giveUp)
+	if !s.await(dialing, there) || !s.await(dialing, back) {
+		return
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", s.front.behind.String())
+	if err != nil {
+		return
+	}
+	process := conn.(*net.TCPConn)
+	context.AfterFunc(ctx, func() { abort(peer); abort(process) })
+	var both sync.WaitGroup
+	both.Go(func() { s.write(ctx, process, there, requests) })
+	both.Go(func() { s.write(ctx, peer, back, s.read(ctx, process, back, func() {})) })
+	if both.Wait(); ctx.Err() == nil {
+		peer.Close() // unlike a reset, this still delivers what was written
+		process.Close()
+	}
+}
+
+// read returns what one side sends. The last segment has an error. Then read calls ended.
+func (s *stream) read(ctx context.Context, from net.Conn, on between, ended func()) <-chan segment {
+	r, segments := s.front.relay, make(chan segment, mostSegments)
+	r.beside.Go(func() {
+		defer ended()
+		buffer := make([]byte, segmentBytes)
+		for {
+			n, err := from.Read(buffer)
+			r.mu.Lock()
+			due, pause := r.way(on.from, on.to).segment(r.clock.Now(), n, r.chance)
+			r.mu.Unlock()
+			select {
+			case segments <- segment{bytes.Clone(buffer[:n]), err, due}:
+			case <-ctx.Done():
+				return
+			}
+			if err != nil || !s.sleep(ctx, pause) {
+				return
+			}
+		}
+	})
+	return segments
+}
+
+// write delivers segments in order, each when it is due and its direction is open.
+func (s *stream) write(ctx context.Context, to *net.TCPConn, on between, segments <-chan segment) {
+	for {
+		var next segment
+		select {
+		case next = <-segments:
+		case <-ctx.Done():
+			return
+		}
+		switch {
+		case !s.sleep(ctx, s.front.relay.clock.Until(next.due)) || !s.await(ctx, on):
+		case next.err == nil:
+			_, _ = to.Write(next.data) // if this side has ended, the other direction says so
+			continue
+		case errors.Is(next.err, io.EOF):
+			_ = to.CloseWrite()
+		default:
+			s.reset()
+		}
+		return
+	}
+}
+
+// await waits until a direction is open. It returns false if ctx ends first.
+func (s *stream) await(ctx context.Context, on between) bool {
+	r := s.front.relay
+	for {
+		r.mu.Lock()
+		open := r.passes(TCP, &s.path) && !r.way(on.from, on.to).cut
+		r.mu.Unlock()
+		if open || !s.sleep(ctx, retransmit) {
+			return open
+		}
+	}
+}
+
+// sleep returns false if ctx ends first.
+func (s *stream) sleep(ctx context.Context, d time.Duration) bool {
+	if d <= 0 {
+		return true
+	}
+	select {
+	case <-s.front.relay.clock.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// abort closes a connection with a reset.
+func abort(c *net.TCPConn) {
+	_ = c.SetLinger(0) // it may be closed already
+	c.Close()
+}
