@@ -161,6 +161,7 @@ func TestKubernetesExample(t *testing.T) {
 	assert.True(t, service.Spec.PublishNotReadyAddresses, "nodes that wait for each other are not ready")
 	assert.Equal(t, "Parallel", set.Spec.PodManagementPolicy, "a cluster forms when all nodes run")
 	assert.Equal(t, port+"UDP", fmt.Sprint(service.Spec.Ports[0].Port, service.Spec.Ports[0].Protocol))
+	assert.Equal(t, port+"TCP", fmt.Sprint(service.Spec.Ports[1].Port, service.Spec.Ports[1].Protocol))
 	assert.Equal(t, (set.Spec.Replicas-1)/2, budget.Spec.MaxUnavailable)
 	pod := set.Spec.Template.Spec
 	assert.Greater(t, time.Duration(pod.TerminationGracePeriodSeconds)*time.Second, settings.Default().Stop.Timeout)

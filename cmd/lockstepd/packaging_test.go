@@ -130,7 +130,7 @@ func TestContainerImage(t *testing.T) {
 	assert.Equal(t, fmt.Sprintf("%d:%d", uid, uid), instruction(`USER (.+)`))
 	assert.Equal(t, instruction(`USER (.+)`), instruction(`COPY --from=build --chown=(\S+) .* `+dataDir))
 	assert.Equal(t, dataDir, instruction(`VOLUME (.+)`))
-	assert.Equal(t, port+"/udp", instruction(`EXPOSE (.+)`))
+	assert.Equal(t, port+"/udp "+port+"/tcp", instruction(`EXPOSE (.+)`))
 	config := accepts(t, append(words(instruction(`ENTRYPOINT (.+)`)), words(instruction(`CMD (.+)`))...))
 	assert.Equal(t, config, accepts(t, words(instruction(`HEALTHCHECK .*CMD (.+)`))))
 }

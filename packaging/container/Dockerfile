@@ -2,7 +2,7 @@
 #
 # It has two static programs and nothing else: no shell, no libraries, no package to update.
 #
-#   docker run -v ./n1:/etc/lockstep:ro -v lockstep:/var/lib/lockstep -p 7411:7411/udp lockstep
+#   docker run -v ./n1:/etc/lockstep:ro -v lockstep:/var/lib/lockstep -p 7411:7411/udp -p 7411:7411/tcp lockstep
 
 # The compiler's image can change under its tag. To build with the one that you have checked, pass its digest, which
 # `docker buildx imagetools inspect golang:1.26` prints: make image GO_DIGEST=sha256:...
@@ -24,7 +24,7 @@ VOLUME /var/lib/lockstep
 # A number, because Kubernetes cannot see whether a name stands for root.
 USER 7411:7411
 # Nodes and clients. The admin HTTP server listens on loopback, inside the container.
-EXPOSE 7411/udp
+EXPOSE 7411/udp 7411/tcp
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=5m CMD ["/usr/bin/lockstepd", "health", "--config", "/etc/lockstep/node.yaml"]
 ENTRYPOINT ["/usr/bin/lockstepd"]

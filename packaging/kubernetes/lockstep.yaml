@@ -56,6 +56,9 @@ spec:
     - name: lockstep
       port: 7411
       protocol: UDP
+    - name: lockstep-tcp
+      port: 7411
+      protocol: TCP
     - name: admin
       port: 7421
 ---
@@ -130,6 +133,9 @@ spec:
             - name: lockstep
               containerPort: 7411
               protocol: UDP
+            - name: lockstep-tcp
+              containerPort: 7411
+              protocol: TCP
             - name: admin
               containerPort: 7421
           # Reading a large snapshot takes a while.
