@@ -75,7 +75,7 @@ func TestNodesThatMove(t *testing.T) {
 		require.NoError(t, os.WriteFile(hosts, []byte(lines.String()), 0o600))
 	}
 	for i, name := range names {
-		_, port[name], _ = strings.Cut(harness.FreeUDP(t), ":")
+		_, port[name], _ = strings.Cut(harness.FreeAddress(t), ":")
 		at[name] = fmt.Sprintf("127.0.1.%d", i+1)
 		members = append(members, fmt.Sprintf("%s.locks:%s", name, port[name]))
 	}

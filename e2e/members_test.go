@@ -86,7 +86,7 @@ func TestFoundingNodeMoves(t *testing.T) {
 	file := filepath.Join(c.Data, moved.Name, "node.yaml")
 	config, err := os.ReadFile(file)
 	require.NoError(t, err)
-	to := harness.FreeUDP(t)
+	to := harness.FreeAddress(t)
 	changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+to+"\n", 1)
 	require.NotEqual(t, string(config), changed)
 	require.NoError(t, os.WriteFile(file, []byte(changed), 0o600))

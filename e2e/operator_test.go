@@ -94,7 +94,7 @@ func TestStatusOfASilentNode(t *testing.T) {
 		file := filepath.Join(c.Data, moved.Name, "node.yaml")
 		config, err := os.ReadFile(file)
 		require.NoError(t, err)
-		changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+harness.FreeUDP(t)+"\n", 1)
+		changed := strings.Replace(string(config), "\nlisten: "+moved.Address+"\n", "\nlisten: "+harness.FreeAddress(t)+"\n", 1)
 		require.NoError(t, os.WriteFile(file, []byte(changed), 0o600))
 		moved.Start(t)
 		tells(t, c, "lockstep members set-address "+moved.Name+" ADDRESS", "status")

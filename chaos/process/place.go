@@ -4,9 +4,10 @@ package process
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
+
+	"lockstep/internal/launch"
 )
 
 const (
@@ -52,13 +53,9 @@ func (b block) place(n int) place {
 // freeBlock finds a network that no other run uses. A run reserves a network by listening on the
 // address of its first front.
 func freeBlock() (block, error) {
-	free := func(address string) bool {
-		socket, err := net.ListenPacket("udp", address)
-		return err == nil && socket.Close() == nil
-	}
 	begin := os.Getpid()
 	for i := range blocks {
-		if b := block(firstBlock + (begin+i)%blocks); free(b.place(1).front) && free(b.place(1).behind) {
+		if b := block(firstBlock + (begin+i)%blocks); launch.Free(b.place(1).front) && launch.Free(b.place(1).behind) {
 			return b, nil
 		}
 	}

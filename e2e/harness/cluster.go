@@ -89,7 +89,7 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	for _, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, args: c.layout().Serve(m.Node, o.Serve...)}
 		if o.Relayed {
-			behind := FreeUDP(t)
+			behind := FreeAddress(t)
 			require.NoError(t, c.Relay.Serve(n.Name, m.Address, behind))
 			n.args = c.layout().Serve(m.Node, append([]string{"--listen", behind, "--advertise", m.Address}, o.Serve...)...)
 		}
@@ -123,7 +123,7 @@ func (c *Cluster) layout() launch.Layout { return launch.Layout{Root: c.Data} }
 // node.
 func (c *Cluster) Spare(t testing.TB) *Node {
 	t.Helper()
-	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeUDP(t)}
+	n := &Node{Name: fmt.Sprintf("n%d", len(c.Nodes)+1), Address: FreeAddress(t)}
 	n.args = c.layout().Serve(n.Name, c.options.Serve...)
 	p := Start(t, Command{Path: Binary(t, "lockstepd"), Args: []string{
 		"certs", "node", n.Name, "--authority", filepath.Join(c.Data, "pki"), "--dir", c.layout().NodeDir(n.Name), "--host", "127.0.0.1",
@@ -148,19 +148,18 @@ func (c *Cluster) Wipe(t testing.TB, n *Node) {
 // ports, which clients could occupy while a node is down. Concurrent tests on this machine look in
 // other ranges.
 func Ports() launch.Ports {
-	return launch.Ports{UDP: 10_000 + rand.IntN(20_000), TCP: 10_000 + rand.IntN(20_000)}
+	return launch.Ports{Listen: 10_000 + rand.IntN(20_000), Admin: 10_000 + rand.IntN(20_000)}
 }
 
-// FreeUDP returns a loopback address whose UDP port is currently free.
-func FreeUDP(t testing.TB) string {
+// FreeAddress returns a loopback address whose port is currently free for UDP and TCP.
+func FreeAddress(t testing.TB) string {
 	t.Helper()
 	for range 100 {
-		if conn, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().UDP))); err == nil {
-			defer conn.Close()
-			return conn.LocalAddr().String()
+		if address := net.JoinHostPort("127.0.0.1", strconv.Itoa(Ports().Listen)); launch.Free(address) {
+			return address
 		}
 	}
-	require.Fail(t, "no free UDP port")
+	require.Fail(t, "no free port")
 	return ""
 }
 

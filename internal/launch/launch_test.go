@@ -35,13 +35,25 @@ func TestRefusesAPortThatSomebodyTook(t *testing.T) {
 
 func TestTakesOtherPortsWhenTheUsualOnesAreTaken(t *testing.T) {
 	// The plan avoids the usual port, whether this test or another process holds it.
-	if conn, err := net.ListenPacket("udp", loopback(UsualPorts().UDP)); err == nil {
+	if conn, err := net.ListenPacket("udp", loopback(UsualPorts().Listen)); err == nil {
 		defer conn.Close()
 	}
 	plan, err := pick(3, UsualPorts())
 	require.NoError(t, err)
-	assert.NotEqual(t, loopback(UsualPorts().UDP), plan.Members[0].Address)
+	assert.NotEqual(t, loopback(UsualPorts().Listen), plan.Members[0].Address)
 	require.NoError(t, plan.taken())
+}
+
+func TestNodesNeedTheirPortForTCPToo(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	port := listener.Addr().(*net.TCPAddr).Port
+	plan, err := pick(1, Ports{Listen: port, Admin: port})
+	require.NoError(t, err)
+	assert.NotContains(t, []string{loopback(port), plan.Members[0].Admin}, plan.Members[0].Address)
+	plan.Members[0].Address = loopback(port)
+	require.ErrorIs(t, plan.taken(), ErrBusy)
 }
 
 func TestRefusesAForeignPlan(t *testing.T) {

@@ -2,58 +2,62 @@ package launch
 
 import (
 	"fmt"
-	"io"
 	"net"
+	"slices"
 	"strconv"
 )
 
 // Ports are the first ports that a new cluster tries; it continues upwards.
 type Ports struct {
-	// UDP is for nodes and clients, TCP for the admin HTTP.
-	UDP, TCP int
+	// Listen is for nodes and clients, with UDP and TCP. Admin is for the admin HTTP.
+	Listen, Admin int
 }
 
 // UsualPorts returns the default ports.
-func UsualPorts() Ports { return Ports{UDP: 7411, TCP: 7421} }
+func UsualPorts() Ports { return Ports{Listen: 7411, Admin: 7421} }
 
-// maxTries bounds how many ports are tried for each socket. The ports are not left to the system to
+// maxTries bounds how many ports are tried. The ports are not left to the system to
 // choose, because it could assign such a port to another program while the node is down.
 const maxTries = 1000
 
-// pick returns the plan of a new cluster of n nodes. It holds all ports until it has found enough,
-// so that it picks none twice.
+// pick returns the plan of a new cluster of n nodes.
 func pick(n int, from Ports) (*Plan, error) {
+	listen, err := freeAddresses(n, from.Listen, nil)
+	if err != nil {
+		return nil, err
+	}
+	admin, err := freeAddresses(n, from.Admin, listen)
+	if err != nil {
+		return nil, err
+	}
 	p := &Plan{Cluster: Cluster}
 	for i := range n {
-		udp, err := freePort(&from.UDP, func(address string) (io.Closer, error) { return net.ListenPacket("udp", address) })
-		if err != nil {
-			return nil, err
-		}
-		defer udp.Close()
-		tcp, err := freePort(&from.TCP, func(address string) (io.Closer, error) { return net.Listen("tcp", address) })
-		if err != nil {
-			return nil, err
-		}
-		defer tcp.Close()
-		p.Members = append(p.Members, Member{Node: "n" + strconv.Itoa(i+1), Address: loopback(from.UDP), Admin: loopback(from.TCP)})
-		from.UDP++
-		from.TCP++
+		p.Members = append(p.Members, Member{Node: "n" + strconv.Itoa(i+1), Address: listen[i], Admin: admin[i]})
 	}
 	return p, nil
 }
 
-// freePort advances port to the next free one and opens it.
-func freePort(port *int, listen func(address string) (io.Closer, error)) (io.Closer, error) {
-	first := *port
-	for {
-		held, err := listen(loopback(*port))
-		if err == nil {
-			return held, nil
-		}
-		if *port++; *port-first >= maxTries {
-			return nil, fmt.Errorf("no free port on loopback at or above %d: %w", first, err)
+// freeAddresses returns the first n free addresses from a port on, except those that are picked already.
+func freeAddresses(n, first int, picked []string) (free []string, err error) {
+	for port := first; port < first+maxTries; port++ {
+		if address := loopback(port); !slices.Contains(picked, address) && Free(address) {
+			if free = append(free, address); len(free) == n {
+				return free, nil
+			}
 		}
 	}
+	return nil, fmt.Errorf("fewer than %d ports on loopback are free from %d to %d", n, first, first+maxTries-1)
+}
+
+// Free reports whether a node could listen at an address now, with UDP and with TCP.
+func Free(address string) bool {
+	socket, err := net.ListenPacket("udp", address)
+	if err != nil {
+		return false
+	}
+	defer socket.Close()
+	listener, err := net.Listen("tcp", address)
+	return err == nil && listener.Close() == nil
 }
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
@@ -61,12 +65,10 @@ func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.It
 // taken returns an error if another process uses a port of the plan.
 func (p *Plan) taken() error {
 	for _, m := range p.Members {
-		conn, err := net.ListenPacket("udp", m.Address)
-		if err != nil {
-			return fmt.Errorf("UDP port %s of %s is %w, and a cluster cannot change its addresses: "+
-				"end the process that uses it (ss -ulpn shows it), or start a new cluster with another --data", m.Address, m.Node, ErrBusy)
+		if !Free(m.Address) {
+			return fmt.Errorf("port %s of %s is %w, and a cluster cannot change its addresses: "+
+				"end the process that uses it (ss -tulpn shows it), or start a new cluster with another --data", m.Address, m.Node, ErrBusy)
 		}
-		conn.Close()
 		listener, err := net.Listen("tcp", m.Admin)
 		if err != nil {
 			return fmt.Errorf("TCP port %s of %s is %w: end the process that uses it (ss -tlpn shows it), "+
