@@ -133,7 +133,7 @@ func (w *Cluster) furnish() error {
 
 // newNode creates the machine of a node; number counts from 1.
 func (w *Cluster) newNode(name string, number int) (*node, error) {
-	n := &node{machine: machine{name: name, world: w}, place: w.block.place(number), id: name}
+	n := &node{machine: machine{name: name, world: w}, number: number, place: w.block.place(number), id: name}
 	w.relay.Know(name, w.block.ip(kindNode, number))
 	return n, w.relay.Serve(name, n.place.front, n.place.behind)
 }

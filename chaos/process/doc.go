@@ -1,7 +1,7 @@
 //go:build unix
 
 // Package process is a chaos target made of real processes on one machine. The nodes are lockstepd
-// processes with real disks, QUIC and mutual TLS; the client processes are agents; a relay carries
+// processes with real disks, QUIC, TCP and mutual TLS; the client processes are agents; a relay carries
 // all traffic between them. The package injects faults into these processes and records what
 // happens. It does not judge correctness; oracles do.
 //

@@ -17,7 +17,8 @@ import (
 // node is the machine of a node.
 type node struct {
 	machine
-	place place
+	number int
+	place  place
 	// id is the identity that the node's processes claim, members the nodes with which they are to
 	// form a cluster.
 	id      string
@@ -61,6 +62,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 	// A stranger may use the configuration and the certificate of another node, but never its place or its disk.
 	return w.layout.Serve(n.id,
 		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
+		"--transport", string(w.transportOf(n.number, n.incarnation)),
 		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
 		"--raft-heartbeat-timeout", s.HeartbeatTimeout.String(), "--raft-election-timeout", s.ElectionTimeout().String(),
 		"--raft-leader-lease", s.LeaseTimeout().String(), "--raft-commit-timeout", s.CommitTimeout.String(),

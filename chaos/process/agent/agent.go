@@ -21,7 +21,6 @@ import (
 	"lockstep/chaos/workload"
 	"lockstep/client"
 	"lockstep/internal/launch"
-	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
 
@@ -106,7 +105,7 @@ func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
 
 func (a *agent) work(ctx context.Context) error {
 	clocks := system.Clocks()
-	network, err := launch.Layout{Root: a.begin.Dir}.Network(a.begin.From, transport.Auto)
+	network, err := launch.Layout{Root: a.begin.Dir}.Network(a.begin.From, a.begin.Transport)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"lockstep/chaos/fault"
 	"lockstep/client"
 	"lockstep/linearizability/history"
+	"lockstep/transport"
 	"lockstep/transport/clocks/system"
 )
 
@@ -35,6 +36,8 @@ type Begin struct {
 	Nodes   map[string]string `json:"nodes"`
 	Cluster string            `json:"cluster"`
 	From    string            `json:"from"`
+	// Transport is the one with which the process dials.
+	Transport transport.Name `json:"transport"`
 	// Dir is the directory of the cluster, as package launch lays it out.
 	Dir string `json:"dir"`
 }
