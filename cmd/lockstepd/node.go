@@ -70,7 +70,9 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	}
 	clocks := system.Clocks()
 	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
-	network, err := choice.New(choice.DefaultConfig(s.Transport), choice.Deps{Gate: gate, UDP: ports.sockets, TCP: ports})
+	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Gate: gate, UDP: ports.sockets, TCP: ports}
+	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, logger)
+	network, err := choice.New(transports, with)
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,8 @@ type Deps struct {
 	UDP      quic.Sockets
 	TCP      tcp.Sockets
 	Resolver race.Resolver
+	// Full is as in tcp.Deps.
+	Full func()
 }
 
 // Network implements transport.Network. The caller must close it.
@@ -61,7 +63,7 @@ func New(cfg Config, deps Deps) (*Network, error) {
 	clock := clockwork.NewRealClock()
 	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Gate: deps.Gate, Resolver: deps.Resolver})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
-		Sockets: telling{deps.TCP}, Security: tcp.TLS(deps.Gate), Clock: clock, Resolver: deps.Resolver,
+		Sockets: telling{deps.TCP}, Security: tcp.TLS(deps.Gate), Clock: clock, Resolver: deps.Resolver, Full: deps.Full,
 	})
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err

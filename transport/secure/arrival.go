@@ -37,7 +37,7 @@ type Arrival struct {
 // the address is its own. Arrive returns an error if too many handshakes of that host wait already.
 func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Arrival, error) {
 	h := &g.handshakes
-	a := &Arrival{all: h, ctx: ctx, host: hostOf(from), verified: verified, weight: weight}
+	a := &Arrival{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if a.began = h.begin(a.host); a.began == nil {

@@ -145,9 +145,9 @@ func (h *handshakes) forget() {
 	h.begun = slices.Delete(h.begun, 0, old)
 }
 
-// hostOf returns the address without the port. A host can choose any address of its IPv6 subnet, so the subnet counts
+// HostOf returns the address without the port. A host can choose any address of its IPv6 subnet, so the subnet counts
 // as the host.
-func hostOf(addr net.Addr) netip.Prefix {
+func HostOf(addr net.Addr) netip.Prefix {
 	at, err := netip.ParseAddrPort(addr.String())
 	if err != nil {
 		return netip.Prefix{} // an address of another kind; all of them count together

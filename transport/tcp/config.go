@@ -22,6 +22,8 @@ type Config struct {
 	MaxStreams int
 	// Backlog is how many connections may wait to be accepted. It must be positive.
 	Backlog int
+	// MaxSockets is how many sockets that others have dialed may be open, at least 2. One host may have half of them.
+	MaxSockets int
 }
 
 // DefaultConfig returns a Config that detects a half-open connection within five seconds.
@@ -34,6 +36,7 @@ func DefaultConfig() Config {
 		MaxStreamWindow:  4 << 20,
 		MaxStreams:       16 << 10,
 		Backlog:          1 << 10,
+		MaxSockets:       128 << 10,
 	}
 }
 
@@ -52,6 +55,8 @@ func (c Config) Validate() error {
 		return fmt.Errorf("tcp: MaxStreams is %d, must be from 1 to %d", c.MaxStreams, maxCredit)
 	case c.Backlog < 1:
 		return fmt.Errorf("tcp: Backlog is %d, must be positive", c.Backlog)
+	case c.MaxSockets < 2:
+		return fmt.Errorf("tcp: MaxSockets is %d, must be at least 2", c.MaxSockets)
 	}
 	return nil
 }

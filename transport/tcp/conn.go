@@ -36,6 +36,8 @@ type conn struct {
 	err error
 	// silent counts the steps since bytes have arrived, or since the connection has ended.
 	silent int
+	// overhead is what the peer has caused in this step.
+	overhead int
 	// streams has the streams that are not over. lastID is the last one that this side has opened.
 	streams map[uint32]*stream
 	lastID  uint32
@@ -188,6 +190,7 @@ func (c *conn) step() {
 	defer c.mu.Unlock()
 	cfg := &c.network.cfg
 	c.silent++
+	c.overhead = 0
 	switch {
 	case c.err != nil:
 		if c.silent >= lingerSteps {

@@ -243,6 +243,7 @@ func TestConfig_Validate(t *testing.T) {
 		"MaxStreamWindow":  func(c *Config) { c.MaxStreamWindow = maxCredit + 1 },
 		"MaxStreams":       func(c *Config) { c.MaxStreams = 0 },
 		"Backlog":          func(c *Config) { c.Backlog = 0 },
+		"MaxSockets":       func(c *Config) { c.MaxSockets = 1 },
 	} {
 		cfg := DefaultConfig()
 		change(&cfg)

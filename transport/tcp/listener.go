@@ -83,7 +83,7 @@ func (l *listener) run() {
 	for l.ctx.Err() == nil {
 		switch raw, err := l.socket.Accept(); {
 		case err == nil:
-			go l.admit(newSocket(raw))
+			l.take(raw)
 		case errors.Is(err, net.ErrClosed):
 			l.stop()
 		default:
@@ -91,6 +91,20 @@ func (l *listener) run() {
 			<-pause.Done()
 			cancel()
 		}
+	}
+}
+
+// take begins the handshake of a socket if there is room for it. Otherwise it closes the socket without a word, so that the dialer
+// falls back to QUIC, which needs no file descriptor.
+func (l *listener) take(raw net.Conn) {
+	n, s := l.network, newSocket(raw)
+	if s.closed = n.accepted.take(raw.RemoteAddr(), n.cfg.MaxSockets); s.closed != nil {
+		go l.admit(s)
+		return
+	}
+	_ = s.Close()
+	if n.deps.Full != nil {
+		n.deps.Full()
 	}
 }
 

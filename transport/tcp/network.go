@@ -51,13 +51,17 @@ type Deps struct {
 	Clock clockwork.Clock
 	// Resolver finds the addresses of names. Every Dial asks it. If it is nil, Sockets gets each address as it is.
 	Resolver race.Resolver
+	// Full, if not nil, is called when a socket is refused because of Config.MaxSockets. It must return quickly.
+	Full func()
 }
 
 // Network implements transport.Network. The caller must close it.
 type Network struct {
-	cfg    Config
-	deps   Deps
-	growth growth
+	cfg      Config
+	deps     Deps
+	growth   growth
+	overhead overhead
+	accepted accepted
 
 	mu        sync.Mutex
 	closed    bool
@@ -168,6 +172,7 @@ func (n *Network) schedule() {
 		return
 	}
 	n.timer = n.deps.Clock.AfterFunc(n.cfg.step(), func() {
+		n.overhead.reset()
 		for _, c := range n.all() {
 			c.step()
 		}

@@ -35,6 +35,8 @@ func (c *conn) receive() error {
 	case h.kind == kindClose:
 		c.end(&transport.CloseError{Reason: string(payload), Remote: true})
 		return c.err
+	case !c.affords(h):
+		return errFlood
 	case c.err != nil:
 		return nil
 	case (h.kind == kindHello) != (c.peerWindow == 0):

@@ -12,6 +12,8 @@ type socket struct {
 	net.Conn
 	// heard is set when bytes arrive.
 	heard atomic.Bool
+	// closed, if not nil, is called after each Close.
+	closed func()
 
 	mu sync.Mutex
 	// queued waits for the goroutine. unwritten also counts what the goroutine is writing, and is at most limit.
@@ -52,6 +54,13 @@ func (s *socket) Write(p []byte) (int, error) {
 	}
 	s.queued, s.unwritten = append(s.queued, rest...), s.unwritten+len(rest)
 	return len(p), nil
+}
+
+func (s *socket) Close() error {
+	if s.closed != nil {
+		defer s.closed()
+	}
+	return s.Conn.Close()
 }
 
 func (s *socket) drain() {

@@ -88,9 +88,8 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
 		return Secured{}, err
 	}
-	stranger.over = true
 	_, err = conn.Write([]byte{admitted})
-	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) {
+	return Secured{ReadWriter: renewing{conn, stranger}, Peer: peer.Peer, Established: func(c transport.Conn) {
 		m.gate.Track(c, peer)
 		context.AfterFunc(c.Context(), end)
 	}}, err
@@ -130,17 +129,25 @@ func handshakeError(own *certs.Credentials, err error) error {
 	return err
 }
 
-// probation bounds what is read from a socket until its peer is verified.
+// renewing lets TLS read maxHandshake bytes for each piece of data that it returns, which is twice a record. crypto/tls also
+// collects handshake messages after the handshake, before it refuses them.
+type renewing struct {
+	io.ReadWriter
+	below *probation
+}
+
+func (r renewing) Read(b []byte) (int, error) {
+	r.below.left = maxHandshake
+	return r.ReadWriter.Read(b)
+}
+
+// probation bounds what TLS reads from a socket.
 type probation struct {
 	net.Conn
 	left int
-	over bool
 }
 
 func (p *probation) Read(b []byte) (int, error) {
-	if p.over {
-		return p.Conn.Read(b)
-	}
 	if p.left == 0 {
 		return 0, errors.New("the handshake is too large")
 	}

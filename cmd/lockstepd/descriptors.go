@@ -1,0 +1,26 @@
+//go:build unix
+
+package main
+
+import (
+	"log/slog"
+	"sync"
+	"syscall"
+)
+
+// ownDescriptors is how many file descriptors a node keeps for its log, snapshots, audit log, admin HTTP and connections to
+// other nodes. If it may open few, it keeps half of them.
+const ownDescriptors = 1024
+
+// spareDescriptors returns how many TCP connections the node can accept, up to most. It also returns a function that warns, once,
+// that they were not enough.
+func spareDescriptors(most int, logger *slog.Logger) (spare int, warn func()) {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil { // Go has raised it to the hard limit
+		most = min(most, int(min(limit.Cur-min(limit.Cur/2, ownDescriptors), 1<<30)))
+	}
+	return most, sync.OnceFunc(func() {
+		logger.Warn("refusing TCP connections to keep file descriptors for the log: raise the limit of open files (LimitNOFILE of systemd), "+
+			"or look for a host that opens many", "limit", limit.Cur, "connections", most, "from_one_host", most/2)
+	})
+}

@@ -1,0 +1,33 @@
+package tcp
+
+import (
+	"net"
+	"net/netip"
+	"sync"
+
+	"lockstep/transport/internal/fair"
+	"lockstep/transport/secure"
+)
+
+// accepted counts the open sockets that each host has dialed. Anybody who reaches the port can open some, and each takes a file
+// descriptor. A node that has none left for its log halts.
+type accepted struct {
+	mu sync.Mutex
+	fair.Tally[netip.Prefix]
+}
+
+// take returns nil if a host may have no more of most sockets. Otherwise it returns the function that gives the place back.
+func (a *accepted) take(from net.Addr, most int) (giveBack func()) {
+	host := secure.HostOf(from)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.Fits(host, 1, int64(most/2)) {
+		return nil
+	}
+	a.Add(host, 1)
+	return sync.OnceFunc(func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.Add(host, -1)
+	})
+}

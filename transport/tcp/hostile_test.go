@@ -1,0 +1,111 @@
+package tcp
+
+import (
+	"context"
+	"io"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+)
+
+func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
+	for name, h := range map[string]header{
+		"pings": {kind: kindPing}, "pongs": {kind: kindPong}, "empty data": {kindData, 1, 0}, "no credit": {kindCredit, 1, 0},
+		"blocked": {kindBlocked, 1, 0}, "ends": {kindEnd, 1, 0}, "resets": {kindReset, 1, 0}, "data of no stream": {kindData, 7, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWire(t)
+				w.network.overhead.add("alice", maxOverhead) // on other connections
+				w.say(header{kindOpen, 1, 1}, h, h)
+				require.NoError(t, w.ctx.Err(), "a modest connection does not pay for them")
+				w.say(slices.Repeat([]header{h}, freeOverhead)...)
+				require.ErrorIs(t, context.Cause(w.ctx), errFlood)
+			})
+		})
+	}
+}
+
+func TestOverheadIsOfOnePrincipalAndOneStep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		for range 2 {
+			w.network.overhead.add("bob", maxOverhead)
+			w.say(slices.Repeat([]header{{kind: kindPing}}, maxOverhead/answerOverhead)...)
+			w.network.deps.Clock.Sleep(w.network.cfg.step())
+			synctest.Wait()
+		}
+		w.network.overhead.add("alice", maxOverhead)
+		w.say(header{kind: kindPing}, header{kindOpen, 1, 1})
+		w.say(slices.Repeat([]header{{kindData, 1, 1}}, clientWindow)...)
+		require.NoError(t, w.ctx.Err())
+	})
+}
+
+// dialedBy is a socket that a host has dialed.
+type dialedBy struct {
+	net.Conn
+	host byte
+}
+
+func (d dialedBy) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, d.host), Port: 1} }
+
+// patient waits for a handshake that never comes.
+type patient struct{ Security }
+
+func (patient) Server(_ context.Context, socket net.Conn) (Secured, error) {
+	_, err := socket.Read(make([]byte, 1))
+	return Secured{}, err
+}
+
+func TestNoHostTakesAllSockets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, clock, refused := DefaultConfig(), clockwork.NewRealClock(), 0
+		cfg.MaxSockets = 16
+		n, err := New(cfg, Deps{Clock: clock, Security: patient{}, Full: func() { refused++ }})
+		require.NoError(t, err)
+		l := &listener{network: n, ctx: t.Context()}
+		kept := func(host byte) (open int) {
+			for range cfg.MaxSockets {
+				near, far := net.Pipe()
+				if l.take(dialedBy{near, host}); far.SetDeadline(clock.Now()) == nil { // it fails on a closed pipe
+					open++
+				}
+			}
+			return open
+		}
+		require.Equal(t, []int{8, 4, 2}, []int{kept(1), kept(2), kept(3)})
+		require.Equal(t, 3*16-14, refused)
+		clock.Sleep(cfg.HandshakeTimeout)
+		synctest.Wait()
+		require.Equal(t, 8, kept(1), "silent sockets are closed, and give their places back")
+	})
+}
+
+// hoarder reads so many bytes for each one that it returns, as TLS does with a message of its own.
+type hoarder struct {
+	io.ReadWriter
+	bytes int64
+}
+
+func (h *hoarder) Read([]byte) (int, error) {
+	_, err := io.CopyN(io.Discard, h.ReadWriter, h.bytes)
+	return 1, err
+}
+
+func TestTLSMayNotHoardAfterTheHandshake(t *testing.T) {
+	near, far := net.Pipe()
+	defer near.Close()
+	go far.Write(make([]byte, 1<<20))
+	below := &probation{Conn: near}
+	secured := &hoarder{below, record + 256}
+	_, err := io.ReadFull(renewing{secured, below}, make([]byte, 10))
+	require.NoError(t, err, "full records pass")
+	secured.bytes = maxHandshake + 1
+	_, err = renewing{secured, below}.Read(make([]byte, 1))
+	require.ErrorContains(t, err, "too large")
+}
