@@ -119,7 +119,7 @@ func attacker(b *testing.B, c *harness.Cluster, name string, cores float64) *har
 	p := harness.Start(b, harness.Command{Path: self, Env: []string{
 		envRole + "=" + roleAttacker, envPath + "=" + name, "LOCKSTEP_DATA=" + filepath.Join(c.Data, "hostile"),
 		envResource + "=" + strings.Join(addresses, ","), envAdmins + "=" + strings.Join(admins, ","),
-		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64),
+		envTTL + "=" + strconv.FormatFloat(cores, 'f', 3, 64), client.EnvTransport + "=" + string(attackersTransport()),
 	}})
 	p.Line(b, "attacking")
 	return p

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,8 +28,10 @@ import (
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/choice"
 	"lockstep/transport/quic"
 	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
 )
 
 const (
@@ -77,6 +80,8 @@ var attacks = []attack{
 		}
 		return h.handshakes(hosts...)
 	}},
+	{name: "slow handshakes over TCP", run: (*hostile).slowHandshakes},
+	{name: "useless frames over TCP", run: (*hostile).uselessFrames},
 	{name: "five at once", rights: "admin", together: []string{
 		"random requests", "requests for deep paths", "locks and values left behind", "watches", "handshakes",
 	}},
@@ -154,9 +159,12 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	return quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: quic.UDP, Gate: secure.Fixed(own),
-	})
+	return choice.New(choice.DefaultConfig(attackersTransport()), choice.Deps{Gate: secure.Fixed(own)})
+}
+
+// attackersTransport returns the transport of the environment, or the one that clients prefer.
+func attackersTransport() transport.Name {
+	return cmp.Or(transport.Name(os.Getenv(client.EnvTransport)), transport.TCP)
 }
 
 // client returns a client as users have it, with the attacker's certificate.
@@ -332,9 +340,16 @@ func (h *hostile) handshakes(hosts ...string) error {
 	if err != nil {
 		return err
 	}
-	wrong := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol}, Certificates: []tls.Certificate{own}}
-	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol}}
-	for i := range max(len(hosts), 60) {
+	wrong := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol, tcp.Protocol}, Certificates: []tls.Certificate{own}}
+	none := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{quic.Protocol, tcp.Protocol}}
+	dialers := max(len(hosts), 60)
+	if attackersTransport() != transport.QUIC {
+		h.sockets(dialers, hosts, func(i int, socket net.Conn) {
+			_, _ = io.Copy(io.Discard, tls.Client(socket, []*tls.Config{wrong, none}[i%2])) // until it is refused
+		})
+		select {}
+	}
+	for i := range dialers {
 		packets, err := quic.UDP(net.JoinHostPort(hosts[i%len(hosts)], "0"))
 		if err != nil {
 			return err

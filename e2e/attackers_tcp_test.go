@@ -1,0 +1,71 @@
+//go:build unix
+
+package e2e
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"time"
+
+	"lockstep/internal/pki"
+	"lockstep/transport/tcp"
+)
+
+// sockets keeps n TCP connections from these hosts busy with use, and replaces each when use returns.
+func (h *hostile) sockets(n int, hosts []string, use func(i int, socket net.Conn)) {
+	for i := range n {
+		from := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(hosts[i%len(hosts)])}}
+		go func() {
+			for {
+				if socket, err := from.Dial("tcp", h.nodes[i%len(h.nodes)]); err == nil {
+					use(i/len(h.nodes), socket)
+					_ = socket.(*net.TCPConn).SetLinger(0) // or the machine runs out of ports
+					socket.Close()
+				}
+			}
+		}()
+	}
+}
+
+// slowHandshakes opens thousands of sockets. A third stay silent, a third send noise, and a third a handshake byte by byte.
+func (h *hostile) slowHandshakes() error {
+	h.sockets(3000, []string{"127.9.0.1"}, func(i int, socket net.Conn) {
+		switch i % 3 {
+		case 1:
+			_, _ = io.CopyN(socket, rand.Reader, 1<<10)
+		case 2:
+			beginning := []byte{22, 3, 1, 0x3f, 0} // of a large TLS record
+			for _, err := socket.Write(beginning); err == nil; _, err = socket.Write([]byte{1}) {
+				time.Sleep(time.Second)
+			}
+		}
+		_, _ = io.Copy(io.Discard, socket) // until the node closes it
+	})
+	select {}
+}
+
+// uselessFrames sends frames that need no credit, and that nothing above the transport sees. transport/tcp/DESIGN.md has the format.
+func (h *hostile) uselessFrames() error {
+	dir := os.Getenv("LOCKSTEP_DATA")
+	own, err := tls.LoadX509KeyPair(filepath.Join(dir, pki.ClientFile), filepath.Join(dir, pki.ClientKeyFile))
+	if err != nil {
+		return err
+	}
+	frame := func(kind, stream, value byte) []byte { return []byte{kind, 0, 0, 0, stream, 0, 0, 0, value} }
+	const hello, data, credit, ping = 1, 3, 6, 8
+	useless := [][]byte{frame(ping, 0, 0), frame(credit, 0, 0), frame(data, 7, 0)}
+	h.sockets(2*len(useless)*len(h.nodes), []string{"127.9.0.2"}, func(i int, socket net.Conn) {
+		conn := tls.Client(socket, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{tcp.Protocol}, Certificates: []tls.Certificate{own}})
+		go func() { _, _ = io.Copy(io.Discard, conn) }()
+		many := bytes.Repeat(useless[i%len(useless)], 1000)
+		for _, err := conn.Write(frame(hello, 0, 255)); err == nil; {
+			_, err = conn.Write(many)
+		}
+	})
+	select {}
+}

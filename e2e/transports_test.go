@@ -1,0 +1,75 @@
+//go:build unix
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/chaos/process/relay"
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// TestClusterWorksWhileAProtocolIsBlocked forms a cluster behind a firewall that drops one protocol without a word. Then the
+// firewall drops the other one instead, which all connections use by then. Nobody is configured for that, and a lock stays held.
+func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
+	for first, then := range map[relay.Protocol]relay.Protocol{relay.UDP: relay.TCP, relay.TCP: relay.UDP} {
+		t.Run(fmt.Sprintf("%s, then %s", first, then), func(t *testing.T) {
+			t.Parallel()
+			c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(first) }})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			session, err := c.Client(t, client.WithRequestTimeout(0)).NewSession(ctx, client.WithTTL(time.Minute))
+			require.NoError(t, err)
+			held, err := session.Lock("/held").Acquire(ctx)
+			require.NoError(t, err)
+
+			c.Relay.Block(then)
+			began := time.Now()
+			_, err = session.Lock("/another").Acquire(ctx)
+			require.NoError(t, err)
+			t.Logf("the change of transport took %v", time.Since(began))
+			c.WaitServing(t, c.Nodes...)
+			_, err = held.SetValue(ctx, []byte("only the holder can write this"))
+			require.NoError(t, err)
+
+			code, out := c.Run(t, "lock", "/command", "--", "true")
+			require.Zero(t, code, out)
+			blocked := map[relay.Protocol]string{relay.UDP: "quic", relay.TCP: "tcp"}[then]
+			code, out = c.Run(t, "locks", "--transport", blocked, "--timeout", "500ms")
+			require.Equal(t, 69, code, "the firewall lets %s pass: %s", blocked, out)
+		})
+	}
+}
+
+// TestStrangersCannotTakeTheFileDescriptorsOfTheLog opens more sockets than a node may have files, while its log needs new ones.
+func TestStrangersCannotTakeTheFileDescriptorsOfTheLog(t *testing.T) {
+	const files = 256
+	c := harness.StartCluster(t, harness.Options{Nodes: 1, Serve: []string{"--disk-segment-size", "64KiB"}, Before: func(c *harness.Cluster) {
+		c.Nodes[0].Enter = []string{"/bin/sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, files), "sh"}
+	}})
+	node := c.Nodes[0]
+	for range files {
+		for _, address := range []string{node.Address, node.Admin} {
+			silent, err := net.Dial("tcp", address)
+			require.NoError(t, err)
+			defer silent.Close()
+		}
+	}
+	session, err := c.Client(t).NewSession(t.Context()) // it falls back to QUIC
+	require.NoError(t, err)
+	grant, err := session.Lock("/log").Acquire(t.Context())
+	require.NoError(t, err)
+	for range 100 {
+		_, err := grant.SetValue(t.Context(), make([]byte, 1<<10))
+		require.NoError(t, err)
+	}
+	harness.Eventually(t, "a warning", func() bool { return strings.Contains(node.Process.Output(), "refusing TCP connections") })
+}
