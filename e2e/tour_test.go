@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,7 +18,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/launch"
 )
 
 var updateTour = flag.Bool("update", false, "write what the commands of the tour print to docs/tour.md")
@@ -78,9 +78,17 @@ func freePorts(t *testing.T) string {
 
 func allFree(prefix string) bool {
 	for port := 11; port <= 26; port++ {
-		if !launch.Free(fmt.Sprintf("%s%d", prefix, port)) {
+		address := fmt.Sprintf("%s%d", prefix, port)
+		udp, err := net.ListenPacket("udp", address)
+		if err != nil {
 			return false
 		}
+		_ = udp.Close()
+		tcp, err := net.Listen("tcp", address)
+		if err != nil {
+			return false
+		}
+		_ = tcp.Close()
 	}
 	return true
 }
