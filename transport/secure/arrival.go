@@ -87,13 +87,14 @@ func (a *Arrival) Proceed(giveUp <-chan struct{}) error {
 	return nil
 }
 
-// Withdraw says that the peer has left without sending a byte, as the health check of a load balancer does. That has cost
-// next to nothing, and does not count.
+// Withdraw says that the peer has left before the node did anything for it, as the health check of a load balancer does, or a
+// client that another node has answered meanwhile. That does not count.
 func (a *Arrival) Withdraw() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	if a.withdrawn = true; a.began != nil {
 		a.all.drop(a.began)
+		a.all.advance(a.host)
 	}
 }
 
@@ -107,10 +108,17 @@ func (a *Arrival) accept(shown *x509.Certificate) {
 	}
 	a.accepted = true
 	h.succeed(a.began, nodeOf(shown))
-	if queue := h.queues[a.host]; len(queue) > 0 {
-		if queue[0].began = h.begin(a.host); queue[0].began != nil {
-			queue[0].leaveQueue()
+	h.advance(a.host)
+}
+
+// advance begins the waiting handshakes of a host for which there is room, the oldest first.
+func (h *handshakes) advance(host netip.Prefix) {
+	for len(h.queues[host]) > 0 {
+		next := h.queues[host][0]
+		if next.began = h.begin(host); next.began == nil {
+			return
 		}
+		next.leaveQueue()
 	}
 }
 
@@ -125,7 +133,7 @@ func (a *Arrival) end() {
 	case a.accepted:
 		h.end(a.began)
 	case a.verified && !a.withdrawn: // anybody can send packets from other addresses
-		h.suspects.add(a.host, h.clock.Now())
+		h.unfinished.add(a.host, h.clock.Now())
 	}
 }
 

@@ -108,8 +108,11 @@ func verified(remote net.Addr, shown []*x509.Certificate, dialed bool, issuer st
 	}}, nil
 }
 
-// Report tells the log and Deps.Refused of a peer whose certificate is refused.
+// Report tells the log and Deps.Refused of a peer whose certificate is refused. Its host becomes a suspect.
 func (g *Gate) Report(remote net.Addr, why error) {
+	g.handshakes.mu.Lock()
+	g.handshakes.suspects.add(HostOf(remote), g.deps.Clock.Now())
+	g.handshakes.mu.Unlock()
 	g.refusals.note(remote, why)
 	if report := g.deps.Refused; report != nil {
 		report(remote.String(), why)

@@ -53,8 +53,10 @@ type handshakes struct {
 	// queues has the waiting handshakes of each host, the oldest first.
 	queues map[netip.Prefix][]*Arrival
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
-	begun    []*handshake
-	suspects suspects
+	begun []*handshake
+	// suspects has the hosts where a certificate was refused, unfinished those where a handshake has failed otherwise, and proven
+	// those where one has succeeded.
+	suspects, unfinished, proven recentHosts
 }
 
 type handshake struct {
@@ -80,7 +82,8 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 // room reports whether a host may begin another handshake.
 func (h *handshakes) room(host netip.Prefix) bool {
 	h.forget()
-	if h.suspects.has(host, h.clock.Now()) {
+	// Good clients give handshakes up, too, when the node is busy. If that slowed their host down, they would give up even more.
+	if now := h.clock.Now(); h.suspects.has(host, now) || h.unfinished.has(host, now) && !h.proven.has(host, now) {
 		return h.Fits(host, 1, min(maxHandshakes, maxSuspect+h.open.Of[host]/4))
 	}
 	return h.Fits(host, 1, maxHandshakes)
@@ -91,6 +94,7 @@ func (h *handshakes) succeed(s *handshake, node string) {
 	h.forget()
 	h.drop(s)
 	h.open.Add(s.host, 1)
+	h.proven.add(s.host, h.clock.Now())
 	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}

@@ -132,6 +132,7 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 		}
 		_, fail, err := f.begin("192.0.2.1:1")
 		require.NoError(t, err)
+		f.gate.Report(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
 		fail()
 		synctest.Wait()
 		f.clock.Advance(countedFor + time.Millisecond)
@@ -143,6 +144,28 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 		}
 		synctest.Wait()
 		assert.Empty(t, f.open.Of)
+	})
+}
+
+// Clients give handshakes up when a node is busy. That must not slow the others of their host down.
+func TestImpatientClientsMakeNoSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFlood(t)
+		_, giveUp := f.fill("192.0.2.1:1")
+		giveUp()
+		f.clock.Advance(countedFor + time.Millisecond)
+		f.connect("192.0.2.1:1")
+		left, _, err := f.begin("192.0.2.1:1")
+		require.NoError(t, err)
+		began, _ := f.fill("192.0.2.1:1")
+		assert.Equal(t, maxHandshakes-1, began)
+
+		synctest.Wait()
+		next, err := f.gate.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+		require.NoError(t, err)
+		require.Nil(t, next.began)
+		left.Withdraw()
+		assert.NotNil(t, next.began, "it gets the place of one that has left")
 	})
 }
 
@@ -222,7 +245,7 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 }
 
 func TestSuspects(t *testing.T) {
-	var s suspects
+	var s recentHosts
 	at, host := time.Unix(1000, 0), func(n int) netip.Prefix {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}), 32)
 	}

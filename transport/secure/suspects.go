@@ -12,14 +12,14 @@ const (
 	manySuspects = 32 << 10
 )
 
-// suspects has the hosts whose handshakes have failed lately.
-type suspects struct {
+// recentHosts has the hosts that were noted lately.
+type recentHosts struct {
 	// now has the hosts noted since a time, and before those of the period before.
 	now, before map[netip.Prefix]struct{}
 	since       time.Time
 }
 
-func (s *suspects) add(host netip.Prefix, at time.Time) {
+func (s *recentHosts) add(host netip.Prefix, at time.Time) {
 	if age := at.Sub(s.since); s.now == nil || age >= suspectFor || len(s.now) >= manySuspects {
 		s.before = s.now
 		if age >= 2*suspectFor {
@@ -30,8 +30,8 @@ func (s *suspects) add(host netip.Prefix, at time.Time) {
 	s.now[host] = struct{}{}
 }
 
-// has reports whether a handshake of the host has failed lately.
-func (s *suspects) has(host netip.Prefix, at time.Time) bool {
+// has reports whether the host was noted lately.
+func (s *recentHosts) has(host netip.Prefix, at time.Time) bool {
 	_, now := s.now[host]
 	_, before := s.before[host]
 	age := at.Sub(s.since)

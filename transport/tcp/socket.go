@@ -63,6 +63,14 @@ func (s *socket) Close() error {
 	return s.Conn.Close()
 }
 
+func (s *socket) peerClosed() bool { return abandoned(s.Conn) }
+
+// abandoned reports whether a socket knows, without reading, that the peer has closed it.
+func abandoned(conn net.Conn) bool {
+	knowing, can := conn.(interface{ peerClosed() bool })
+	return can && knowing.peerClosed()
+}
+
 func (s *socket) drain() {
 	for more := true; more; {
 		s.mu.Lock()

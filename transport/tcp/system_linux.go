@@ -50,6 +50,14 @@ func (t *tuned) TryWrite(p []byte) (int, error) {
 	return t.write.result("write", t.raw.Write(t.write.try))
 }
 
+func (t *tuned) peerClosed() (closed bool) {
+	_ = t.raw.Control(func(fd uintptr) {
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0 /* timeout */)
+		closed = n > 0
+	})
+	return closed
+}
+
 // call is a system call on a socket that never blocks. The Go scheduler is not told of it. Otherwise it would wake its monitor
 // thread for each message to an idle process, and hand the processor to another thread during a long send.
 type call struct {

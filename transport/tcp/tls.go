@@ -74,6 +74,10 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		_, _ = socket.Write(crowded)
 		return Secured{}, err
 	}
+	if abandoned(socket) { // a busy node would otherwise work only for those who have given up
+		arrival.Withdraw()
+		return Secured{}, errGone
+	}
 	stranger := &probation{Conn: socket, left: maxHandshake}
 	conn := tls.Server(stranger, fullRecords(m.gate.Credentials().UnverifiedServerTLS(Protocol)))
 	if err := handshake(conn); err != nil {
