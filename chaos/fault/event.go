@@ -24,22 +24,36 @@ const (
 	EventSilence Event = 5
 	// EventQuorumCheck: the leader has asked the voters for their terms.
 	EventQuorumCheck Event = 6
+	// EventUnsynced: a follower has confirmed an entry that the leader has not synced yet.
+	EventUnsynced Event = 7
+	// EventDeposedUnsynced: a leader has met a later term before it has synced its last entry.
+	EventDeposedUnsynced Event = 8
 )
 
 var eventNames = []string{
 	"none", EventElected: "elected", EventVoteGiven: "vote-given", EventVoteTaken: "vote-taken",
 	EventOtherDisk: "other-disk", EventSilence: "silence", EventQuorumCheck: "quorum-check",
+	EventUnsynced: "unsynced", EventDeposedUnsynced: "deposed-unsynced",
 }
 
 // events describes each event, and names a kind of fault that brings it about. Quorum checks need none.
-var events = []struct{ when, cause string }{
-	EventElected:     {"a node is elected", "transfer"},
-	EventVoteGiven:   {"a member gets its vote", "promote"},
-	EventVoteTaken:   {"a member loses its vote", "remove"},
-	EventOtherDisk:   {"a node returns with another disk", "wiped-minority"},
-	EventSilence:     {"a session is recorded as silent", "client-cut-off"},
-	EventQuorumCheck: {"a quorum check is under way", ""},
+var events = []struct {
+	when, cause string
+	// pairs names the kinds of faults that are drawn to begin at the event.
+	pairs []string
+}{
+	EventElected:     {"a node is elected", "transfer", deposing},
+	EventVoteGiven:   {"a member gets its vote", "promote", deposing},
+	EventVoteTaken:   {"a member loses its vote", "remove", deposing},
+	EventOtherDisk:   {"a node returns with another disk", "wiped-minority", deposing},
+	EventSilence:     {"a session is recorded as silent", "client-cut-off", deposing},
+	EventQuorumCheck: {"a quorum check is under way", "", deposing},
+	EventUnsynced:    {"a follower has synced before the leader", "slow-disk", []string{"crash-leader", "power-cut"}},
+	// No single fault brings this about, so only written plans wait for it.
+	EventDeposedUnsynced: {},
 }
+
+var deposing = []string{"depose"}
 
 // String returns the name of the event in plans.
 func (e Event) String() string { return field.NameOf(e, eventNames) }
@@ -58,12 +72,16 @@ func (e Event) Begins(kind string) string {
 // Cause returns a kind of fault that brings the event about, or false if it needs none.
 func (e Event) Cause() (Kind, bool) { return named(kinds, events[e].cause) }
 
-// withEvents adds a kind for each pair of an event and a way to depose the leader, so that each pair is drawn and
+// withEvents adds a kind for each pair of an event and a fault, so that each pair is drawn and
 // counted by itself. A pair is possible where the cause of its event is.
 func withEvents(all []Kind) []Kind {
+	timed := all
 	for e := EventElected; int(e) < len(events); e++ {
 		cause, _ := named(all, events[e].cause)
-		for _, k := range deposeKinds {
+		for _, k := range timed {
+			if !k.Among(events[e].pairs) {
+				continue
+			}
 			k.On, k.Name, k.Does = e, e.Begins(k.Name), "when "+events[e].when+", "+k.Does
 			k.Needs |= CanReport | cause.Needs
 			k.when = func(c Cluster) bool { return severalVoters(c) && cause.Possible(c) }

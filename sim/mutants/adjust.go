@@ -227,6 +227,10 @@ var (
 	lateAnswers string
 	//go:embed plans/full-window.plan
 	fullWindow string
+	//go:embed plans/only-voter.plan
+	onlyVoter string
+	//go:embed plans/slow-followers.plan
+	slowFollowers string
 )
 
 // replaced replaces the drawn plan by another one, except for the seed.

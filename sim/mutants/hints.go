@@ -167,6 +167,9 @@ var hints = map[string]hint{
 	"answers-acknowledged-unseen":    {adjust: replaced(parsed(overtaking))},
 	"late-request-executed":          {adjust: replaced(parsed(fullWindow))},
 	"validity-from-answer":           {adjust: replaced(parsed(lateAnswers))},
+	"commit-before-leader-syncs":     {adjust: directed("unsynced")},
+	"only-voter-returns-early":       {adjust: replaced(parsed(onlyVoter))},
+	"follower-returns-early":         {adjust: replaced(parsed(slowFollowers))},
 }
 
 // RecipeOf returns a recipe whose runs often contain what a mutant needs to take effect. Their safety phase is cut off after

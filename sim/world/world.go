@@ -89,6 +89,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	}
 	w.nemesis = nemesis.New(p, w, deps.Record)
 	probe.Listen(probe.ConfirmAsked, func() { w.nemesis.Happened(fault.EventQuorumCheck, "") })
+	probe.Listen(probe.RaftFollowerSyncedFirst, func() { w.nemesis.Happened(fault.EventUnsynced, "") })
+	probe.Listen(probe.RaftDeposedBeforeSync, func() { w.nemesis.Happened(fault.EventDeposedUnsynced, "") })
 	var err error
 	if w.net, err = newNetwork(p, deps.Logger); err != nil {
 		return nil, err

@@ -111,8 +111,8 @@ type pending struct {
 	arrived time.Time // for tracing; zero if these are not recorded
 }
 
-// Proposer batches commands and keeps one entry in flight. hashicorp/raft syncs on its main loop,
-// so further entries in flight would delay the commit of the first.
+// Proposer batches commands and keeps one entry in flight. Each entry costs every node a sync,
+// and a second one would wait on Raft's main loop for the sync of the first.
 type Proposer struct {
 	cfg     Config
 	raft    Raft
