@@ -1,20 +1,36 @@
 package propose
 
-import "time"
+import (
+	"time"
 
-// linger delays the next batch until n more commands arrive, where n is the number of awaited
-// commands in the previous entry. It waits for at most the duration of the previous commit, capped at
-// Config.Linger.
+	"lockstep/engine"
+	"lockstep/nodes/group/replica"
+)
+
+// worthwhile returns the queue length to linger for if n more commands are awaited, or 0. The proposer asks as soon as an entry
+// is applied. Later, the queue may have some of the n commands, and they would count twice.
+func (p *Proposer) worthwhile(n int) int {
+	if n < 2 || p.cfg.Linger == 0 {
+		return 0
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return min(n+len(p.queue), p.cfg.BatchCommands)
+}
+
+// linger delays the next batch until the queue has the wanted length. It waits for at most the duration of the previous
+// commit, capped at Config.Linger.
 //
 // Clients in a closed loop send their next request when they have the last reply. Without linger
 // they split into two halves, and each half waits while the other's entry is in flight. Every entry
 // costs each node a sync, so throughput would halve and no client would wait less.
-func (p *Proposer) linger(n int, took time.Duration) {
-	if n < 2 || p.cfg.Linger == 0 {
+func (p *Proposer) linger(wanted int, took time.Duration) {
+	p.mu.Lock()
+	if len(p.queue) >= wanted {
+		p.mu.Unlock()
 		return
 	}
-	p.mu.Lock()
-	p.wanted = min(n+len(p.queue), p.cfg.BatchCommands)
+	p.wanted = wanted
 	select {
 	case <-p.enough: // a leftover signal
 	default:
@@ -33,10 +49,12 @@ func (p *Proposer) linger(n int, took time.Duration) {
 	p.mu.Unlock()
 }
 
-// awaited returns how many commands of an entry have a successor that is worth waiting for. It leaves out those of the service
-// itself. It also leaves out the principals that have sent more than their quotas allow while the entry was in flight.
-// Lingering cannot make them faster, and all others would wait with them.
-func awaited(batch []pending, took time.Duration) (n int) {
+// awaited returns how many commands are likely to follow an entry. A client whose request was queued sends nothing, and a
+// waiter that got its lock does. So the release of the new holder shares an entry with the next acquire of the old one.
+//
+// Commands of the service itself do not count. Nor do those of principals that have sent more than their quotas allow while
+// the entry was in flight. Lingering cannot make them faster, and all others would wait with them.
+func awaited(batch []pending, applied *replica.Applied, took time.Duration) (n int) {
 	var sent map[string]int
 	for i := range batch {
 		if w := &batch[i]; w.Quota > 0 {
@@ -46,9 +64,16 @@ func awaited(batch []pending, took time.Duration) (n int) {
 			sent[w.Principal]++
 		}
 	}
+	counts := func(w *pending) bool {
+		return w.Principal != "" && !w.Exhausted && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds()))
+	}
 	for i := range batch {
-		w := &batch[i]
-		if w.Principal != "" && !w.Exhausted && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds())) {
+		if _, queued := applied.Outcome.Results[i].(*engine.Queued); !queued && counts(&batch[i]) {
+			n++
+		}
+	}
+	for _, command := range applied.HandOffs {
+		if counts(&batch[command-1]) {
 			n++
 		}
 	}

@@ -28,8 +28,8 @@ type Config struct {
 	BatchCommands int
 	// BatchBytes is the size at which an entry takes no more commands.
 	BatchBytes int
-	// Linger is the longest time that the next entry waits, after an entry of several commands, for
-	// the same number of new commands. 0 disables the wait.
+	// Linger is the longest time that the next entry waits, after an entry that lets several clients go on, for
+	// their next commands. 0 disables the wait.
 	Linger time.Duration
 }
 
@@ -241,14 +241,14 @@ func (p *Proposer) run() {
 		for flying := p.propose(next, &buffer); flying != nil; {
 			response, index, err := flying.proposal.Wait()
 			var following *entry
+			took, wanted := p.clock.Since(flying.closed), 0
 			if err == nil {
+				wanted = p.worthwhile(awaited(flying.batch, response.(*replica.Applied), took))
 				p.settle(flying, index)
 			}
-			took := p.clock.Now().Sub(flying.closed)
-			n := awaited(flying.batch, took)
 			p.tell(flying, response, err)
 			if err == nil {
-				p.linger(n, took)
+				p.linger(wanted, took)
 				if batch := p.grab(); batch != nil {
 					following = p.propose(batch, &buffer)
 				}

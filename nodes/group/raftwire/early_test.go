@@ -70,7 +70,9 @@ func withSlowLogs(t *testing.T, size int, f func(t *testing.T, leader *node, oth
 		c.tune = func(cfg *raftwire.Config) { cfg.TrailingLogs = 1 }
 		for _, n := range c.nodes {
 			log := &slowLog{Store: memstore.New()}
-			n.disk = func() (raftwire.Stores, func()) { return raftwire.Stores{Log: log, Stable: log, Snapshots: log}, func() {} }
+			n.disk = func() (raftwire.Stores, func()) {
+				return raftwire.Stores{Log: log, Stable: log, Snapshots: log}, func() {}
+			}
 		}
 		defer c.stopAll()
 		c.startAll()

@@ -28,6 +28,19 @@ type Applied struct {
 	// Relays has the nodes that relayed commands to the leader, by the number of the command as in
 	// engine.Event. It lacks most commands; see AppendRelay.
 	Relays map[uint32]string
+	// HandOffs has, for each waiter that a command has made a holder, the number of that command. Unlike the
+	// events, it stays valid when the next entry is applied.
+	HandOffs []uint32
+}
+
+func handOffs(events []engine.Event) (commands []uint32) {
+	var last engine.WaiterID // a request for several locks has an event for each
+	for i := range events {
+		if e := &events[i]; e.Kind == engine.EventGranted && e.Waiter != 0 && e.Waiter != last && e.Command != 0 {
+			commands, last = append(commands, e.Command), e.Waiter
+		}
+	}
+	return commands
 }
 
 // Sink receives every applied entry, in order, while the replica is locked. Its methods must return
@@ -100,6 +113,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	applied := &Applied{Entry: entry, ProposedAt: r.proposedAt, Relays: r.relays}
 	r.mu.Lock()
 	applied.Outcome = r.engine.Apply(applied.Entry)
+	applied.HandOffs = handOffs(applied.Outcome.Events)
 	r.noteDigest(index)
 	r.clocks.Note(r.engine.Time(), r.proposedAt)
 	for _, s := range r.sinks {

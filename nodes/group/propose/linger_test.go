@@ -1,0 +1,59 @@
+package propose_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/nodes/group/propose"
+	"lockstep/nodes/group/replica"
+)
+
+// prompt is a client that may act as soon as it has its answer.
+type prompt func()
+
+func (p prompt) Decided(engine.Result) { p() }
+func (prompt) Failed(error)            {}
+
+func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
+	done, queued := &engine.Done{}, &engine.Queued{}
+	for name, c := range map[string]struct {
+		results  []engine.Result
+		handOffs []uint32
+		// atOnce commands follow each answer immediately. Then the next entry closes after later more.
+		atOnce, later int
+	}{
+		"a hand-off":               {results: []engine.Result{done}, handOffs: []uint32{1}, later: 2},
+		"a hand-off and a waiter":  {results: []engine.Result{done, queued}, handOffs: []uint32{1}, later: 2},
+		"only waiters":             {results: []engine.Result{queued, queued}, later: 1},
+		"clients that answer fast": {results: []engine.Result{done, done}, atOnce: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				clock := clockwork.NewFakeClock()
+				p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
+				submit(t, p, 1)
+				first := <-l.entries
+				for range c.results {
+					require.NoError(t, p.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{}, prompt(func() { submit(t, p, c.atOnce) })))
+				}
+				l.commit(first, term)
+				second := <-l.entries
+				clock.Advance(time.Millisecond)
+				second.settle(&replica.Applied{Outcome: engine.Outcome{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
+				for range c.later {
+					synctest.Wait()
+					require.Empty(t, l.entries)
+					submit(t, p, 1)
+				}
+				synctest.Wait()
+				require.Len(t, l.entries, 1)
+				l.commit(<-l.entries, term)
+			})
+		})
+	}
+}
