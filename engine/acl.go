@@ -70,7 +70,7 @@ func checkPrincipal(name string) string { return checkText("principal", name, Ma
 // setACL replaces the access control list, unless nobody could change it afterwards.
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
-	of := c.List.Of(s.principal)
+	of := c.List.Of(s.client.Principal)
 	switch {
 	case c.Version != version:
 		return e.refuse(ReasonVersion)
@@ -79,20 +79,20 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 	case !c.Sure && len(c.List.Rules) == 0 && len(old.Rules) > 0:
 		return e.lockout("without any rule, everybody may do everything: confirm that you want this")
 	case !c.Sure && slices.ContainsFunc(c.List.Revoked, func(r rights.Revoked) bool {
-		return r.Principal == s.principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
+		return r.Principal == s.client.Principal && r.Serial == "" && !slices.Contains(old.Revoked, r)
 	}):
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would revoke its own certificate: "+
-			"get a new one first, or confirm that you want this", s.principal))
+			"get a new one first, or confirm that you want this", s.client.Principal))
 	case !c.Sure && !of.Operator():
 		return e.lockout(fmt.Sprintf("%q, who makes this change, would lose the right admin at /: keep it, or confirm that you want this",
-			s.principal))
+			s.client.Principal))
 	}
 	next := &acl{List: c.List, version: version + 1}
 	if len(c.List.Rules) > 0 {
 		next.review.from(1)
 	}
 	e.acl = next
-	e.emit(Event{Kind: EventACLSet, Path: everything, Session: s.id, Name: s.principal, Client: s.client})
+	e.emit(Event{Kind: EventACLSet, Path: everything, Session: s.id, Name: s.client.Principal, Client: s.client})
 	e.review()
 	return &Done{Position: e.position()}
 }

@@ -29,7 +29,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		if !held {
 			continue
 		}
-		switch overdue := logtime.Passed(g.until, e.time); {
+		switch overdue := logtime.Passed(g.terms().until, e.time); {
 		case overdue:
 			// The overdue grant must end first, whatever the modes: an owner never has two grants
 			// on one lock.
@@ -113,10 +113,10 @@ func (e *Engine) heldBy(s *session, owner OwnerID, path string) (l *lock, g *gra
 
 // reenter counts one more acquisition of an existing grant.
 func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Result {
-	if g.revocation != 0 {
+	if g.terms().revocation != 0 {
 		return e.refuse(ReasonRevoked)
 	}
-	if g.mode != want.Mode || g.permits != want.Permits || l.of != want.Of {
+	if g.mode != want.Mode || g.terms().permits != want.Permits || l.of != want.Of {
 		return e.refuse(ReasonConversion)
 	}
 	if g.count >= MaxCount {
@@ -282,7 +282,7 @@ func (e *Engine) lockAt(path string) *lock {
 
 // indexWaiter adds a queued request to the indexes of its session and of the engine.
 func (e *Engine) indexWaiter(s *session, w *waiter) {
-	s.own.waits.Insert(e.generation, w.id, w)
+	s.growing().waits.Insert(e.generation, w.id, w)
 	s.own.asking.Insert(e.generation, w.owner, w)
 	s.own.asked.Insert(e.generation, w.sequence, w)
 	if s.carries(w.owner) {

@@ -1,5 +1,7 @@
 package engine
 
+import "lockstep/engine/mode"
+
 // blankLock returns an empty record for a path that gets one.
 func (e *Engine) blankLock() *lock {
 	last := len(e.blanks) - 1
@@ -14,7 +16,8 @@ func (e *Engine) blankLock() *lock {
 // blankLater keeps a deleted record for reuse, because most locks are free between two grants. The
 // record was touched, so no view contains it.
 func (e *Engine) blankLater(l *lock) {
-	*l = lock{}
+	l.last.setAll([mode.Last]Token{}) // keeps the memory of the long form
+	*l = lock{last: l.last}
 	if len(e.blanks) < maxBlanks {
 		e.blanks = append(e.blanks, l)
 	}

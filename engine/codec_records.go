@@ -146,9 +146,10 @@ func (x codec) links(links *[]Link) codec {
 
 func (x codec) sessionRecord(s *session) codec {
 	x = x.session(&s.id).uint32(&s.incarnation).byte((*byte)(&s.state)).bool(&s.ended).bool(&s.left)
-	if x = x.hash(&s.secretHash).string(&s.principal).string(&s.label); !x.writes() {
-		s.client = &Client{Principal: s.principal, Label: s.label}
+	if !x.writes() {
+		s.client = new(Client)
 	}
+	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label)
 	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).uint(&s.ttlVersion)
 	x = x.span(&s.openTTL, MaxTTL).span(&s.openGrace, MaxTTL).span(&s.silence, MaxTTL)
 	x = x.position(&s.opened).logTime(&s.openedTime).uint(&s.agesBefore).position(&s.grantsChanged)
@@ -197,8 +198,12 @@ func (x codec) outers(outers *[]Outer) codec {
 
 func (x codec) lock(l *lock) codec {
 	x = x.string(&l.path).token(&l.base)
-	for i := range l.last {
-		x = x.token(&l.last[i])
+	last := l.last.all()
+	for i := range last {
+		x = x.token(&last[i])
+	}
+	if !x.writes() {
+		l.last.setAll(last)
 	}
 	x = x.uint32(&l.of).holders(l).value(&l.value).lockDelays(l)
 	if x.writes() {
@@ -225,25 +230,29 @@ func (x codec) holders(l *lock) codec {
 		before = g.token
 		l.holders.add(0, g)
 		l.granted.Add(g.mode)
-		l.taken += g.permits
-		if g.revocation == 0 {
-			l.kept += g.permits
+		l.taken += g.terms().permits
+		if g.terms().revocation == 0 {
+			l.kept += g.terms().permits
 		}
 	}
 	return x
 }
 
 func (x codec) holder(g *grant) codec {
+	t := g.terms()
 	x = x.session(&g.session).owner(&g.owner).token(&g.token).token(&g.floor)
-	x = x.uint(&g.since.Index).uint32(&g.since.N).logTime(&g.sinceTime).waiter(&g.waiter)
-	x = x.logTime(&g.until).span(&g.delay, MaxDelay).uint(&g.age)
-	more := g.first != 0 || g.permits != 0 || g.revocation != 0 || g.persistent
+	x = x.uint(&g.sinceIndex).uint32(&g.sinceN).logTime(&g.sinceTime).waiter(&t.waiter)
+	x = x.logTime(&t.until).span(&t.delay, MaxDelay).uint(&g.age)
+	more := t.first != 0 || t.permits != 0 || t.revocation != 0 || g.persistent
 	x = x.markedMode(&g.mode, &more).uint32(&g.count).uint32(&g.incarnation)
 	if more {
-		x = x.extras(&g.first, &g.permits, &g.revocation, &g.persistent)
+		x = x.extras(&t.first, &t.permits, &t.revocation, &g.persistent)
 	}
-	if g.revocation != 0 {
+	if t.revocation != 0 {
 		x = x.byte((*byte)(&g.revocationReason))
+	}
+	if !x.writes() {
+		g.setTerms(t)
 	}
 	return x
 }

@@ -49,9 +49,9 @@ func (e *Engine) changeable(s *session, path string, owner OwnerID, token Token)
 		g, found = l.named(s, owner, token)
 	}
 	switch {
-	case !found || logtime.Passed(g.until, e.time):
+	case !found || logtime.Passed(g.terms().until, e.time):
 		return nil, nil, e.refuse(ReasonNotHolder)
-	case g.revocation != 0:
+	case g.terms().revocation != 0:
 		return nil, nil, e.refuse(ReasonRevoked)
 	}
 	return l, g, nil
@@ -89,8 +89,8 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 // present returns the answer for the present state of the grant.
 func (e *Engine) present(l *lock, g *grant) Result {
 	answer := &Granted{Grant: l.holder(g), Position: e.position()}
-	if g.until != 0 {
-		answer.HoldRemaining = g.until.Sub(e.time)
+	if g.terms().until != 0 {
+		answer.HoldRemaining = g.terms().until.Sub(e.time)
 	}
 	return answer
 }
@@ -178,22 +178,24 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	places := e.places(make([]place, 0, 8), []LockRequest{{Path: l.path, Mode: m}})
 	ev := Event{
 		Kind: EventConverted, Path: l.path, Session: s.id, Owner: g.owner, Mode: m, Token: token,
-		Previous: g.token, Floor: e.reach(places), Count: g.count, Until: g.until, Client: s.client,
+		Previous: g.token, Floor: e.reach(places), Count: g.count, Until: g.terms().until, Client: s.client,
 	}
 	e.announce(places, token)
-	if g.first == 0 {
-		g.first = g.token
+	next := g.terms()
+	if next.first == 0 {
+		next.first = g.token
 	}
-	g.mode, g.token, g.floor, g.sinceTime, g.waiter = m, token, ev.Floor, e.time, 0
+	g.mode, g.token, g.floor, g.sinceTime, next.waiter = m, token, ev.Floor, e.time, 0
 	if w != nil {
-		g.waiter = w.id
+		next.waiter = w.id
 		ev.Waiter, ev.Sequence, ev.Since = w.id, w.sequence, w.sinceTime
 	}
-	g.since = e.emit(ev)
-	s.grantsChanged = g.since
+	g.setTerms(next)
+	g.setSince(e.emit(ev))
+	s.grantsChanged = g.since()
 	if w != nil {
 		probe.Reached(probe.EngineConvertedAfterAWait)
-		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: token, Position: g.since})
+		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Token: token, Position: g.since()})
 	}
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)

@@ -323,7 +323,7 @@ func waitsForElders(t *testing.T, e *Engine, id WaiterID) {
 	t.Helper()
 	w, _ := e.waiting.Get(id)
 	e.obstacles(w, func(o blocker) bool {
-		asked := o.permit || o.grant != nil && o.grant.revocation != 0
+		asked := o.permit || o.grant != nil && o.grant.terms().revocation != 0
 		elder := o.seniority().compare(w.seniority()) < 0 || !e.prevails(w.session, o.seniority().session, o.lock.path)
 		require.True(t, asked || elder, "waiter %d of age %d waits for age %d", id, w.age, o.seniority().age)
 		return true

@@ -41,7 +41,7 @@ func (k turnKey) compare(l turnKey) int {
 func (e *Engine) doubt(s *session, w *waiter) {
 	switch _, carries := e.carriers.Get(w.id); {
 	case e.level >= LevelShares:
-		e.doubtFrom(doubt{s.principal, Outer{s.id, w.owner}}, w.id)
+		e.doubtFrom(doubt{s.client.Principal, Outer{s.id, w.owner}}, w.id)
 	case carries:
 		e.doubted.from(w.id)
 	default:
@@ -53,7 +53,7 @@ func (e *Engine) doubt(s *session, w *waiter) {
 // owner was granted something: requests that waited for others before may now wait for this grant, and thereby for them.
 func (e *Engine) doubtInside(s *session, owner OwnerID) {
 	if o := (Outer{s.id, owner}); e.nextInside(o, 1) != nil {
-		e.doubtFrom(doubt{s.principal, o}, 1)
+		e.doubtFrom(doubt{s.client.Principal, o}, 1)
 	}
 }
 
@@ -86,7 +86,7 @@ func (e *Engine) dropDoubts(s *session, w *waiter) {
 	}
 	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers...) {
 		if e.nextWait(o, 1) == nil {
-			e.setDoubt(doubt{s.principal, o}, round{})
+			e.setDoubt(doubt{s.client.Principal, o}, round{})
 		}
 	}
 }

@@ -68,7 +68,7 @@ func (e *Engine) free(s *session) {
 	e.ending.Delete(0, s.id)
 	e.sessions.Delete(e.generation, s.id)
 	delete(e.bySecret, s.secretHash)
-	e.keeps(s, -s.memory)
+	e.keeps(s, -int(s.memory))
 	s.user.Sessions--
 	e.forgetUser(s.user)
 	e.digest.dropSession(s)

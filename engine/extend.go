@@ -37,14 +37,14 @@ func (e *Engine) extend(s *session, c *Extend) Result {
 	if refusal != nil {
 		return refusal
 	}
-	if until := logtime.Add(e.time, c.Hold); g.until != 0 && until > g.until {
+	if until := logtime.Add(e.time, c.Hold); g.terms().until != 0 && until > g.terms().until {
 		l = e.touchLock(l)
 		g = l.holders.change(e.generation, g.token)
-		e.due.Delete(0, dueKey{g.until, g.since})
-		g.until = until
-		e.due.Insert(0, dueKey{g.until, g.since}, dueItem{kind: dueHold, path: l.path, token: g.token})
+		e.due.Delete(0, dueKey{g.terms().until, g.since()})
+		g.amend(func(t *terms) { t.until = until })
+		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 		s.grantsChanged = e.emit(Event{
-			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.until,
+			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.terms().until,
 		})
 	}
 	return e.present(l, g)

@@ -59,22 +59,23 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 	e.lastToken++
 	e.announce(places, e.lastToken)
 	g := grant{
-		session: s.id, owner: w.owner, mode: want.Mode, incarnation: w.incarnation, count: 1, permits: want.Permits,
-		token: e.lastToken, floor: floor, sinceTime: e.time, delay: w.delay, waiter: w.id, age: w.age,
-		persistent: w.persistent,
+		session: s.id, owner: w.owner, mode: want.Mode, incarnation: w.incarnation, count: 1,
+		token: e.lastToken, floor: floor, sinceTime: e.time, age: w.age, persistent: w.persistent,
 	}
+	t := terms{delay: w.delay, waiter: w.id, permits: want.Permits}
 	if w.hold > 0 {
-		g.until = logtime.Add(e.time, w.hold)
+		t.until = logtime.Add(e.time, w.hold)
 	}
+	g.setTerms(t)
 	ev := Event{
-		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
-		Token: g.token, Floor: g.floor, Count: 1, Until: g.until, Client: s.client,
+		Kind: EventGranted, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits,
+		Token: g.token, Floor: g.floor, Count: 1, Until: g.terms().until, Client: s.client,
 	}
 	if w.id != 0 {
 		ev.Waiter, ev.Sequence, ev.Since = w.id, w.sequence, w.sinceTime
 	}
-	g.since = e.emit(ev)
-	s.grantsChanged = g.since
+	g.setSince(e.emit(ev))
+	s.grantsChanged = g.since()
 	l.taken, l.kept, l.of = l.taken+want.Permits, l.kept+want.Permits, want.Of
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
@@ -85,7 +86,7 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 func (e *Engine) announce(places []place, token Token) {
 	for i, l := range e.reached {
 		l.granted.Add(places[i].mode)
-		l.last[places[i].mode-1] = token
+		l.last.set(places[i].mode, token)
 	}
 }
 
@@ -115,7 +116,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	var u *user
 	if s != nil {
 		u = s.user
-		s.own.add(e.generation, l, g)
+		s.growing().add(e.generation, l, g)
 		s.grants++
 		u.Grants++
 	} else {
@@ -123,8 +124,8 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	}
 	e.charge(u, shareOf(l.path), memoryOfPlace)
 	e.grants++
-	if g.until != 0 {
-		e.due.Insert(0, dueKey{g.until, g.since}, dueItem{kind: dueHold, path: l.path, token: g.token})
+	if g.terms().until != 0 {
+		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 	}
 }
 
@@ -140,8 +141,8 @@ func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	}
 	e.charge(u, -shareOf(l.path), -memoryOfPlace)
 	e.grants--
-	if g.until != 0 {
-		e.due.Delete(0, dueKey{g.until, g.since})
+	if g.terms().until != 0 {
+		e.due.Delete(0, dueKey{g.terms().until, g.since()})
 	}
 	return u
 }
@@ -160,13 +161,13 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	s := e.holderOf(&g)
 	e.dropConversion(s, &g, EndGrantGone)
 	l.holders.remove(e.generation, token)
-	if g.revocation == 0 {
-		l.kept -= g.permits
+	if g.terms().revocation == 0 {
+		l.kept -= g.terms().permits
 	}
 	maker := e.dropGrant(s, l, &g)
 	ev := Event{
-		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.permits, Token: token, Reason: reason,
-		Since: g.sinceTime, Revoker: by,
+		Kind: EventGrantEnded, Path: path, Session: g.session, Owner: g.owner, Mode: g.mode, Permits: g.terms().permits, Token: token,
+		Reason: reason, Since: g.sinceTime, Revoker: by,
 	}
 	if s != nil {
 		ev.Client = s.client
@@ -179,10 +180,10 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 		}
 	}
 	e.dropValue(l, &g, reason, ev.Client)
-	if g.delay > 0 && (reason == EndSessionExpired || reason == EndHoldEnded || reason == EndBroken) {
+	if g.terms().delay > 0 && (reason == EndSessionExpired || reason == EndHoldEnded || reason == EndBroken) {
 		e.close(l, &g, maker) // replaces the grant, so what the grant blocked stays blocked
 	} else {
-		l.part(g.mode, g.permits)
+		l.part(g.mode, g.terms().permits)
 		e.withdraw(path, g.mode)
 	}
 	again := e.standAgain(s, path, &g)
@@ -227,7 +228,8 @@ func (l *lock) unbind() {
 
 // close starts a lock delay, which is charged to whoever was charged for the grant.
 func (e *Engine) close(l *lock, g *grant, maker *user) {
-	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: g.permits, Token: g.token, Until: logtime.Add(e.time, g.delay)}}
+	t := g.terms()
+	c := lockDelay{LockDelay: LockDelay{Mode: g.mode, Permits: t.permits, Token: g.token, Until: logtime.Add(e.time, t.delay)}}
 	c.since = e.emit(Event{Kind: EventClosed, Path: l.path, Mode: c.Mode, Permits: c.Permits, Token: c.Token, Until: c.Until})
 	if l.line == nil {
 		l.line = newLine()

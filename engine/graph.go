@@ -189,7 +189,7 @@ func (g *graph) holders(l *lock, m Mode) int32 {
 		g.pools = append(g.pools, pool{of: int64(l.of)})
 	}
 	g.counting(l, m, func(to int32, has *grant) {
-		g.link(edge{from: n, to: to, token: has.token, permits: has.permits, blocks: m != mode.Permit})
+		g.link(edge{from: n, to: to, token: has.token, permits: has.terms().permits, blocks: m != mode.Permit})
 	})
 	return n
 }
@@ -200,7 +200,7 @@ func (g *graph) linkPool(i int32, s *session, l *lock) {
 	w, n := g.nodes[i].waiter, g.holders(l, mode.Permit)
 	want := permitRequest{node: i, permits: int64(w.wanted(l.path).Permits)}
 	if has, held := l.ofOwner(s, w.owner); held && inTheWay(has) {
-		want.permits -= int64(has.permits)
+		want.permits -= int64(has.terms().permits)
 		g.counting(l, mode.Permit, func(to int32, has *grant) {
 			if !w.owns(has) {
 				g.link(edge{from: i, to: to, token: has.token})
@@ -308,7 +308,7 @@ func (g *graph) counted(l *lock, m Mode, announced bool, s *session, owner Owner
 
 // inTheWay reports whether a grant stays until its owner releases it.
 func inTheWay(has *grant) bool {
-	return has.revocation == 0
+	return has.terms().revocation == 0
 }
 
 // linkAhead makes a request, queued at a lock in mode m, wait for the requests ahead of it.

@@ -14,12 +14,24 @@ type holders struct {
 	// only is the single grant. Its token is 0 if there is no grant, or if the grants are in the
 	// tree.
 	only grant
-	tree cow.Tree[Token, *grant]
+	// tree is nil until the lock has had two grants at once. It belongs to one record.
+	tree *cow.Tree[Token, *grant]
+}
+
+// clone returns a copy for another record.
+func (h *holders) clone() holders {
+	if h.tree == nil {
+		return *h
+	}
+	return holders{h.only, new(*h.tree)}
 }
 
 func (h *holders) len() int {
 	if h.only.token != 0 {
 		return 1
+	}
+	if h.tree == nil {
+		return 0
 	}
 	return h.tree.Len()
 }
@@ -29,6 +41,9 @@ func (h *holders) get(t Token) (*grant, bool) {
 	if h.only.token != 0 {
 		return &h.only, h.only.token == t
 	}
+	if h.tree == nil {
+		return nil, false
+	}
 	return h.tree.Get(t)
 }
 
@@ -37,6 +52,9 @@ func (h *holders) all() iter.Seq[*grant] {
 	return func(yield func(*grant) bool) {
 		if h.only.token != 0 {
 			yield(&h.only)
+			return
+		}
+		if h.tree == nil {
 			return
 		}
 		for _, g := range h.tree.All() {
@@ -67,11 +85,13 @@ func (h *holders) add(generation uint64, g grant) {
 	}
 	if h.only.token != 0 {
 		first := h.only
-		h.tree = cow.New[Token, *grant](cmp.Compare[Token])
+		tree := cow.New[Token, *grant](cmp.Compare[Token])
+		h.tree = &tree
 		h.tree.Insert(generation, first.token, &first)
 		h.only = grant{}
 	}
-	h.tree.Insert(generation, g.token, &g)
+	another := g // the address of g would move every grant to the heap
+	h.tree.Insert(generation, g.token, &another)
 }
 
 // remove removes a grant. The lock's record must be touched.

@@ -21,7 +21,7 @@ func TestProp_HoldersAreASortedList(t *testing.T) {
 		}
 		for generation := range uint64(rapid.IntRange(1, 60).Draw(t, "changes")) {
 			if rapid.Bool().Draw(t, "view") {
-				view, viewed = h, slices.Clone(list)
+				view, h, viewed = h, h.clone(), slices.Clone(list)
 			}
 			token := Token(rapid.IntRange(1, 6).Draw(t, "token"))
 			switch at, found := find(token); {

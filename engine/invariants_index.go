@@ -28,9 +28,9 @@ func modesCounted(e *Engine) error {
 			}
 		}
 		for g := range l.holders.all() {
-			at(path).taken += g.permits
-			if g.revocation == 0 {
-				at(path).kept += g.permits
+			at(path).taken += g.terms().permits
+			if g.terms().revocation == 0 {
+				at(path).kept += g.terms().permits
 			}
 		}
 		if l.line != nil {
@@ -64,10 +64,11 @@ func modesCounted(e *Engine) error {
 // deadlinesIndexed: every deadline is in the index, so it will fire.
 func deadlinesIndexed(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.until == 0 {
+		if g.terms().until == 0 {
 			continue
 		}
-		if item, found := e.due.Get(dueKey{g.until, g.since}); !found || item.kind != dueHold || item.token != g.token || item.path != l.path {
+		item, found := e.due.Get(dueKey{g.terms().until, g.since()})
+		if !found || item.kind != dueHold || item.token != g.token || item.path != l.path {
 			return violated("the hold of token %d is not indexed", g.token)
 		}
 	}
@@ -86,7 +87,7 @@ func deadlinesIndexed(e *Engine, l *lock) error {
 func (l *lock) deadlines() int {
 	n := 0
 	for g := range l.holders.all() {
-		if g.until != 0 {
+		if g.terms().until != 0 {
 			n++
 		}
 	}

@@ -72,7 +72,7 @@ func (p holding) beside(q holding) bool {
 
 func (l *lock) holdings() (all []holding) {
 	for g := range l.holders.all() {
-		all = append(all, holding{g.mode, g.token, g.since, g.session, g.owner, g.first != 0, g.age})
+		all = append(all, holding{g.mode, g.token, g.since(), g.session, g.owner, g.terms().first != 0, g.age})
 	}
 	if l.line != nil {
 		for _, c := range l.line.lockDelays.All() {
@@ -87,12 +87,12 @@ func (l *lock) holdings() (all []holding) {
 func tokensStrictlyIncrease(e *Engine, l *lock) error {
 	before, since := Token(0), Position{}
 	for g := range l.holders.all() {
-		if g.token <= before || g.token > e.lastToken || g.since.Compare(since) <= 0 {
-			return violated("token %d of %v after token %d of %v; the last is %d", g.token, g.since, before, since, e.lastToken)
+		if g.token <= before || g.token > e.lastToken || g.since().Compare(since) <= 0 {
+			return violated("token %d of %v after token %d of %v; the last is %d", g.token, g.since(), before, since, e.lastToken)
 		}
-		before, since = g.token, g.since
+		before, since = g.token, g.since()
 	}
-	for i, last := range l.last {
+	for i, last := range l.last.all() {
 		if last > e.lastToken || last != 0 && (last <= l.base) {
 			return violated("last token %d in mode %d, base %d, last of all %d", last, i+1, l.base, e.lastToken)
 		}
@@ -107,13 +107,13 @@ func tokensStrictlyIncrease(e *Engine, l *lock) error {
 // token between the two.
 func floorsCoverTheIncompatible(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.floor >= g.token || g.floor < l.base || g.first >= g.token {
-			return violated("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.base, g.first)
+		if g.floor >= g.token || g.floor < l.base || g.terms().first >= g.token {
+			return violated("token %d has floor %d, base %d, first token %d", g.token, g.floor, l.base, g.terms().first)
 		}
-		if last := l.last[g.mode-1]; last < g.token {
+		if last := l.last.of(g.mode); last < g.token {
 			return violated("token %d after the last of its mode, %d", g.token, last)
 		}
-		for m, last := range l.last {
+		for m, last := range l.last.all() {
 			if last > g.floor && last < g.token && !mode.Compatible(g.mode, Mode(m+1)) {
 				return violated("token %d has floor %d below the incompatible token %d", g.token, g.floor, last)
 			}
@@ -150,16 +150,16 @@ func noOvertaking(e *Engine, l *lock) error {
 		return nil
 	}
 	for g := range l.holders.all() {
-		if g.first != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
+		if g.terms().first != 0 || r.Hierarchy && (g.mode == IntentShared || g.mode == IntentExclusive) {
 			continue
 		}
 		for _, w := range l.line.waiters.All() {
 			if _, policy := e.orderOf(w); w.convert != 0 || policy != FIFO || w.since.Compare(e.rulesSet) < 0 {
 				continue
 			}
-			before := w.since.Compare(g.since) < 0
-			if g.waiter != 0 {
-				before = w.id < g.waiter
+			before := w.since.Compare(g.since()) < 0
+			if g.terms().waiter != 0 {
+				before = w.id < g.terms().waiter
 			}
 			if before && !mode.Compatible(g.mode, w.placeAt(l.path)) {
 				return violated("token %d in %v overtook waiter %d in %v", g.token, g.mode, w.id, w.placeAt(l.path))
@@ -212,8 +212,8 @@ func locksOfTheLiving(e *Engine, l *lock) error {
 		if g.session != 0 && (!found || g.incarnation == 0 || g.incarnation > s.incarnation) {
 			return violated("token %d: session %d, incarnation %d", g.token, g.session, g.incarnation)
 		}
-		if g.until != 0 && g.until < g.sinceTime || g.waiter > e.lastWaiter {
-			return violated("token %d: until %d, since %d, waiter %d", g.token, g.until, g.sinceTime, g.waiter)
+		if g.terms().until != 0 && g.terms().until < g.sinceTime || g.terms().waiter > e.lastWaiter {
+			return violated("token %d: until %d, since %d, waiter %d", g.token, g.terms().until, g.sinceTime, g.terms().waiter)
 		}
 	}
 	return nil
@@ -222,8 +222,8 @@ func locksOfTheLiving(e *Engine, l *lock) error {
 // lockNotFromTheFuture: nothing on a lock is later than the last entry.
 func lockNotFromTheFuture(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.since.Index > e.index || g.sinceTime > e.time {
-			return violated("token %d of %v at %d", g.token, g.since, g.sinceTime)
+		if g.since().Index > e.index || g.sinceTime > e.time {
+			return violated("token %d of %v at %d", g.token, g.since(), g.sinceTime)
 		}
 	}
 	if l.line == nil {

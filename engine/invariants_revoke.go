@@ -4,19 +4,19 @@ package engine
 // holder's session has it in its index.
 func revocationsNameGrants(e *Engine, l *lock) error {
 	for g := range l.holders.all() {
-		if g.revocation == 0 {
+		if g.terms().revocation == 0 {
 			if g.revocationReason != 0 {
 				return violated("token %d has no revocation, and reason %d for it", g.token, g.revocationReason)
 			}
 			continue
 		}
 		s, found := e.sessions.Get(g.session)
-		if !found || g.revocation > e.lastRevocation || g.revocationReason == 0 {
+		if !found || g.terms().revocation > e.lastRevocation || g.revocationReason == 0 {
 			return violated("token %d of session %d: revocation %d of %d for reason %d",
-				g.token, g.session, g.revocation, e.lastRevocation, g.revocationReason)
+				g.token, g.session, g.terms().revocation, e.lastRevocation, g.revocationReason)
 		}
-		if token, known := s.own.revocations.Get(g.revocation); !known || token != g.token {
-			return violated("session %d knows revocation %d of token %d as that of token %d", s.id, g.revocation, g.token, token)
+		if token, known := s.own.revocations.Get(g.terms().revocation); !known || token != g.token {
+			return violated("session %d knows revocation %d of token %d as that of token %d", s.id, g.terms().revocation, g.token, token)
 		}
 		if w, asks := s.own.asking.Get(g.owner); asks && w.convert == g.token {
 			return violated("token %d is being revoked and waits for its conversion", g.token)
@@ -34,7 +34,7 @@ func revocationsAreAnswerable(e *Engine, s *session) error {
 			return violated("revocation %d of token %d, which it does not hold", number, token)
 		}
 		l, _ := e.locks.Get(path)
-		if g, found := l.holders.get(token); !found || g.revocation != number {
+		if g, found := l.holders.get(token); !found || g.terms().revocation != number {
 			return violated("revocation %d of token %d, which has another", number, token)
 		}
 	}

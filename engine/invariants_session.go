@@ -135,8 +135,8 @@ func sessionWithinLimits(e *Engine, s *session) error {
 	if len(s.ages) > AgesKept {
 		return violated("%d ages", len(s.ages))
 	}
-	if len(s.principal) > MaxPrincipalBytes || len(s.label) > MaxLabelBytes {
-		return violated("principal of %d bytes, label of %d", len(s.principal), len(s.label))
+	if len(s.client.Principal) > MaxPrincipalBytes || len(s.client.Label) > MaxLabelBytes {
+		return violated("principal of %d bytes, label of %d", len(s.client.Principal), len(s.client.Label))
 	}
 	return nil
 }

@@ -79,21 +79,21 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"HoldersCompatible", "a holder beside a lock delay", func(e *Engine) { add(e, "/c", 2, Exclusive) }},
 		{"TokensStrictlyIncrease", "a token again", func(e *Engine) { e.lastToken = 0; add(e, "/b", 2, Shared) }},
 		{"TokensStrictlyIncrease", "the counter went back", func(e *Engine) { e.lastToken = 2 }},
-		{"TokensStrictlyIncrease", "a token before the record", func(e *Engine) { get(e, "/b").base = 1; get(e, "/b").last[0] = 1 }},
+		{"TokensStrictlyIncrease", "a token before the record", func(e *Engine) { get(e, "/b").base = 1; get(e, "/b").last.set(1, 1) }},
 		{"TokensStrictlyIncrease", "a base from the future", func(e *Engine) {
 			l := get(e, "/c")
-			l.base, l.last = e.lastToken+1, [mode.Last]Token{}
+			l.base, l.last = e.lastToken+1, lastTokens{}
 		}},
 		{"FloorsCoverTheIncompatible", "a floor at the token", func(e *Engine) { g := held(e, "/b"); g.floor = g.token }},
 		{"FloorsCoverTheIncompatible", "a grant that the record has not seen", func(e *Engine) {
-			get(e, "/b").last[Shared-1] = get(e, "/b").base + 1
+			get(e, "/b").last.set(Shared, get(e, "/b").base+1)
 			held(e, "/b").token++
 		}},
 		{"FloorsCoverTheIncompatible", "a floor too low", func(e *Engine) {
 			l := get(e, "/b")
 			held(e, "/b").floor = 0
 			l.base = 0
-			l.last[Exclusive-1] = held(e, "/b").token - 1
+			l.last.set(Exclusive, held(e, "/b").token-1)
 		}},
 		{"OwnersHoldOnce", "twice the same owner", func(e *Engine) { add(e, "/b", 3, Shared); held(e, "/b").owner = 77 }},
 		{"OwnersHoldOnce", "nothing to release", func(e *Engine) { held(e, "/b").count = 0 }},
@@ -137,7 +137,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		}},
 		{"RevocationsNameGrants", "a revocation that the session does not know", func(e *Engine) {
 			g := held(e, "/b")
-			g.revocation, g.revocationReason, e.lastRevocation = 1, EndRevoked, 1
+			g.rare, g.revocationReason, e.lastRevocation = &terms{revocation: 1}, EndRevoked, 1
 		}},
 		{"RevocationsNameGrants", "a revocation to come", func(e *Engine) {
 			e.revocation(get(e, "/b"), held(e, "/b"), EndRevoked, nil)
@@ -168,7 +168,10 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ValuesCounted", "a total", func(e *Engine) { e.valueBytes++ }},
 		{"ValuesCounted", "more than is allowed", func(e *Engine) { e.limits.ValueBytes = 3 }},
 		{"LocksOfTheLiving", "a grant of nobody", func(e *Engine) { held(e, "/b").session = 99 }},
-		{"LocksOfTheLiving", "a hold that ended before it began", func(e *Engine) { g := held(e, "/b"); g.until, g.sinceTime = 1, 2 }},
+		{"LocksOfTheLiving", "a hold that ended before it began", func(e *Engine) {
+			g := held(e, "/b")
+			g.rare, g.sinceTime = &terms{until: 1}, 2
+		}},
 		{"LocksOfTheLiving", "a waiter of a later incarnation", func(e *Engine) { firstWaiter(get(e, "/c")).incarnation = 9 }},
 		{"LocksOfTheLiving", "a waiter to come", func(e *Engine) { e.lastWaiter = 0 }},
 		{"SessionsOwnWhatTheyHold", "a grant that the session does not know", func(e *Engine) { of(e, 3).grants++ }},
@@ -218,7 +221,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			of(e, 3).incarnation = 10
 		}},
 		{"WithinLimits", "ages", func(e *Engine) { of(e, 3).ages = slices.Repeat([]ownerAge{{1, 1}}, AgesKept+1) }},
-		{"WithinLimits", "a label", func(e *Engine) { of(e, 3).label = strings.Repeat("l", MaxLabelBytes+1) }},
+		{"WithinLimits", "a label", func(e *Engine) { of(e, 3).client.Label = strings.Repeat("l", MaxLabelBytes+1) }},
 		{"WithinLimits", "locks", func(e *Engine) { e.limits.Locks = 1 }},
 		{"LeadershipsInOrder", "a leadership that began later", func(e *Engine) { e.leaderships.began[0] = MaxLogTime }},
 		{"LeadershipsInOrder", "a leadership that nobody saw", func(e *Engine) { e.leaderships.began[3] = 1 }},
@@ -227,7 +230,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"ModesCounted", "a mode that nobody holds", func(e *Engine) { get(e, "/b").granted.Add(Shared) }},
 		{"ModesCounted", "somebody who requested nothing", func(e *Engine) { get(e, "/c").line.wanted++ }},
 		{"ModesCounted", "permits of a lock that is not in use", func(e *Engine) { get(e, "/b").holders, get(e, "/b").of = holders{}, 3 }},
-		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").until = MaxLogTime }},
+		{"DeadlinesIndexed", "a hold without deadline", func(e *Engine) { held(e, "/b").rare = &terms{until: MaxLogTime} }},
 		{"DeadlinesIndexed", "a waiter without deadline", func(e *Engine) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
 		}},
@@ -242,7 +245,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		{"DigestIsTheSum", "a change without notice", func(e *Engine) {
 			e.Digest()
 			s, _ := e.sessions.Get(3)
-			s.label = "unnoticed"
+			s.client.Label = "unnoticed"
 		}},
 	} {
 		t.Run(c.invariant+"/"+c.name, func(t *testing.T) {

@@ -5,14 +5,14 @@ package engine
 func usersAreCharged(e *Engine) error {
 	c := &census{Engine: e, users: map[string]*user{}}
 	for _, s := range e.sessions.All() {
-		if e.users[s.principal] != s.user {
-			return violated("session %d belongs to another user than %q", s.id, s.principal)
+		if e.users[s.client.Principal] != s.user {
+			return violated("session %d belongs to another user than %q", s.id, s.client.Principal)
 		}
 		c.session(s)
 	}
 	for _, w := range e.waiting.All() {
 		s, _ := e.sessions.Get(w.session)
-		c.charge(c.of(s.principal), shareOfEach(w.requested), w.memory())
+		c.charge(c.of(s.client.Principal), shareOfEach(w.requested), w.memory())
 	}
 	for _, l := range e.locks.All() {
 		c.lock(l)
@@ -69,7 +69,7 @@ func (c *census) maker(l Left) *user {
 }
 
 func (c *census) session(s *session) {
-	u := c.of(s.principal)
+	u := c.of(s.client.Principal)
 	u.Sessions++
 	u.Grants += s.grants
 	u.Waiters += s.waiters
@@ -84,7 +84,7 @@ func (c *census) session(s *session) {
 func (c *census) lock(l *lock) {
 	for g := range l.holders.all() {
 		if s, lives := c.sessions.Get(g.session); lives {
-			c.charge(c.of(s.principal), shareOf(l.path), memoryOfPlace)
+			c.charge(c.of(s.client.Principal), shareOf(l.path), memoryOfPlace)
 		} else {
 			c.charge(c.maker(Left{l.path, LeftGrant, g.token}), shareOf(l.path), memoryOfPlace)
 		}

@@ -95,7 +95,7 @@ func doubtsNameWaits(e *Engine) error {
 		if _, hasTurn := e.turns.Get(turnKey{d, r.next}); w == nil || !hasTurn || !r.valid(&e.state) || e.level < LevelShares {
 			return violated("owner %d of session %d is doubted from %+v", d.Owner, d.Session, r)
 		}
-		if s, lives := e.sessions.Get(w.session); !lives || s.principal != d.principal {
+		if s, lives := e.sessions.Get(w.session); !lives || s.client.Principal != d.principal {
 			return violated("waiter %d is doubted for %q", w.id, d.principal)
 		}
 	}

@@ -3,7 +3,6 @@ package engine
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
@@ -21,7 +20,7 @@ type lock struct {
 	base Token
 	// last holds, for each mode, the token of the last grant in it. It includes grants below that
 	// are announced here.
-	last [mode.Last]Token
+	last lastTokens
 	// granted counts the modes of holders and lock delays, and the intents announced by those
 	// below.
 	granted mode.Counts
@@ -31,6 +30,7 @@ type lock struct {
 	of    uint32
 	// kept is the number of permits of grants that are not being revoked.
 	kept    uint32
+	dirty   uint32
 	holders holders
 	// line is nil if the lock has no waiters and no lock delays.
 	line *line
@@ -64,11 +64,7 @@ type grant struct {
 	owner     OwnerID
 	token     Token
 	floor     Token
-	since     Position
 	sinceTime LogTime
-	waiter    WaiterID
-	until     LogTime
-	delay     time.Duration
 	// age is the age of the owner; see waiter.
 	age  uint64
 	mode Mode
@@ -77,15 +73,19 @@ type grant struct {
 	// revocationReason is the reason of the revocation; see revocation.
 	revocationReason EndReason
 	count            uint32
-	permits          uint32
 	// incarnation is the incarnation of the session that requested the grant.
 	incarnation uint32
-	// first is the token that the grant had before its first conversion; 0 if it was never
-	// converted.
-	first Token
-	// revocation is the number of the grant's revocation; 0 if it is not being revoked.
-	revocation uint64
+	// sinceN and sinceIndex are the parts of since, without the padding of a Position.
+	sinceN     uint32
+	sinceIndex uint64
+	// rare is nil if all terms are zero.
+	rare *terms
 }
+
+// since returns the position at which the grant got its token.
+func (g *grant) since() Position { return Position{g.sinceIndex, g.sinceN} }
+
+func (g *grant) setSince(p Position) { g.sinceIndex, g.sinceN = p.Index, p.N }
 
 // lockDelay keeps the mode of an ended grant closed.
 type lockDelay struct {
@@ -97,6 +97,7 @@ type lockDelay struct {
 func (l *lock) clone(generation uint64) *lock {
 	c := *l
 	c.generation = generation
+	c.last, c.holders = l.last.clone(), l.holders.clone()
 	if l.line != nil {
 		ln := *l.line
 		c.line = &ln
@@ -150,9 +151,11 @@ func (e *Engine) makeLock(path string) *lock {
 	if i := strings.LastIndexByte(path, '/'); i > 0 && e.rulesOf(path).Hierarchy {
 		if up, found := e.findLock(path[:i]); found {
 			l.base = up.base
+			var last [mode.Last]Token
 			for m := range mode.All.All() {
-				l.last[m-1] = up.last[mode.Intent(m)-1]
+				last[m-1] = up.last.of(mode.Intent(m))
 			}
+			l.last.setAll(last)
 		}
 	}
 	e.insertLock(l)
@@ -194,7 +197,7 @@ func (l *lock) requests() int {
 // floor returns the last token of a grant that is incompatible with mode m.
 func (l *lock) floor(m Mode) Token {
 	floor := l.base
-	for i, last := range l.last {
+	for i, last := range l.last.all() {
 		if last > floor && !mode.Compatible(m, Mode(i+1)) {
 			floor = last
 		}
@@ -203,7 +206,10 @@ func (l *lock) floor(m Mode) Token {
 }
 
 // lastToken returns the largest token of a grant on the path, as far as the record knows.
-func (l *lock) lastToken() Token { return max(l.base, slices.Max(l.last[:])) }
+func (l *lock) lastToken() Token {
+	last := l.last.all()
+	return max(l.base, slices.Max(last[:]))
+}
 
 // named returns an owner's grant by its token, or by a token that it had before a conversion. A
 // client that uses an old token has not heard of the conversion yet, and means the same grant.
@@ -211,7 +217,7 @@ func (l *lock) named(s *session, owner OwnerID, t Token) (*grant, bool) {
 	g, found := l.holders.get(t)
 	if !found {
 		g, found = l.ofOwner(s, owner)
-		if !found || g.first == 0 || t < g.first || t > g.token {
+		if !found || g.terms().first == 0 || t < g.terms().first || t > g.token {
 			return nil, false
 		}
 		probe.Reached(probe.EngineNamedAnEarlierToken)
@@ -231,10 +237,11 @@ func (l *lock) ofOwner(s *session, owner OwnerID) (*grant, bool) {
 // holder converts a grant to its exported form.
 func (l *lock) holder(g *grant) Grant {
 	floor := g.floor
+	t := g.terms()
 	return Grant{
 		Path: l.path, Session: g.session, Owner: g.owner, Mode: g.mode, Token: g.token, Floor: floor,
-		Count: g.count, Permits: g.permits, Since: g.since, SinceTime: g.sinceTime, Waiter: g.waiter, Until: g.until, First: g.first,
-		Revocation: g.revocation, Persistent: g.persistent,
+		Count: g.count, Permits: t.permits, Since: g.since(), SinceTime: g.sinceTime, Waiter: t.waiter, Until: t.until, First: t.first,
+		Revocation: t.revocation, Persistent: g.persistent,
 	}
 }
 

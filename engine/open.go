@@ -33,8 +33,6 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		incarnation: 1,
 		state:       SessionAlive,
 		secretHash:  c.SecretHash,
-		principal:   c.Principal,
-		label:       c.Label,
 		client:      &Client{Principal: c.Principal, Label: c.Label},
 		ttl:         c.TTL,
 		grace:       c.Grace,
@@ -43,7 +41,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		openedTime:  e.time,
 		agesBefore:  e.lastAge,
 		outers:      e.outersOf(c),
-		own:         newHoldings(),
+		own:         &noHoldings,
 		user:        e.userOf(c.Principal),
 	}
 	s.user.Sessions++
@@ -63,7 +61,7 @@ func (s *session) openedAnswer() Result {
 func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
 	s, _ := e.sessions.Get(id)
 	switch {
-	case s.principal != c.Principal:
+	case s.client.Principal != c.Principal:
 		return e.refuse(ReasonNotYours)
 	case s.state == SessionExpired:
 		return e.refuse(ReasonSessionExpired)
@@ -78,14 +76,14 @@ func (e *Engine) openAgain(id SessionID, c *OpenSession) Result {
 // takeOver raises the incarnation. From then on, nothing may weaken the session's grants until the
 // old process has certainly stopped considering them valid.
 func (e *Engine) takeOver(c *TakeOver) Result {
-	if s, found := e.sessions.Get(c.Session); found && e.HidesSession(s.principal, c.Principal) {
+	if s, found := e.sessions.Get(c.Session); found && e.HidesSession(s.client.Principal, c.Principal) {
 		return e.refuse(ReasonSessionUnknown)
 	}
 	s, refusal := e.living(c.Session)
 	if refusal != nil {
 		return refusal
 	}
-	if s.secretHash != c.SecretHash || s.principal != c.Principal {
+	if s.secretHash != c.SecretHash || s.client.Principal != c.Principal {
 		return e.refuse(ReasonNotYours)
 	}
 	if i := slices.IndexFunc(s.takeOvers, func(t takeOver) bool { return t.nonce == c.Nonce }); i >= 0 {

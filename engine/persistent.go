@@ -10,7 +10,7 @@ import "lockstep/internal/probe"
 // not persistent, or is being revoked: the revocation was waiting for the end of the session.
 func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndReason) bool {
 	l, _ := e.findLock(path)
-	if g, _ := l.holders.get(token); !g.persistent || g.revocation != 0 {
+	if g, _ := l.holders.get(token); !g.persistent || g.terms().revocation != 0 {
 		return false
 	}
 	probe.Reached(probe.EngineLeftAGrantBehind)

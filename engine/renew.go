@@ -81,7 +81,7 @@ func (s *session) outdate(epoch uint64) {
 // of any mode may have been issued since the state was saved.
 func (l *lock) outdate(after Token) {
 	for m := range mode.All.All() {
-		l.last[m-1] = after
+		l.last.set(m, after)
 	}
 	if l.line != nil {
 		delays := l.line.lockDelays

@@ -34,11 +34,11 @@ func (e *Engine) performApart(s *session, c Command) Result {
 	if e.level < LevelShares {
 		return e.perform(s, c)
 	}
-	common, own := e.looks, e.portions.looks-e.looked[s.principal]
+	common, own := e.looks, e.portions.looks-e.looked[s.client.Principal]
 	e.looks = own
 	result := e.perform(s, c)
 	if e.looks != own {
-		e.looked[s.principal] = e.portions.looks - e.looks
+		e.looked[s.client.Principal] = e.portions.looks - e.looks
 	}
 	e.looks = common
 	return result

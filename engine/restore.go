@@ -140,7 +140,7 @@ func (e *Engine) restoreDoubts(s *snapshotReader) (valid bool) {
 }
 
 func (e *Engine) restoreSession(data []byte, share uint64) error {
-	s := &session{own: newHoldings()}
+	s := &session{own: &noHoldings}
 	if !reader(data).sessionRecord(s).done() {
 		return ErrCorrupt
 	}
@@ -150,7 +150,7 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	if _, taken := e.bySecret[s.secretHash]; taken {
 		return fmt.Errorf("%w: two sessions of one secret", ErrCorrupt)
 	}
-	s.generation, s.sum, s.user = e.generation, share, e.userOf(s.principal)
+	s.generation, s.sum, s.user = e.generation, share, e.userOf(s.client.Principal)
 	s.user.Sessions++
 	memory := len(s.endedWaits) * memoryOfOutcome
 	for i := range s.replies {
@@ -231,7 +231,7 @@ func (e *Engine) restoreAbove(path string, m Mode) error {
 }
 
 func (e *Engine) restoreGrant(l *lock, g *grant) error {
-	if e.deadlineTaken(g.until, g.since) {
+	if e.deadlineTaken(g.terms().until, g.since()) {
 		return fmt.Errorf("%w: deadline of token %d twice", ErrCorrupt, g.token)
 	}
 	if g.session == 0 {

@@ -39,7 +39,7 @@ func (e *Engine) revoke(s *session, c *Revoke) Result {
 // settle, because the end of the grant's conversion may unblock other requests. by is nil if no
 // operator asked for the revocation.
 func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) uint64 {
-	if number := g.revocation; number != 0 {
+	if number := g.terms().revocation; number != 0 {
 		probe.Reached(probe.EngineRevokedAgain)
 		return number
 	}
@@ -47,8 +47,9 @@ func (e *Engine) revocation(l *lock, g *grant, reason EndReason, by *Revoker) ui
 	g = l.holders.change(e.generation, g.token)
 	e.lastRevocation++
 	number := e.lastRevocation
-	g.revocation, g.revocationReason = number, reason
-	l.kept -= g.permits
+	g.amend(func(t *terms) { t.revocation = number })
+	g.revocationReason = reason
+	l.kept -= g.terms().permits
 	s := e.holderOf(g)
 	s.own.revocations.Insert(e.generation, number, g.token)
 	if reason.keepsAge() {

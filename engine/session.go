@@ -21,9 +21,7 @@ type session struct {
 	// left is set if the incarnation's process considers no grant valid any more.
 	left       bool
 	secretHash [32]byte
-	principal  string
-	label      string
-	// client has the principal and the label, for events.
+	// client has the principal and the label. Events share it.
 	client *Client
 	ttl    time.Duration
 	grace  time.Duration
@@ -45,11 +43,12 @@ type session struct {
 
 	// takenOver is set after a take-over from a process that may still consider grants valid.
 	// takeoverWaitFrom is the log time of the last such take-over.
-	takenOver        bool
 	takeoverWaitFrom LogTime
+	takenOver        bool
 	// takeoverWaitFresh is set until an entry with a later stamp arrives. The take-over wait starts
 	// with that entry.
 	takeoverWaitFresh bool
+	dirty             uint32
 	// takeOvers holds the last take-overs, oldest first.
 	takeOvers []takeOver
 
@@ -68,12 +67,12 @@ type session struct {
 	// waiters counts waiting requests, and wanted the locks that they ask for.
 	waiters uint32
 	wanted  uint32
-	// own indexes the session's grants and waiters.
-	own holdings
+	// memory is what the replies and the ended waits take; see Limits.Memory.
+	memory int32
+	// own indexes the session's grants and waiters. Whoever adds one calls growing.
+	own *holdings
 	// user is that of the principal.
 	user *user
-	// memory is what the replies and the ended waits take; see Limits.Memory.
-	memory int
 }
 
 // takeOver records a take-over, so that retries with the same nonce have no further effect.
@@ -113,16 +112,16 @@ type holdings struct {
 func (p *holdings) add(generation uint64, l *lock, g *grant) {
 	p.grants.Insert(generation, g.token, l.path)
 	p.owned.Insert(generation, ownKey{g.owner, mode.Intent(g.mode), l.path}, g.token)
-	if g.revocation != 0 {
-		p.revocations.Insert(generation, g.revocation, g.token)
+	if g.terms().revocation != 0 {
+		p.revocations.Insert(generation, g.terms().revocation, g.token)
 	}
 }
 
 func (p *holdings) remove(generation uint64, l *lock, g *grant) {
 	p.grants.Delete(generation, g.token)
 	p.owned.Delete(generation, ownKey{g.owner, mode.Intent(g.mode), l.path})
-	if g.revocation != 0 {
-		p.revocations.Delete(generation, g.revocation)
+	if g.terms().revocation != 0 {
+		p.revocations.Delete(generation, g.terms().revocation)
 	}
 }
 
@@ -144,8 +143,19 @@ func (k ownKey) compare(l ownKey) int {
 	return strings.Compare(k.path, l.path)
 }
 
-func newHoldings() holdings {
-	return holdings{
+// noHoldings is shared by all sessions that have never held or waited for a lock. It stays empty.
+var noHoldings holdings
+
+// growing returns the holdings of a touched session, to which the caller may add.
+func (s *session) growing() *holdings {
+	if s.own == &noHoldings {
+		s.own = newHoldings()
+	}
+	return s.own
+}
+
+func newHoldings() *holdings {
+	return &holdings{
 		grants:      cow.New[Token, string](cmp.Compare[Token]),
 		owned:       cow.New[ownKey, Token](ownKey.compare),
 		waits:       cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
@@ -214,6 +224,10 @@ func (s *session) below(owner OwnerID, intent Mode, path string) uint32 {
 func (s *session) clone(generation uint64) *session {
 	c := *s
 	c.generation = generation
+	if s.own != &noHoldings {
+		own := *s.own
+		c.own = &own
+	}
 	c.takeOvers = slices.Clone(s.takeOvers)
 	c.replies = slices.Clone(s.replies)
 	c.endedWaits = slices.Clone(s.endedWaits)
@@ -263,8 +277,8 @@ func (s *session) info() SessionInfo {
 		State:         s.state,
 		Ended:         s.ended,
 		Left:          s.left,
-		Principal:     s.principal,
-		Label:         s.label,
+		Principal:     s.client.Principal,
+		Label:         s.client.Label,
 		SecretHash:    s.secretHash,
 		TTL:           s.ttl,
 		Grace:         s.grace,

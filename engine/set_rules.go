@@ -158,7 +158,7 @@ func (e *Engine) valuedIn(namespace string) (valued []*lock, locked bool) {
 func (e *Engine) startAnew(valued []*lock) {
 	for _, l := range valued {
 		l = e.touchLock(l)
-		l.base, l.last = e.lastToken, [mode.Last]Token{}
+		l.base, l.last = e.lastToken, lastTokens{}
 	}
 }
 

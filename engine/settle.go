@@ -182,7 +182,7 @@ func (e *Engine) fit(s *session, w *waiter) bool {
 	if w.convert != 0 {
 		l, _ := e.findLock(w.path())
 		g, _ := l.holders.get(w.convert)
-		return !logtime.Passed(g.until, e.time)
+		return !logtime.Passed(g.terms().until, e.time)
 	}
 	return true
 }

@@ -119,7 +119,7 @@ func (e *Engine) charge(u *user, share, memory int) {
 // keeps charges a session's principal for what the session keeps until its client acknowledges it.
 func (e *Engine) keeps(s *session, memory int) {
 	if memory != 0 {
-		s.memory += memory
+		s.memory += int32(memory)
 		e.charge(s.user, 0, memory)
 	}
 }

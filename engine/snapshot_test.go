@@ -348,13 +348,14 @@ func TestLargestRecordsFit(t *testing.T) {
 	const most = 1<<64 - 1
 	top := Position{Index: most, N: 1<<32 - 1}
 	x := writer(nil).holder(&grant{
-		session: most, owner: most, token: most, floor: most, since: top, sinceTime: MaxLogTime, waiter: most,
-		until: MaxLogTime, delay: MaxDelay, mode: Exclusive, count: MaxCount, incarnation: 1<<32 - 1, age: most,
-		permits: MaxPermits, first: most,
+		session: most, owner: most, token: most, floor: most, sinceIndex: top.Index, sinceN: top.N, sinceTime: MaxLogTime,
+		mode: Exclusive, count: MaxCount, incarnation: 1<<32 - 1, age: most,
+		rare: &terms{waiter: most, until: MaxLogTime, delay: MaxDelay, permits: MaxPermits, first: most},
 	})
 	assert.Less(t, (1<<17)*len(x.data)+1024, maxRecordBytes)
 
 	s := &session{endedWaits: []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}}
+	s.client = new(Client)
 	with := len(appendSession(nil, s))
 	s.endedWaits = nil
 	outcome := with - len(appendSession(nil, s))

@@ -95,13 +95,13 @@ func (r *round) end() { r.next, r.again = r.again, 0 }
 // record is the common part of all records in the trees. A record is changed in place only in the
 // generation that created or copied it. Each View raises the engine's generation, so records that a
 // view can see are never written again, except for sum and dirty, which no view reads.
+//
+// dirty is the record's index, plus one, in the digest's list of changed records; 0 if it is not in the list. Each kind of record
+// declares it beside its other small fields, where it needs no padding.
 type record struct {
 	generation uint64
 	// sum is the record's fingerprint in the digest. It is valid while dirty is 0.
 	sum uint64
-	// dirty is the record's index, plus one, in the digest's list of changed records; 0 if it is
-	// not in the list.
-	dirty uint32
 }
 
 // leaderships remembers the start times of the last leaderships, for take-over waits.

@@ -183,7 +183,7 @@ func (e *Engine) mayWrite(path string, t Token) Result {
 // it.
 func (e *Engine) stands(g *grant) bool {
 	s, living := e.sessions.Get(g.session) // otherwise the grant is persistent and has no owner
-	return living && s.state != SessionExpired && !logtime.Passed(g.until, e.time)
+	return living && s.state != SessionExpired && !logtime.Passed(g.terms().until, e.time)
 }
 
 // clearValue removes the value of a touched lock. ev contains the session, the token and the
@@ -207,5 +207,5 @@ func (e *Engine) dropValue(l *lock, g *grant, reason EndReason, holder *Client) 
 
 // named reports whether t is the grant's token, or was before a conversion.
 func (g *grant) named(t Token) bool {
-	return t == g.token || g.first != 0 && g.first <= t && t < g.token
+	return t == g.token || g.terms().first != 0 && g.terms().first <= t && t < g.token
 }

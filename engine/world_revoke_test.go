@@ -25,7 +25,7 @@ func (w *world) aclOne(t *rapid.T) Command {
 		}
 	}
 	for _, s := range w.sessions() {
-		if w.known.RightsOf(s.principal).Operator() && s.state != SessionExpired {
+		if w.known.RightsOf(s.client.Principal).Operator() && s.state != SessionExpired {
 			c.Request = w.goodHeader(s.id)
 			return c
 		}

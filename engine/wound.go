@@ -77,7 +77,7 @@ const looksPerWound = 8
 // yields reports whether a blocker yields to an owner under the rules of its namespace. Persistent
 // grants never yield: only their holder or an operator ends them.
 func (e *Engine) yields(to seniority, o blocker) bool {
-	return to.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.revocation == 0) &&
+	return to.compare(o.seniority()) < 0 && (o.grant == nil || !o.grant.persistent && o.grant.terms().revocation == 0) &&
 		e.rulesOf(o.lock.path).Scheme == WoundWait
 }
 
@@ -94,7 +94,7 @@ func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 		return false // the grant was left behind: without an owner, it is in no deadlock
 	}
 	other, _ := e.sessions.Get(younger)
-	return s.principal == other.principal || e.rightsOf(s).May(rights.Force, path)
+	return s.client.Principal == other.client.Principal || e.rightsOf(s).May(rights.Force, path)
 }
 
 // lacks reports whether the lock would have too few permits for a request after all pending

@@ -28,7 +28,7 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 			panic("cow: insert of a key that is there")
 		}
 		if len(n.kids) == 0 {
-			n.items = slices.Insert(n.items, i, item[K, V]{key, value})
+			n.items = slices.Insert(withRoom(n.items, 1), i, item[K, V]{key, value})
 			return
 		}
 		kid := n.ownKid(i, generation)
@@ -44,6 +44,16 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 	}
 }
 
+// withRoom returns items with room for n more. append would double the array, and leave a third of all memory unused.
+func withRoom[T any](items []T, n int) []T {
+	need := len(items) + n
+	if need <= cap(items) {
+		return items
+	}
+	size := max(need, min(2*len(items), len(items)+growthStep, maxItems))
+	return append(slices.Grow([]T(nil), size), items...)
+}
+
 // split splits the full i-th child of an owned node. At the right edge, where ascending keys
 // arrive, the left part keeps nearly all items, because it will not grow any more.
 func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
@@ -56,6 +66,9 @@ func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
 	right := &node[K, V]{generation: generation, items: slices.Clone(left.items[at+1:])}
 	clear(left.items[at:])
 	left.items = left.items[:at]
+	if !rightEdge {
+		left.items = slices.Clone(left.items) // frees the empty half
+	}
 	if len(left.kids) > 0 {
 		right.kids = slices.Clone(left.kids[at+1:])
 		clear(left.kids[at+1:])
@@ -63,7 +76,7 @@ func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
 	}
 	right.count()
 	left.size -= right.size + 1
-	n.items = slices.Insert(n.items, i, middle)
+	n.items = slices.Insert(withRoom(n.items, 1), i, middle)
 	n.kids = slices.Insert(n.kids, i+1, right)
 }
 
@@ -174,7 +187,7 @@ func (n *node[K, V]) grow(i int, generation uint64) {
 func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
 	kid, left := n.ownKid(i, generation), n.ownKid(i-1, generation)
 	last := len(left.items) - 1
-	kid.items = slices.Insert(kid.items, 0, n.items[i-1])
+	kid.items = slices.Insert(withRoom(kid.items, 1), 0, n.items[i-1])
 	n.items[i-1] = left.items[last]
 	left.items = slices.Delete(left.items, last, last+1)
 	moved := 1
@@ -190,7 +203,7 @@ func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
 
 func (n *node[K, V]) takeFromRight(i int, generation uint64) {
 	kid, right := n.ownKid(i, generation), n.ownKid(i+1, generation)
-	kid.items = append(kid.items, n.items[i])
+	kid.items = append(withRoom(kid.items, 1), n.items[i])
 	n.items[i] = right.items[0]
 	right.items = slices.Delete(right.items, 0, 1)
 	moved := 1
@@ -206,7 +219,7 @@ func (n *node[K, V]) takeFromRight(i int, generation uint64) {
 // merge joins the i-th child, the item after it, and the child after that.
 func (n *node[K, V]) merge(i int, generation uint64) {
 	left, right := n.ownKid(i, generation), n.kids[i+1]
-	left.items = append(left.items, n.items[i])
+	left.items = append(withRoom(left.items, 1+len(right.items)), n.items[i])
 	left.items = append(left.items, right.items...)
 	left.kids = append(left.kids, right.kids...)
 	left.size += right.size + 1

@@ -8,6 +8,8 @@ const (
 	maxItems = 47
 	// minItems is the minimum number of items in a node that a deletion has touched.
 	minItems = maxItems / 2
+	// growthStep is for how many more items a node makes room at once.
+	growthStep = 8
 )
 
 // Tree is an ordered map. A Tree is a value: a copy of it is a view of its contents at that moment.
