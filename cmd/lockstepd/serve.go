@@ -7,15 +7,13 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
 	"os"
-	"runtime"
-	"runtime/debug"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstepd/exits"
+	"lockstep/cmd/lockstepd/garbage"
 	"lockstep/cmd/lockstepd/settings"
 )
 
@@ -78,22 +76,11 @@ func newLogger(s *settings.Settings, w io.Writer) *slog.Logger {
 	return slog.New(newCalm(handler, time.Now)).With("node", s.Node)
 }
 
-// memoryLimit is where the garbage collector begins to work harder, unless $GOMEMLIMIT says otherwise. A node has as much
-// if clients use everything that they may. docs/reference.md states what it needs at most.
-const memoryLimit = 12 << 30
-
-// spareBytes lets the garbage collector come less often: it comes when the heap has doubled, and requests wait for it. Nobody
-// writes to these bytes, so the system gives them no memory.
-const spareBytes = 128 << 20
-
 // serve runs the node until a signal stops it.
 func serve(parent context.Context, s *settings.Settings, stderr io.Writer) error {
-	defer runtime.KeepAlive(make([]byte, spareBytes))
-	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
-		debug.SetMemoryLimit(memoryLimit)
-	}
 	ctx, hurry, release := stopping(parent)
 	defer release()
+	go garbage.Pace(ctx)
 	defer reapOrphans()()
 	go func() {
 		<-hurry // closed by the second signal

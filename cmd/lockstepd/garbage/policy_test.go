@@ -1,0 +1,42 @@
+package garbage
+
+import (
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRoomFollowsTheWork(t *testing.T) {
+	r := reading{at: time.Unix(0, 0)}
+	p := policy{last: r, began: r}
+	for _, step := range []struct {
+		name                  string
+		seconds               time.Duration
+		live, allocated, room uint64 // MiB
+		shrunk, settled       bool
+	}{
+		{"an idle node has the least", 100, 8, 1, 2, false, true},
+		{"light work gets room for a window", 1, 8, 2, 10, false, false},
+		{"heavy work gets the most at once", 1, 8, 100, 128, false, false},
+		{"a short pause changes nothing", 1, 8, 0, 128, false, false},
+		{"a large heap may grow by half", 2, 800, 900, 400, false, false},
+		{"a quiet window gives memory back", 5, 800, 0, 50, true, true},
+		{"a large heap is collected less often", 5, 800, 10, 200, false, false},
+		{"bursts do not cost a collection each", 5, 800, 0, 200, false, false},
+		{"but one in an interval", 90, 800, 0, 50, true, true},
+	} {
+		r = reading{r.at.Add(step.seconds * time.Second), step.live << 20, r.allocated + step.allocated<<20}
+		require.Equal(t, step.shrunk, p.note(r), step.name)
+		require.Equal(t, step.room, p.room>>20, step.name)
+		require.Equal(t, step.settled, p.settled(), step.name)
+	}
+}
+
+func TestCollectionsAreNoticed(t *testing.T) {
+	collected := nextCollection()
+	runtime.GC()
+	<-collected
+	require.Positive(t, read().live)
+}
