@@ -1,0 +1,150 @@
+//go:build unix
+
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// envProfiles names a directory in which BenchmarkMemory leaves the heap profiles of the nodes.
+const envProfiles = "LOCKSTEP_E2E_PROFILES"
+
+// atRest is how long BenchmarkMemory leaves the nodes alone. A node gives memory back within 10 s after its work.
+const atRest = 20 * time.Second
+
+// BenchmarkMemory measures by how many bytes each node grows for a held lock, for an idle session, and for an idle client with a
+// session and a connection of its own. With -short, it takes a tenth as many of each.
+func BenchmarkMemory(b *testing.B) {
+	for _, of := range []struct {
+		name string
+		n    int
+		add  func(*testing.B, *harness.Cluster, int)
+	}{
+		{"locks", 1_000_000, hold},
+		{"sessions", 100_000, idleSessions},
+		{"clients", 1000, idleClients},
+	} {
+		if testing.Short() {
+			of.n /= 10
+		}
+		b.Run(of.name, func(b *testing.B) {
+			c := harness.StartCluster(b, harness.Options{})
+			leader := c.WaitLeader(b)
+			nodes := append([]*harness.Node{leader}, c.Followers(leader)...)
+			before := footprints(b, nodes, of.name)
+			of.add(b, c, of.n)
+			time.Sleep(atRest)
+			var all footprint
+			for i, after := range footprints(b, nodes, of.name) {
+				var each footprint
+				for k := range each {
+					each[k] = (after[k] - before[i][k]) / float64(of.n)
+					all[k] += each[k]
+				}
+				b.Logf("%s: %s: %.0f", roles[i], footprintUnits, each)
+			}
+			for k, unit := range footprintUnits {
+				b.ReportMetric(all[k], unit)
+			}
+			require.Equal(b, leader.Name, c.WaitLeader(b).Name, "the leader has changed")
+		})
+	}
+}
+
+// footprint has the bytes of a node in each of the footprintUnits.
+type footprint [len(footprintUnits)]float64
+
+var (
+	footprintUnits = [...]string{"B-resident", "B-peak", "B-live", "B-stacks"}
+	roles          = [...]string{"leader", "follower1", "follower2"}
+)
+
+// footprints reads the resident memory of a node first, because it makes the node collect garbage to learn the live heap.
+func footprints(b *testing.B, nodes []*harness.Node, name string) (all []footprint) {
+	b.Helper()
+	number := func(text []byte, label string) float64 {
+		found := regexp.MustCompile(`(?m)^` + label + `\s+(\S+)`).FindSubmatch(text)
+		require.NotNil(b, found, label)
+		n, err := strconv.ParseFloat(string(found[1]), 64)
+		require.NoError(b, err)
+		return n
+	}
+	for i, n := range nodes {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process.Pid()))
+		require.NoError(b, err)
+		profile := adminPage(b, n, "/debug/pprof/heap?gc=1")
+		if dir := os.Getenv(envProfiles); dir != "" {
+			require.NoError(b, os.WriteFile(filepath.Join(dir, name+"-"+roles[i]+".pprof"), profile, 0o600))
+		}
+		stats := adminPage(b, n, "/debug/pprof/heap?gc=1&debug=1")
+		all = append(all, footprint{
+			1024 * number(status, "VmRSS:"), 1024 * number(status, "VmHWM:"), number(stats, "# HeapAlloc ="), number(stats, "# Stack ="),
+		})
+	}
+	return all
+}
+
+func adminPage(b *testing.B, n *harness.Node, path string) []byte {
+	b.Helper()
+	request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+n.Admin+path, nil)
+	require.NoError(b, err)
+	response, err := http.DefaultClient.Do(request)
+	require.NoError(b, err)
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	require.NoError(b, err)
+	require.Equal(b, http.StatusOK, response.StatusCode, "%s", page)
+	return page
+}
+
+// idleSessions opens n sessions, a thousand on each connection. With their TTL, this one process can send the heartbeats of all.
+func idleSessions(b *testing.B, c *harness.Cluster, n int) {
+	b.Helper()
+	const together = 1000
+	for range n / together {
+		cl := c.Client(b)
+		sideBySide(b, together, func() error {
+			_, err := cl.NewSession(b.Context(), client.WithTTL(time.Minute))
+			return err
+		})
+	}
+}
+
+// idleClients opens n clients with one session each.
+func idleClients(b *testing.B, c *harness.Cluster, n int) {
+	b.Helper()
+	sideBySide(b, n, func() error {
+		cl, err := client.Open(b.Context(), client.WithDataDir(c.Data))
+		if err != nil {
+			return err
+		}
+		b.Cleanup(func() { _ = cl.Close() })
+		_, err = cl.NewSession(b.Context())
+		return err
+	})
+}
+
+// sideBySide calls do n times, 64 at once.
+func sideBySide(b *testing.B, n int, do func() error) {
+	b.Helper()
+	calls, ctx := errgroup.WithContext(b.Context())
+	calls.SetLimit(64)
+	for i := 0; i < n && ctx.Err() == nil; i++ {
+		calls.Go(do)
+	}
+	require.NoError(b, calls.Wait())
+}
