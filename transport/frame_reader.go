@@ -46,7 +46,7 @@ type Meter interface {
 	Await(rest bool)
 }
 
-// SetMeter makes m bound the reader. It must be called before the first Read, and Drop after the last.
+// SetMeter makes m bound the reader. Drop must be called after the last Read.
 func (f *FrameReader) SetMeter(m Meter) { f.meter = m }
 
 // Drop drops the reader's buffer. The reader must not be used afterwards.
@@ -60,10 +60,17 @@ func (f *FrameReader) Drop() {
 // messages of several frames. Such messages may have any size, so use this only if you trust the
 // writer.
 func NewFrameReader(src io.Reader, maxFrame int) *FrameReader {
+	f := &FrameReader{src: src}
+	f.SetLimit(maxFrame)
+	return f
+}
+
+// SetLimit changes maxFrame for the following frames.
+func (f *FrameReader) SetLimit(maxFrame int) {
 	if maxFrame < 0 || maxFrame > MaxFrame {
 		panic(fmt.Sprintf("transport: frame limit %d is not within 0..%d", maxFrame, MaxFrame))
 	}
-	return &FrameReader{src: src, max: maxFrame}
+	f.max = maxFrame
 }
 
 // Read returns the payload of the next message, which is valid until the next call. If src ended
@@ -130,27 +137,6 @@ func (f *FrameReader) frame() (payload []byte, more bool, err error) {
 		f.smallFrames++
 	}
 	return payload, more, nil
-}
-
-// Rest returns a reader of everything after the last frame that was read. It is for streams on
-// which raw bytes follow a header. The FrameReader must not be used afterwards.
-func (f *FrameReader) Rest() io.Reader { return (*rest)(f) }
-
-type rest FrameReader
-
-// Read returns buffered bytes first, then reads from the source.
-func (r *rest) Read(p []byte) (int, error) {
-	if r.start < r.end {
-		n := copy(p, r.buf[r.start:r.end])
-		r.start += n
-		return n, nil
-	}
-	if r.pending != nil {
-		err := r.pending
-		r.pending = nil
-		return 0, err
-	}
-	return r.src.Read(p)
 }
 
 // fill reads until n bytes are buffered.

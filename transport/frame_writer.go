@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 )
 
-// FrameWriter collects frames from many goroutines and writes them from one goroutine. Frames that
+// FrameWriter collects frames from many goroutines and writes them from one at a time. Frames that
 // are enqueued during a Write go out together in the next one. Frames leave in the order in which
 // they were accepted, so the frames of one goroutine keep their order.
 //
@@ -19,9 +18,13 @@ import (
 type FrameWriter struct {
 	dst   io.Writer
 	limit int
-	// wake signals the writing goroutine that there is work. done is closed when that goroutine
-	// ends.
-	wake chan struct{}
+	// crew runs task, which is run, whenever there is work. ownCrew says that it has no other writers.
+	crew    *Crew
+	ownCrew bool
+	task    func()
+	// writing is the buffer that was written last.
+	writing []byte
+	// done is closed after the last write.
 	done chan struct{}
 
 	mu      sync.Mutex
@@ -30,6 +33,8 @@ type FrameWriter struct {
 	// be written either.
 	err    error
 	failed bool
+	// running is set while the crew has the task, and for ever after the last write.
+	running bool
 	// smallWrites counts consecutive writes for which the buffer was far too large.
 	smallWrites int
 	// held is told by how many the bytes that are pending or being written grow or shrink.
@@ -46,11 +51,20 @@ func NewFrameWriter(dst io.Writer, limit int) *FrameWriter {
 // NewCountedWriter is like NewFrameWriter, and also calls held whenever the number of bytes that the
 // writer holds changes: those that are pending and those being written. held must return quickly.
 func NewCountedWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
+	// One packet of responses often wakes several goroutines that will enqueue frames. The scheduler runs the writing goroutine
+	// before them, because it was woken last. Yielding lets them add their frames to the same Write, and thus to the same packet.
+	w := (&Crew{Yields: true}).NewWriter(dst, limit, held)
+	w.ownCrew = true
+	return w
+}
+
+// NewWriter is like NewCountedWriter for a writer that has no goroutine of its own.
+func (c *Crew) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
 	}
-	w := &FrameWriter{dst: dst, limit: limit, wake: make(chan struct{}, 1), done: make(chan struct{}), held: held}
-	go w.run()
+	w := &FrameWriter{dst: dst, limit: limit, crew: c, done: make(chan struct{}), held: held}
+	w.task = w.run
 	return w
 }
 
@@ -146,9 +160,9 @@ func (w *FrameWriter) putMessage(m proto.Message) error {
 }
 
 func (w *FrameWriter) signal() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
+	if !w.running {
+		w.running = true
+		w.crew.Go(w.task)
 	}
 }
 
@@ -169,41 +183,37 @@ func (w *FrameWriter) stop(err error, failed bool) {
 	w.signal()
 }
 
-// run swaps two buffers: one collects frames while the other is written.
+// run writes until nothing is pending. It swaps two buffers: one collects frames while the other is written.
 func (w *FrameWriter) run() {
-	defer close(w.done)
-	var writing []byte
-	for range w.wake {
-		// One packet of responses often wakes several goroutines that will enqueue frames. The
-		// scheduler runs this goroutine before them, because it was woken last. Yielding lets them
-		// add their frames to the same Write, and thus to the same packet.
-		runtime.Gosched()
-		for {
-			var last bool
-			writing, last = w.take(writing)
-			if len(writing) > 0 {
-				_, err := w.dst.Write(writing)
-				w.held(-len(writing))
-				if err != nil {
-					w.stop(err, true /* failed */)
-					return
-				}
-			}
-			if last {
-				return
-			}
-			if len(writing) == 0 {
+	for {
+		taken, last := w.take()
+		if len(taken) > 0 {
+			_, err := w.dst.Write(taken)
+			w.held(-len(taken))
+			if err != nil {
+				w.stop(err, true /* failed */)
 				break
 			}
 		}
+		if last {
+			break
+		}
+		if len(taken) == 0 {
+			return
+		}
 	}
+	if w.ownCrew {
+		w.crew.Dismiss()
+	}
+	close(w.done)
 }
 
 // take returns the pending bytes, and reuses the buffer that was written last. last reports that no
-// more bytes will follow.
-func (w *FrameWriter) take(written []byte) (taken []byte, last bool) {
+// more bytes will follow. If it returns neither, the next frame starts run again.
+func (w *FrameWriter) take() (taken []byte, last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	written := w.writing
 	switch {
 	case cap(written) <= keptBuffer || len(written) > keptBuffer:
 		w.smallWrites = 0
@@ -213,5 +223,6 @@ func (w *FrameWriter) take(written []byte) (taken []byte, last bool) {
 		written = nil
 	}
 	taken, w.pending = w.pending, written[:0]
+	w.writing, w.running = taken, len(taken) > 0 || w.err != nil
 	return taken, w.err != nil
 }

@@ -140,24 +140,6 @@ func TestFrameReader_FrameTornByAReset(t *testing.T) {
 	require.ErrorIs(t, err, transport.ErrReset)
 }
 
-func TestFrameReader_Rest(t *testing.T) {
-	wire := transport.AppendFrame(nil, []byte("one"))
-	wire = transport.AppendFrame(wire, []byte("two"))
-	wire = append(wire, "raw bytes"...)
-	frames := transport.NewFrameReader(bytes.NewReader(wire), limit)
-
-	one, err := frames.Read()
-	require.NoError(t, err)
-	require.Equal(t, "one", string(one))
-	two, err := frames.Read()
-	require.NoError(t, err)
-	require.Equal(t, "two", string(two))
-
-	rest, err := io.ReadAll(frames.Rest())
-	require.NoError(t, err)
-	require.Equal(t, "raw bytes", string(rest))
-}
-
 func TestFrameReader_GivesLargeBuffersBack(t *testing.T) {
 	wire := transport.AppendFrame(nil, make([]byte, limit))
 	for range 200 {

@@ -10,59 +10,6 @@ import (
 	"lockstep/transport"
 )
 
-// acceptStreams serves each stream of a connection on its own goroutine. While MaxStreams streams
-// are open it accepts no more, and the transport's own limit then blocks the opener. account is that of a
-// client, or nil.
-func (m *Manager) acceptStreams(conn transport.Conn, account *share.Account) {
-	ctx := conn.Context()
-	most := m.cfg.MaxStreams
-	if account == nil {
-		most = max(most, nodeStreams)
-	}
-	slots := make(chan struct{}, most)
-	var brief share.Spending
-	for {
-		select {
-		case slots <- struct{}{}:
-		case <-ctx.Done():
-			return
-		}
-		stream, err := conn.AcceptStream(ctx)
-		if err != nil {
-			return
-		}
-		in := &Inbound{Conn: conn, Stream: stream, Peer: conn.Peer(), Account: account}
-		if account != nil {
-			m.pause(ctx, brief.Spend(0, briefAtOnce*perBrief, m.deps.Clocks.Mono.Now()))
-			if err := account.Take(share.Streams, 1); err != nil {
-				m.refuseFull(in, err) // before the next one, so that refusals need no room
-				<-slots
-				continue
-			}
-		}
-		m.counts.streams.Add(1)
-		began := m.deps.Clocks.Mono.Now()
-		go func() {
-			m.serveStream(ctx, in)
-			if now := m.deps.Clocks.Mono.Now(); now.Sub(began) < time.Second {
-				brief.Spend(perBrief, briefAtOnce*perBrief, now)
-			}
-			m.counts.streams.Add(-1)
-			if account != nil {
-				account.Add(share.Streams, -1)
-			}
-			<-slots
-		}()
-	}
-}
-
-// A client keeps its streams. After briefAtOnce that it ended within a second, it may open one more each perBrief: a stream
-// costs the node more than the client.
-const (
-	perBrief    = 50 * time.Millisecond
-	briefAtOnce = 200
-)
-
 // refuseFull refuses a stream of a client that has too many.
 func (m *Manager) refuseFull(in *Inbound, why error) {
 	refused := problem(lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, "%v", why)
@@ -118,7 +65,7 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 }
 
 // handle calls the handler of a stream. The requests of clients, also of those whose requests another node
-// relays, may take only their principal's share of the memory.
+// relays, may take only their principal's share of the memory. acceptor.release gives it back.
 func (m *Manager) handle(ctx context.Context, in *Inbound, h Handler) {
 	if kind := in.Hello.GetKind(); in.Account == nil && kind != lockstepv1.Hello_KIND_PEER {
 		principal := in.Peer.Principal
@@ -126,11 +73,9 @@ func (m *Manager) handle(ctx context.Context, in *Inbound, h Handler) {
 			principal = in.Hello.GetRelayedPrincipal()
 		}
 		in.Account = m.shares.Enter(principal)
-		defer in.Account.Leave()
 	}
 	if in.Account != nil {
 		in.Frames.SetMeter(&frameMeter{in: in, manager: m})
-		defer in.Frames.Drop()
 	}
 	h(ctx, in)
 }
@@ -211,7 +156,8 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 		return nil, nil, err
 	}
 	kind, purpose := in.Hello.GetKind(), in.Stream.Purpose()
-	in.Frames = transport.NewFrameReader(first.Rest(), maxFrame(kind, purpose))
+	first.SetLimit(maxFrame(kind, purpose))
+	in.Frames = first
 	return m.handler(kind, purpose), nil, nil
 }
 

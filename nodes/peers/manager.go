@@ -29,6 +29,8 @@ type Manager struct {
 	lifetime context.Context
 	end      context.CancelFunc
 	running  sync.WaitGroup
+	// readers accepts and serves streams, and writers is for their answers.
+	readers, writers transport.Crew
 
 	mu sync.Mutex
 	// heard has the latest epoch that other nodes have named, by the ID of their cluster.
@@ -72,6 +74,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		links:      make(map[string]*link),
 		conns:      make(map[Client]struct{}),
 		rand:       deps.Rand,
+		writers:    transport.Crew{Yields: true},
 		refusals: refusals{
 			clock: deps.Clocks.Mono, logger: deps.Logger, counts: make(map[lockstepv1.Code]uint64),
 		},
@@ -146,8 +149,9 @@ func (m *Manager) serve(conn transport.Conn, account *share.Account) {
 	}
 	m.conns[conn] = struct{}{}
 	m.counts.connections.Add(1)
-	m.running.Go(func() {
-		m.acceptStreams(conn, account)
+	m.running.Add(1)
+	m.acceptStreams(conn, account, func() {
+		defer m.running.Done()
 		leave()
 		m.mu.Lock()
 		delete(m.conns, conn)
@@ -301,6 +305,8 @@ func (m *Manager) Close() {
 	for conn := range conns {
 		conn.Close("stopping")
 	}
+	m.readers.Dismiss()
+	m.writers.Dismiss()
 	m.running.Wait()
 }
 

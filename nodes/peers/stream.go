@@ -11,7 +11,7 @@ import (
 
 // Handler serves one accepted stream on its own goroutine. ctx ends with the connection or the
 // Manager. The handler must end the stream: it calls CloseWrite after it has read to io.EOF, or
-// Reset. The Manager does not use the stream again.
+// Reset. The Manager does not use the stream again, unless the handler sets Inbound.Next.
 type Handler func(ctx context.Context, in *Inbound)
 
 // Inbound is an accepted stream. The Manager has already checked its Hello and sent the Welcome.
@@ -26,6 +26,26 @@ type Inbound struct {
 	// Account counts what the client uses, also if another node relays its requests. It is nil for the nodes'
 	// own streams.
 	Account *share.Account
+	// Writers is for the stream's FrameWriter.
+	Writers *transport.Crew
+	// Next may be set by a handler that returns before its stream has ended. The Manager then calls it again and again, until it
+	// returns false. Each call reads one frame. Between the calls, an idle stream needs no goroutine if its transport can park.
+	Next func() (more bool)
+}
+
+// follow calls Next until the stream has ended, and then ended. It may return before, and go on in the crew.
+func (in *Inbound) follow(crew *transport.Crew, ended func()) {
+	var run func()
+	resume := func() { crew.Go(run) }
+	run = func() {
+		for more := in.Next != nil; more; more = in.Next() {
+			if in.Frames.Park(resume) {
+				return
+			}
+		}
+		ended()
+	}
+	run()
 }
 
 // Outbound is a stream to another node. The caller may write to Stream immediately. It must read

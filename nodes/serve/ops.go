@@ -23,28 +23,38 @@ func (o streamOutlet) end(why error) {
 	o.stream.Reset()
 }
 
-// serveStream handles the requests of an ops stream or a heartbeat stream until it ends.
+// serveStream makes the caller of an ops stream or a heartbeat stream, and lets it handle the requests.
 func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 	bytes, reads := answerBytes, maxReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
 		bytes, reads = heartbeatBytes, maxBundles
 	}
-	out := streamOutlet{transport.NewCountedWriter(patient{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
+	out := streamOutlet{in.Writers.NewWriter(patient{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
 	c := s.newCaller(s.enter(ctx, in), out)
 	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
 	ctx, gone := context.WithCancel(ctx)
-	defer gone() // drops this stream's commands that are still queued
-	err := c.handleAll(ctx, in.Frames)
-	c.leave()
+	in.Next = func() bool {
+		err := c.handleNext(ctx, in.Frames)
+		if err != nil {
+			c.leave()
+			out.finish(ctx, err)
+			gone() // drops this stream's commands that are still queued
+		}
+		return err == nil
+	}
+}
+
+// finish ends a stream after the error of its reader.
+func (o streamOutlet) finish(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*share.FullError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
 		// before the stream ends.
-		_ = out.Close(ctx) // the stream ends either way
-		_ = in.Stream.CloseWrite()
+		_ = o.Close(ctx) // the stream ends either way
+		_ = o.stream.CloseWrite()
 		return
 	}
-	out.end(err)
+	o.end(err)
 }
 
 // enter returns the client connection that a stream belongs to.
@@ -61,27 +71,26 @@ func (s *Server) enter(ctx context.Context, in *peers.Inbound) *conn {
 	return c
 }
 
-func (c *Caller) handleAll(ctx context.Context, frames *transport.FrameReader) error {
-	for {
-		payload, err := frames.Read()
-		if errors.Is(err, transport.ErrFrameTooLarge) {
-			c.problem(0, invalid("a frame is too large: %v", err))
-		}
-		if full := new(share.FullError); errors.As(err, &full) {
-			c.problem(0, exhausted(full))
-			c.pause = pauseWithoutRoom
-			c.rest(ctx)
-		}
-		if err != nil {
-			return err
-		}
-		request := new(lockstepv1.ClientFrame)
-		if err := transport.DecodeMessage(payload, request); err != nil {
-			c.problem(0, invalid("a frame is no request: %v", err))
-			return err
-		}
-		c.payload = payload
-		_, _ = Handle(ctx, c, request) // the outcome goes to the stream
-		c.payload = nil
+func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) error {
+	payload, err := frames.Read()
+	if errors.Is(err, transport.ErrFrameTooLarge) {
+		c.problem(0, invalid("a frame is too large: %v", err))
 	}
+	if full, is := errors.AsType[*share.FullError](err); is {
+		c.problem(0, exhausted(full))
+		c.pause = pauseWithoutRoom
+		c.rest(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	request := new(lockstepv1.ClientFrame)
+	if err := transport.DecodeMessage(payload, request); err != nil {
+		c.problem(0, invalid("a frame is no request: %v", err))
+		return err
+	}
+	c.payload = payload
+	_, _ = Handle(ctx, c, request) // the outcome goes to the stream
+	c.payload = nil
+	return nil
 }

@@ -1,0 +1,94 @@
+package peers
+
+import (
+	"time"
+
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// A client keeps its streams. After briefAtOnce that it ended within a second, it may open one more each perBrief: a stream
+// costs the node more than the client.
+const (
+	perBrief    = 50 * time.Millisecond
+	briefAtOnce = 200
+)
+
+// acceptor serves the streams of a connection side by side. While MaxStreams streams are open it accepts no more, and the
+// transport's own limit then blocks the opener.
+type acceptor struct {
+	*Manager
+	conn transport.Conn
+	// account is that of a client, or nil.
+	account *share.Account
+	slots   chan struct{}
+	brief   share.Spending
+	ended   func()
+}
+
+// acceptStreams returns at once, and calls ended when the connection has ended.
+func (m *Manager) acceptStreams(conn transport.Conn, account *share.Account, ended func()) {
+	most := m.cfg.MaxStreams
+	if account == nil {
+		most = max(most, nodeStreams)
+	}
+	(&acceptor{Manager: m, conn: conn, account: account, slots: make(chan struct{}, most), ended: ended}).resume()
+}
+
+func (a *acceptor) resume() { a.readers.Go(a.run) }
+
+func (a *acceptor) run() {
+	for parker, can := a.conn.(transport.Parker); !can || !parker.Park(a.resume); {
+		if !a.next() {
+			a.ended()
+			return
+		}
+	}
+}
+
+// next accepts one stream. It returns false if the connection has ended.
+func (a *acceptor) next() bool {
+	ctx, clock := a.conn.Context(), a.deps.Clocks.Mono
+	select {
+	case a.slots <- struct{}{}:
+	case <-ctx.Done():
+		return false
+	}
+	stream, err := a.conn.AcceptStream(ctx)
+	if err != nil {
+		return false
+	}
+	in := &Inbound{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, Writers: &a.writers}
+	if a.account != nil {
+		a.pause(ctx, a.brief.Spend(0, briefAtOnce*perBrief, clock.Now()))
+		if err := a.account.Take(share.Streams, 1); err != nil {
+			a.refuseFull(in, err) // before the next one, so that refusals need no room
+			<-a.slots
+			return true
+		}
+	}
+	a.counts.streams.Add(1)
+	began := clock.Now()
+	a.readers.Go(func() {
+		a.serveStream(ctx, in)
+		in.follow(&a.readers, func() { a.release(in, began) })
+	})
+	return true
+}
+
+// release gives back what a stream has used.
+func (a *acceptor) release(in *Inbound, began time.Time) {
+	if in.Account != nil && in.Frames != nil {
+		in.Frames.Drop()
+	}
+	if now := a.deps.Clocks.Mono.Now(); now.Sub(began) < time.Second {
+		a.brief.Spend(perBrief, briefAtOnce*perBrief, now)
+	}
+	if a.account != nil {
+		a.account.Add(share.Streams, -1)
+	} else if in.Account != nil {
+		in.Account.Leave() // see handle
+	}
+	a.counts.streams.Add(-1)
+	<-a.slots
+}
