@@ -166,3 +166,14 @@ func (s *stream) SetWriteDeadline(t time.Time) error {
 	s.gate.Pass()
 	return s.Stream.SetWriteDeadline(s.gate.deadline(t))
 }
+
+// Park implements transport.Parker. Whoever is woken meets the gate in AcceptStream.
+func (c *conn) Park(ready func()) bool { return park(c.Conn, ready) }
+
+// Park implements transport.Parker. Whoever is woken meets the gate in Read.
+func (s *stream) Park(ready func()) bool { return park(s.Stream, ready) }
+
+func park(inner any, ready func()) bool {
+	parker, can := inner.(transport.Parker)
+	return can && parker.Park(ready)
+}

@@ -32,6 +32,7 @@ type conn struct {
 	mu sync.Mutex
 	// changed wakes OpenStream and AcceptStream.
 	changed sync.Cond
+	parked  parked
 	// err is why the connection has ended.
 	err error
 	// silent counts the steps since bytes have arrived, or since the connection has ended.
@@ -179,6 +180,7 @@ func (c *conn) end(err error) {
 	c.err, c.silent, c.announced = err, 0, nil
 	c.cancel(err)
 	c.changed.Broadcast()
+	c.parked.wake()
 	for _, id := range slices.Sorted(maps.Keys(c.streams)) { // the simulator needs an order
 		c.streams[id].forget()
 	}

@@ -89,6 +89,7 @@ func (c *conn) receiveOpen(h header) error {
 	c.theirs++
 	c.announced = append(c.announced, c.newStream(h.stream, transport.Purpose(h.value)))
 	c.changed.Broadcast()
+	c.parked.wake()
 	return nil
 }
 
@@ -107,14 +108,14 @@ func (s *stream) receive(h header, payload []byte) error {
 		n := copy(s.into, payload)
 		s.into = s.into[n:]
 		s.unread.Write(payload[n:])
-		s.reader.Signal()
+		s.wakeReader()
 	case kindEnd:
 		s.peerEnded = s.peerEnded || s.reset == nil
-		s.reader.Signal()
+		s.wakeReader()
 		s.settle()
 	case kindReset:
 		s.reset = errResetByPeer
-		s.reader.Signal()
+		s.wakeReader()
 		s.writer.Signal()
 		s.settle()
 	case kindCredit:

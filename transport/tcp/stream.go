@@ -26,6 +26,7 @@ type stream struct {
 	reset error
 
 	reader, writer waiter
+	parked         parked
 	// credit is how many bytes this side may send, and allowed how many the peer may.
 	credit  credit
 	allowed int
@@ -69,9 +70,7 @@ func (s *stream) Read(p []byte) (n int, err error) {
 		case s.unread.Len() > 0:
 			n, _ = s.unread.Read(p)
 		default:
-			if s.unread.Cap() > keptBuffer {
-				s.unread = bytes.Buffer{}
-			}
+			s.shrink()
 			s.into = p
 			s.reader.wait(clock)
 			n, s.into = len(p)-len(s.into), nil
@@ -180,7 +179,7 @@ func (s *stream) forget() {
 	c := s.conn
 	s.over = true
 	delete(c.streams, s.id)
-	s.reader.Signal()
+	s.wakeReader()
 	s.writer.Signal()
 	if grown := s.window - c.firstWindow(); grown > 0 && c.ofClient() {
 		c.network.growth.change(c.peer.Principal, -grown)

@@ -51,6 +51,7 @@ func Run(t *testing.T, factory Factory) {
 		{"reset by the reader", plain, testResetByReader},
 		{"reset wakes both sides", plain, testResetWakes},
 		{"reset of a stream nobody saw", Settings{MaxStreams: 2}, testResetUnseen},
+		{"parking", plain, testPark},
 		{"huge and zero frames", plain, testFrames},
 		{"slow readers delay nobody else", plain, testSlowReaders},
 		{"thousands of streams", plain, testThousandsOfStreams},
