@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
-	"time"
 )
 
 // rare lists the actions that few records have, and that matter long afterwards.
@@ -51,6 +50,11 @@ func field(line []byte, key string) []byte {
 	for found && !bytes.HasSuffix(before, []byte(key[:1])) {
 		before, text, found = bytes.Cut(text, []byte(key[1:]))
 	}
+	return upToQuote(text)
+}
+
+// upToQuote returns the text before the first quotation mark that is not escaped, or nil if there is none.
+func upToQuote(text []byte) []byte {
 	for end := 0; end < len(text); end++ {
 		switch text[end] {
 		case '\\':
@@ -60,10 +64,4 @@ func field(line []byte, key string) []byte {
 		}
 	}
 	return nil
-}
-
-// TimeOf returns the time of a line, or zero if it has none.
-func TimeOf(line []byte) time.Time {
-	at, _ := time.Parse(time.RFC3339Nano, string(field(line, `"time":"`))) // a crash can tear a line
-	return at
 }

@@ -23,8 +23,8 @@ func BenchmarkAppendLine(b *testing.B) {
 func BenchmarkIndexLine(b *testing.B) {
 	line := AppendLine(nil, &everyday)
 	for b.Loop() {
-		AccountOf(line)
-		TimeOf(line)
-		KeysOf(line, func([]byte) {})
+		var s Skim
+		s.Read(line)
+		s.Keys(func([]byte) {})
 	}
 }

@@ -77,7 +77,7 @@ func (q *Query) Concerns(of Action, principal string) bool {
 	return of != Use || principal == "" || q.Principal == "" || q.Principal == principal
 }
 
-// Keys returns texts that every selected line is found by, as KeysOf yields them.
+// Keys returns texts that every selected line is found by, as Skim.Keys yields them.
 func (q *Query) Keys() (keys [][]byte) {
 	for _, text := range []string{q.Prefix, q.Principal} {
 		if text != "" && text != "/" {
@@ -86,19 +86,6 @@ func (q *Query) Keys() (keys [][]byte) {
 		}
 	}
 	return keys
-}
-
-// KeysOf yields what a line is found by, as the line spells it: its action, its path and those above it, its principal and
-// its operator.
-func KeysOf(line []byte, yield func([]byte)) {
-	for _, key := range []string{`"action":"`, `"principal":"`, `"by":"`} {
-		if text := field(line, key); text != nil {
-			yield(text)
-		}
-	}
-	for path := field(line, `"path":"`); len(path) > 0; path = path[:max(0, bytes.LastIndexByte(path, '/'))] {
-		yield(path)
-	}
 }
 
 // filter finds lines that may have a matching record. It saves parsing the others.

@@ -128,10 +128,7 @@ func (p Position) Compare(q Position) int {
 // MaxLine is more than the longest line has, even if each of its characters is escaped.
 const MaxLine = 32 << 10
 
-// AppendLine appends the record as one line of JSON. The line has no character that could control a
-// terminal.
-func AppendLine(dst []byte, r *Record) []byte { return encode(dst, r) }
-
+// encode appends a value as one line of JSON.
 func encode(dst []byte, v any) []byte {
 	b := bytes.NewBuffer(dst)
 	encoder := json.NewEncoder(b)

@@ -26,13 +26,14 @@ type revocation struct {
 
 // Records calls yield with each record of a batch. The record is valid only during the call.
 func (t *Translator) Records(b Batch, yield func(*Record)) {
+	var r Record // escapes, so there is only one
 	for _, chunk := range b.chunks {
 		for i := range chunk {
 			if chunk[i].kind == 0 {
 				yield(chunk[i].record)
 				continue
 			}
-			r := t.record(&chunk[i])
+			r = t.record(&chunk[i])
 			r.Epoch = b.epoch
 			yield(&r)
 		}

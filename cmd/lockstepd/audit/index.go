@@ -44,13 +44,14 @@ type extent struct {
 }
 
 // extentOf describes lines. It calls each, if that is not nil, for every line.
-func extentOf(text []byte, each func(line []byte, of audit.Account, gap bool)) extent {
+func extentOf(text []byte, each func(line []byte, s *audit.Skim)) extent {
 	e := extent{First: audit.First(text).Position}
+	var s audit.Skim
 	for line := range bytes.Lines(text) {
-		account, gap := audit.AccountOf(line)
-		e.add(extent{End: audit.TimeOf(line), Of: []audit.Action{account.Of}, Gaps: gap})
+		s.Read(line)
+		e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
 		if each != nil {
-			each(line, account, gap)
+			each(line, &s)
 		}
 	}
 	return e
@@ -160,11 +161,11 @@ func appendField(to []byte, mark string, data []byte) []byte {
 // describe describes the lines of a block, and adds their lengths to their accounts.
 func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 	keys := map[uint64]bool{}
-	e := extentOf(text, func(line []byte, account audit.Account, gap bool) {
-		if !gap {
-			accounts[account] += len(line)
+	e := extentOf(text, func(line []byte, s *audit.Skim) {
+		if !s.Gap {
+			accounts[s.Account] += len(line)
 		}
-		audit.KeysOf(line, func(key []byte) { keys[hash(key)] = true })
+		s.Keys(func(key []byte) { keys[hash(key)] = true })
 		work.did(line)
 	})
 	return block{extent: e, Keys: newKeySet(keys), text: text}

@@ -1,0 +1,60 @@
+package audit
+
+import (
+	"strconv"
+	"time"
+)
+
+// AppendLine appends the record as one line of JSON. The line has no character that could control a terminal.
+//
+// Every node writes two lines for each lock, so this function spells them out. It writes the same bytes as encode.
+func AppendLine(dst []byte, r *Record) []byte {
+	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
+		return encode(dst, r)
+	}
+	l := spelling(r.Time.AppendFormat(append(dst, `{"time":"`...), time.RFC3339Nano))
+	l = l.text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path).anyText(`,"principal":`, r.Principal)
+	l = l.anyText(`,"host":`, r.Host).anyText(`,"client":`, r.Client)
+	if r.Session != 0 {
+		l = l.number(`,"session":`, r.Session)
+	}
+	l = l.anyText(`,"mode":`, r.Mode).anyToken(`,"token":"`, r.Token).anyToken(`,"previous":"`, r.Previous)
+	if r.HeldMS != 0 {
+		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)
+	}
+	l = l.anyText(`,"by":`, r.By).anyText(`,"by_client":`, r.ByClient).anyText(`,"reason":`, r.Reason).anyText(`,"relay":`, r.Relay)
+	l = l.number(`,"epoch":`, r.Epoch).number(`,"index":`, r.Index).number(`,"n":`, uint64(r.N)).anyText(`,"node":`, r.Node)
+	return append(l, "}\n"...)
+}
+
+// spelling is a line that grows field by field. The methods that begin with "any" leave an empty field out.
+type spelling []byte
+
+func (l spelling) number(key string, n uint64) spelling {
+	return strconv.AppendUint(append(l, key...), n, 10)
+}
+
+func (l spelling) anyToken(key string, token uint64) spelling {
+	if token == 0 {
+		return l
+	}
+	return append(l.number(key, token), '"')
+}
+
+func (l spelling) text(key, text string) spelling {
+	l = append(l, key...)
+	for i := range len(text) {
+		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
+			l = encode(l, text)
+			return l[:len(l)-1] // without the end of the line
+		}
+	}
+	return append(append(append(l, '"'), text...), '"')
+}
+
+func (l spelling) anyText(key, text string) spelling {
+	if text == "" {
+		return l
+	}
+	return l.text(key, text)
+}

@@ -1,0 +1,54 @@
+package audit
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// anyRecord sets fields by reflection, so that it also sets those that are added later.
+func anyRecord(t *rapid.T) *Record {
+	at := time.UnixMilli(rapid.Int64Range(0, 2000).Draw(t, "time")).UTC()
+	r := &Record{Time: at}
+	texts := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{"/a/b", "gap", "broken", `","by":"x`, `\`, "<\x7f", "\xff"}))
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[Record]()) {
+		switch v := reflect.ValueOf(r).Elem().FieldByIndex(f.Index); {
+		case f.Anonymous || rapid.IntRange(0, 2).Draw(t, "set") != 1:
+		case v.Kind() == reflect.String:
+			v.SetString(texts.Draw(t, f.Name))
+		case v.CanUint():
+			v.SetUint(rapid.Uint64().Draw(t, f.Name))
+		case v.CanInt():
+			v.SetInt(rapid.Int64().Draw(t, f.Name))
+		case v.Kind() == reflect.Pointer:
+			v.Set(reflect.New(f.Type.Elem()))
+		default:
+			v.Set(reflect.ValueOf(at))
+		}
+	}
+	return r
+}
+
+func TestProp_LinesAreWrittenAndSkimmedAsByThePlainWay(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var s Skim
+		for range 10 {
+			r := anyRecord(t)
+			require.Equal(t, string(encode([]byte("before"), r)), string(AppendLine([]byte("before"), r)))
+			whole := AppendLine(nil, r)
+			for _, line := range [][]byte{whole[:rapid.IntRange(0, len(whole)).Draw(t, "torn")], whole} {
+				s.Read(line)
+				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "by": s.by} {
+					require.Equal(t, field(line, `"`+key+`":"`), got, key)
+				}
+				account, gap := AccountOf(line)
+				require.Equal(t, account, s.Account)
+				require.Equal(t, gap, s.Gap)
+			}
+			require.Equal(t, r.Time, s.Time)
+		}
+	})
+}

@@ -1,0 +1,57 @@
+package audit
+
+import (
+	"bytes"
+	"time"
+)
+
+// Skim holds what an index needs of a line. It reads one line after the other, and allocates nothing for what they repeat.
+type Skim struct {
+	// Account has the principal as the line spells it. If the line is a Gap, it is the account of what is missing, and empty if
+	// everything is.
+	Account Account
+	Gap     bool
+	// Time is zero if the line has none: a crash can tear a line.
+	Time time.Time
+
+	stamp, action, path, principal, by []byte
+}
+
+// Read skims a line, which must not change while the Skim is in use.
+func (s *Skim) Read(line []byte) {
+	rest := line
+	next := func(key string) []byte {
+		// Most lines begin with these fields in this order, each after a brace or a comma.
+		if len(rest) > len(key) && string(rest[1:1+len(key)]) == key {
+			if text := upToQuote(rest[1+len(key):]); text != nil {
+				rest = rest[1+len(key)+len(text)+1:]
+				return text
+			}
+		}
+		return field(line, key)
+	}
+	if stamp := next(`"time":"`); !bytes.Equal(stamp, s.stamp) {
+		s.stamp = stamp
+		s.Time, _ = time.Parse(time.RFC3339Nano, string(stamp))
+	}
+	s.action, s.path, s.principal = next(`"action":"`), next(`"path":"`), next(`"principal":"`)
+	s.by, s.Gap = field(rest, `"by":"`), Action(s.action) == Gap
+	if s.Gap {
+		s.Account = Account{Of: Action(field(line, `"of":"`)), Principal: string(s.principal)}
+	} else if s.Account != accountOf(Action(s.action), string(s.principal), string(s.by)) { // these strings stay on the stack
+		s.Account = accountOf(Action(s.action), string(s.principal), string(s.by))
+	}
+}
+
+// Keys yields what the line is found by, as the line spells it: its action, its path and those above it, its principal and
+// its operator.
+func (s *Skim) Keys(yield func([]byte)) {
+	for _, text := range [...][]byte{s.action, s.principal, s.by} {
+		if text != nil {
+			yield(text)
+		}
+	}
+	for path := s.path; len(path) > 0; path = path[:max(0, bytes.LastIndexByte(path, '/'))] {
+		yield(path)
+	}
+}
