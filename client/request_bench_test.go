@@ -72,6 +72,8 @@ type echoConn struct {
 	cancel context.CancelFunc
 }
 
+func (*echoConn) Peer() transport.Peer { return transport.Peer{} }
+
 func (c *echoConn) Close(string) error { c.cancel(); return nil }
 
 func (c *echoConn) OpenStream(_ context.Context, purpose transport.Purpose) (transport.Stream, error) {

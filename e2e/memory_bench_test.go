@@ -117,7 +117,7 @@ func idleSessions(b *testing.B, c *harness.Cluster, n int) {
 	const together = 1000
 	for range n / together {
 		cl := c.Client(b)
-		sideBySide(b, together, func() error {
+		sideBySide(b, together, 250, func() error {
 			_, err := cl.NewSession(b.Context(), client.WithTTL(time.Minute))
 			return err
 		})
@@ -127,7 +127,7 @@ func idleSessions(b *testing.B, c *harness.Cluster, n int) {
 // idleClients opens n clients with one session each.
 func idleClients(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
-	sideBySide(b, n, func() error {
+	sideBySide(b, n, 8, func() error {
 		cl, err := client.Open(b.Context(), client.WithDataDir(c.Data))
 		if err != nil {
 			return err
@@ -138,11 +138,11 @@ func idleClients(b *testing.B, c *harness.Cluster, n int) {
 	})
 }
 
-// sideBySide calls do n times, 64 at once.
-func sideBySide(b *testing.B, n int, do func() error) {
+// sideBySide calls do n times, with at most atOnce calls in progress.
+func sideBySide(b *testing.B, n, atOnce int, do func() error) {
 	b.Helper()
 	calls, ctx := errgroup.WithContext(b.Context())
-	calls.SetLimit(64)
+	calls.SetLimit(atOnce)
 	for i := 0; i < n && ctx.Err() == nil; i++ {
 		calls.Go(do)
 	}
