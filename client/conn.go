@@ -41,6 +41,8 @@ type conn struct {
 	owedSince time.Time
 	// useful is set when the node has answered anything since its Welcome.
 	useful bool
+	// direct is set when the node has answered heartbeats as the leader. It ends their stream with its leadership.
+	direct bool
 	beats  *beats
 	ping   ping
 	// kick wakes the heartbeat loop early.

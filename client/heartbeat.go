@@ -101,6 +101,7 @@ func (c *conn) beatLoop() {
 // there is none.
 func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
 	l := c.link
+	wall := l.client.deps.Clocks.Wall()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.sessions {
@@ -109,7 +110,7 @@ func (c *conn) due(now time.Time) (due []*Session, next time.Time) {
 		}
 		if !now.Before(s.nextBeat.Add(-s.interval / bundleSlack)) {
 			due = append(due, s)
-			s.nextBeat = now.Add(s.interval)
+			s.nextBeat = now.Add(untilBeat(wall, s.interval))
 		}
 		if next.IsZero() || s.nextBeat.Before(next) {
 			next = s.nextBeat
@@ -180,6 +181,7 @@ func (c *conn) replied(reply *lockstepv1.NodeFrame) {
 	b, known := c.beats.bundles[reply.GetId()]
 	delete(c.beats.bundles, reply.GetId())
 	c.hearLocked()
+	c.direct = c.direct || reply.GetHeartbeatReply().GetDirect()
 	l.mu.Unlock()
 	if !known {
 		return

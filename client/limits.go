@@ -47,7 +47,7 @@ const (
 	// busySweepInterval is how often it does so while the node owes an answer.
 	sweepInterval     = 250 * time.Millisecond
 	busySweepInterval = 100 * time.Millisecond
-	// leaderCheckInterval is how often a connection asks its node who the leader is.
+	// leaderCheckInterval is how often a connection asks its node who the leader is, unless that node is known to lead.
 	leaderCheckInterval = 10 * time.Second
 	// hedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
 	hedgeDelay = 300 * time.Millisecond

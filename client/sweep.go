@@ -19,8 +19,11 @@ func (l *link) sweepLoop() {
 	for {
 		select {
 		case <-timer.Chan():
-			interval = l.sweep(interval)
-			timer.Reset(interval)
+			if interval = l.sweep(interval); interval == sweepInterval {
+				timer.Reset(untilSweep(l.client.deps.Clocks.Wall()))
+			} else {
+				timer.Reset(interval)
+			}
 		case <-l.ctx.Done():
 			return
 		}
@@ -51,7 +54,7 @@ func (l *link) sweep(passed time.Duration) (next time.Duration) {
 			check(c)
 		}
 	}
-	ask := n != nil && now.After(l.checkAt)
+	ask := n != nil && !n.direct && now.After(l.checkAt)
 	if ask {
 		l.checkAt = now.Add(leaderCheckInterval)
 	}

@@ -43,7 +43,7 @@ func (q *request) pings() bool {
 // heartbeats replies when all heartbeats in the request are decided.
 func heartbeats(q *request) {
 	if q.pings() {
-		q.reply(heartbeatReply(nil))
+		q.reply(heartbeatReply(&lockstepv1.HeartbeatReply{}))
 		return
 	}
 	if !q.awaitRead() {
@@ -74,8 +74,8 @@ func heartbeats(q *request) {
 	q.leadership.Heartbeat(ids, done)
 }
 
-func heartbeatReply(results []*lockstepv1.HeartbeatResult) *lockstepv1.NodeFrame {
-	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: &lockstepv1.HeartbeatReply{Results: results}}}
+func heartbeatReply(reply *lockstepv1.HeartbeatReply) *lockstepv1.NodeFrame {
+	return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_HeartbeatReply{HeartbeatReply: reply}}
 }
 
 // superseded reports whether the log has a newer incarnation of the session. A heartbeat from an
@@ -145,7 +145,7 @@ func (b *bundle) settle(err error) {
 	if b.err != nil {
 		b.Failed(b.err)
 	} else {
-		b.reply(heartbeatReply(b.results))
+		b.reply(heartbeatReply(&lockstepv1.HeartbeatReply{Results: b.results, Direct: !b.conn.relay}))
 	}
 	<-b.reads
 }

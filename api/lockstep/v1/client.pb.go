@@ -4346,8 +4346,10 @@ func (x *Heartbeat) GetIncarnation() uint32 {
 
 // HeartbeatReply has a result for each heartbeat. If the response is a Problem instead, none was acknowledged.
 type HeartbeatReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Results       []*HeartbeatResult     `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Results []*HeartbeatResult     `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// No node has relayed the request: the client is connected to the leader, and need not ask who leads.
+	Direct        bool `protobuf:"varint,2,opt,name=direct,proto3" json:"direct,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4387,6 +4389,13 @@ func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *HeartbeatReply) GetDirect() bool {
+	if x != nil {
+		return x.Direct
+	}
+	return false
 }
 
 type HeartbeatResult struct {
@@ -10325,9 +10334,10 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"heartbeats\"G\n" +
 	"\tHeartbeat\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"H\n" +
+	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"`\n" +
 	"\x0eHeartbeatReply\x126\n" +
-	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\"\xcf\x03\n" +
+	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12\x16\n" +
+	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xcf\x03\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
