@@ -22,17 +22,11 @@ const (
 // keepMembers updates the configuration while this node leads. It enters the disks of members, and
 // gives a vote to joining members that have caught up. It also raises the engine's level, and lets every node save its identity.
 func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
-	ticker := n.deps.Clocks.Mono.NewTicker(lookAtDisks)
-	defer ticker.Stop()
+	pace := pace{node: n, raft: raft, every: lookAtDisks}
 	saved := n.deps.Clocks.Mono.Now()
 	var committed uint64
 	level := raiser{node: n}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.Chan():
-		}
+	for pace.wait(ctx) {
 		n.identity.Load().Proceed()
 		if raft.Leading() {
 			n.settleMembers(raft, committed)

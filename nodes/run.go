@@ -142,8 +142,7 @@ func (n *Node) timeout(d time.Duration) (context.Context, context.CancelFunc) {
 // followMembers keeps this node connected to the members of the latest configuration. Before the
 // first configuration exists, it uses Config.Members.
 func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
-	ticker := n.deps.Clocks.Mono.NewTicker(lookAtMembers)
-	defer ticker.Stop()
+	pace := pace{node: n, raft: raft, every: lookAtMembers, hurry: raft.MembersSettled()}
 	var known map[string]string
 	var leftOut string
 	for {
@@ -162,11 +161,8 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 			n.peers.DropClients(why) // their watches would wait for ever
 		}
 		leftOut = why
-		select {
-		case <-ctx.Done():
+		if !pace.wait(ctx) {
 			return
-		case <-raft.MembersSettled():
-		case <-ticker.Chan():
 		}
 	}
 }

@@ -71,9 +71,15 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 }
 
 // asker requests the cluster's health through an ordinary client.
-type asker struct{ client *client.Client }
+type asker struct {
+	// mu is held during a question.
+	mu     sync.Mutex
+	client *client.Client
+}
 
 func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	if a.client == nil {
 		c, err := client.Open(ctx, client.WithDataDir(l.Root), client.WithAgent(version.Agent("lockstepd-dev")))
 		if err != nil {
@@ -98,11 +104,21 @@ func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.He
 		})
 	}
 	wg.Wait()
+	if h.Leader != "" {
+		a.closeLocked() // this is usually the last question, and an open client would keep waking the nodes
+	}
 	return h
 }
 
 func (a *asker) close() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.closeLocked()
+}
+
+func (a *asker) closeLocked() {
 	if a.client != nil {
 		_ = a.client.Close()
+		a.client = nil
 	}
 }

@@ -160,6 +160,7 @@ const (
 	RaftSnapshotAgain
 	RaftRequestTooLate
 	RaftCommitClamped
+	RaftPipelineRested
 	RaftCandidateUnknown
 	RaftAbstained
 	RaftRefusedInATransfer
@@ -340,6 +341,7 @@ var markNames = [lastMark]string{
 	RaftSnapshotAgain:            "raftwire: a node received the same snapshot again",
 	RaftRequestTooLate:           "raftwire: a request timed out before Raft took it",
 	RaftCommitClamped:            "raftwire: a leader lowered the commit index of a request to the last entry that the request covers",
+	RaftPipelineRested:           "raftwire: a leader stopped repeating a commit index that the follower knows",
 	RaftCandidateUnknown:         "raftwire: a node received a vote request from an unknown voter",
 	RaftAbstained:                "raftwire: a node abstained from an election because its disk may have forgotten votes or entries",
 	RaftRefusedInATransfer:       "raftwire: a proposal was refused during a leadership transfer",

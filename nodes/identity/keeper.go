@@ -285,6 +285,13 @@ func (k *Keeper) Proceed() {
 	}
 }
 
+// Ready reports whether this node no longer waits to form its cluster, or to return to it.
+func (k *Keeper) Ready() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.ready
+}
+
 // newest returns the introduction with the newest log among this node and the nodes that it
 // accepted.
 func (k *Keeper) newest(accepted map[string]*lockstepv1.Introduction) *lockstepv1.Introduction {

@@ -2,7 +2,6 @@ package detector
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -46,6 +45,8 @@ type Raft interface {
 	LastIndex() uint64
 	// LastContact returns when Raft last processed a message of the leader.
 	LastContact() time.Time
+	// Pulse receives a value after each heartbeat of the leader, and when there may be another leader.
+	Pulse() <-chan struct{}
 	// Suspect says whether this node considers its leader dead, and so votes as if it knew none.
 	Suspect(dead bool)
 	// Campaign starts an election with this node as candidate.
@@ -93,22 +94,6 @@ func New(node string, cfg Config, raft Raft, deps Deps) *Detector {
 	return &Detector{node: node, cfg: cfg, raft: raft, deps: deps}
 }
 
-// Run watches the leader until ctx ends.
-func (d *Detector) Run(ctx context.Context) {
-	// A ticker drops the ticks that nobody receives. A node that was paused therefore counts the pause as one
-	// miss, however long it was, and does not blame the leader for it.
-	ticker := d.deps.Clock.NewTicker(d.cfg.Every)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.Chan():
-			d.tick()
-		}
-	}
-}
-
 // View returns what this node answers when another one asks.
 func (d *Detector) View() *lockstepv1.ViewReply {
 	d.mu.Lock()
@@ -130,7 +115,8 @@ func (d *Detector) missesLocked() bool {
 
 // tick checks whether the leader has been heard since the last tick. If Raft has received nothing, perhaps
 // because its disk is slow, tick asks the leader. If the leader does not answer, it also asks the other voters.
-func (d *Detector) tick() {
+// worth is how many misses silence counts for.
+func (d *Detector) tick(worth int) {
 	voters := d.deps.Voters()
 	d.mu.Lock()
 	leader, _ := d.raft.Leader()
@@ -147,7 +133,7 @@ func (d *Detector) tick() {
 		// The bound keeps the silence of a broken link from counting as slowness.
 		d.slowest, d.misses = min(max(d.slowest, d.misses), d.cfg.Misses), 0
 	default:
-		d.misses++
+		d.misses += worth
 	}
 	if d.ticks++; d.ticks%forgetAfter == 0 {
 		d.slowest /= 2

@@ -43,6 +43,8 @@ type node struct {
 	// pause makes the next tick take as long, once.
 	pause     time.Duration
 	campaigns int
+	ticks     int
+	pulse     chan struct{}
 }
 
 func (n *node) Term() uint64             { return locked(n, func() uint64 { return n.term }) }
@@ -53,7 +55,9 @@ func (n *node) LastIndex() uint64        { return locked(n, func() uint64 { retu
 
 func (n *node) LastContact() time.Time { return locked(n, func() time.Time { return n.contact }) }
 
-func (n *node) Suspect(dead bool) { n.cluster.with(func() { n.suspects = dead }) }
+func (n *node) Pulse() <-chan struct{} { return n.pulse }
+
+func (n *node) Suspect(dead bool) { n.cluster.with(func() { n.suspects, n.ticks = dead, n.ticks+1 }) }
 
 func (n *node) Campaign() error {
 	n.cluster.with(func() { n.campaigns++ })
@@ -100,6 +104,7 @@ func play(t *testing.T, f func(t *testing.T, c *cluster)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		for _, name := range []string{"n1", "n2", "n3"} {
 			n := &node{cluster: c, name: name, term: 7, leads: name == "n1", lastIndex: 40, voters: []string{"n1", "n2", "n3"}}
+			n.pulse = make(chan struct{})
 			n.Detector = detector.New(name, detector.Config{Every: every, Misses: 4}, n, detector.Deps{
 				Voters: n.votersNow, Ask: n.ask, Clock: mono, Logger: slog.New(slog.DiscardHandler),
 			})
@@ -220,6 +225,31 @@ func TestLeaderIsNotAskedWhileItsMessagesArrive(t *testing.T) {
 		c.expect(t, 0, 0, "Raft hears the leader")
 		mono.Sleep(6 * every)
 		c.expect(t, 1, 0, "its messages have stopped")
+	})
+}
+
+func TestHeartbeatsOfAnIdleLeaderReplaceTheTimer(t *testing.T) {
+	play(t, func(t *testing.T, c *cluster) {
+		beat := func(times int) {
+			for range times {
+				for _, n := range []*node{c.nodes["n2"], c.nodes["n3"]} {
+					c.with(func() { n.contact = mono.Now() })
+					n.pulse <- struct{}{}
+				}
+				mono.Sleep(5 * every / 2)
+			}
+		}
+		beat(2)
+		c.with(func() { c.delay["n1"], c.nodes["n1"].ticks, c.nodes["n2"].ticks = -1, 0, 0 })
+		beat(20)
+		c.with(func() {
+			assert.Zero(t, c.nodes["n1"].ticks, "the leader has nobody to watch")
+			assert.Equal(t, 20, c.nodes["n2"].ticks)
+		})
+		mono.Sleep(2 * every)
+		c.expect(t, 0, 0, "the leader may just be slow")
+		mono.Sleep(every)
+		c.expect(t, 1, 0, "as early as with a tick after each interval")
 	})
 }
 

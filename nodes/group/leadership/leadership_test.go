@@ -60,6 +60,7 @@ func (s *fakeRaft) Leading() bool {
 	return s.leading
 }
 
+func (s *fakeRaft) Leader() (node, address string) { return "", "" }
 func (s *fakeRaft) LeaderChanges() <-chan struct{} { return s.changes }
 func (s *fakeRaft) CommitIndex() uint64            { return 0 }
 func (s *fakeRaft) Ask(string, uint64, uint64)     {}

@@ -18,14 +18,18 @@ import (
 )
 
 // lookEvery is how often the Tracker checks Raft's term and role without a notification. It needs
-// this after a failed BecomeLeader.
-const lookEvery = 500 * time.Millisecond
+// this after a failed BecomeLeader. calmLookEvery applies while a node leads: only a lost notification could matter then.
+const (
+	lookEvery     = 500 * time.Millisecond
+	calmLookEvery = 10 * time.Second
+)
 
 // Raft is the part of Raft that a Tracker needs.
 type Raft interface {
 	propose.Raft
 	Term() uint64
 	Leading() bool
+	Leader() (node, address string)
 	LeaderChanges() <-chan struct{}
 }
 
@@ -111,6 +115,11 @@ func (o *Tracker) Run(ctx context.Context, raft Raft) {
 	}()
 	for {
 		o.look(raft)
+		if leader, _ := raft.Leader(); o.Current() != nil || leader != "" && leader != o.node {
+			ticker.Reset(calmLookEvery)
+		} else {
+			ticker.Reset(lookEvery)
+		}
 		select {
 		case <-ctx.Done():
 			return

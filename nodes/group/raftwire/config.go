@@ -13,7 +13,7 @@ type Config struct {
 	// Node is this node's ID. Address is where other nodes reach it.
 	Node, Address string
 	// HeartbeatTimeout is how long a follower waits without a leader before it starts an election.
-	// The leader sends heartbeats about ten times as often.
+	// The leader sends heartbeats about four times as often.
 	HeartbeatTimeout time.Duration
 	// ElectionTimeout is how long a candidate waits for votes. It is at least HeartbeatTimeout.
 	ElectionTimeout time.Duration
@@ -21,7 +21,7 @@ type Config struct {
 	// HeartbeatTimeout. Safety does not depend on it.
 	LeaderLease time.Duration
 	// CommitTimeout bounds how late followers learn of a commit if the leader sends nothing else:
-	// at most twice this value.
+	// at most twice this value. The leader does not repeat what they know.
 	CommitTimeout time.Duration
 	// MaxAppendEntries is the maximum number of entries in one request, 1 to 1024.
 	MaxAppendEntries int

@@ -27,6 +27,8 @@ type gate struct {
 	patience  patience
 
 	voters voters
+	// pulse is the channel of Raft.Pulse.
+	pulse chan struct{}
 
 	// passing is read-locked by an ordinary request from the moment it is handed to Raft until Raft
 	// has responded. An installation write-locks it.
@@ -71,6 +73,9 @@ func (g *gate) pass(ctx context.Context, request any, answers chan raft.RPCRespo
 	if isAppend && err == nil {
 		if r, ok := answer.Response.(*raft.AppendEntriesResponse); ok && r.Success {
 			g.repeats.progress(proven)
+			if proven == 0 { // a heartbeat
+				wake(g.pulse)
+			}
 		}
 	}
 	return answer, err
@@ -161,6 +166,7 @@ func (g *gate) install(
 	answer, err = g.hand(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: answers}, answers)
 	if r, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
 		g.log.changes.index.Store(0) // Raft has the configuration from the snapshot
+		g.log.news.tell()
 		g.noteInstall(at)
 	}
 	return answer, false, err

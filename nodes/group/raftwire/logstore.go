@@ -30,6 +30,7 @@ type logStore struct {
 	early atomic.Pointer[earlyWrite]
 
 	bytes atomic.Uint64
+	news  news
 }
 
 func newLogStore(inner raft.LogStore, g *guard) *logStore {
@@ -111,6 +112,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	} else {
 		s.write(entries)
 	}
+	s.news.tell()
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -49,17 +50,22 @@ type pipeline struct {
 	life   context.Context
 	end    context.CancelCauseFunc
 	frame  []byte
+	// known is a commit index that the follower has confirmed, or 0; see rest.
+	known atomic.Uint64
 }
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
-// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered.
+// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests.
 //
 // It does not return errors of the stream: Raft learns of a failed request from Consumer. On an
 // error from AppendEntries, Raft would log the member without taking the member's lock
 // (hashicorp/raft v1.8.0, replication.go:521), while a change of the member's disk may write to it.
 func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	f := &appendFuture{start: p.t.clock.Now(), request: request, response: response, done: make(chan struct{})}
+	if p.rest(request) {
+		return f, nil
+	}
 	select {
 	case p.flight <- f:
 	case <-p.failed:
@@ -108,6 +114,7 @@ func (p *pipeline) await(f *appendFuture) error {
 		return err
 	}
 	p.t.stored(p.out.Node, f.request, f.response)
+	p.answered(f)
 	return nil
 }
 

@@ -74,6 +74,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	r.transport = newTransport(cfg, deps, &gate{
 		consumer: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
 		clock:    deps.Clocks.Mono,
+		pulse:    make(chan struct{}, 1),
 		patience: patience{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout},
 		repeats:  repeats{bound: cfg.MaxInstalls},
 	})
@@ -149,6 +150,8 @@ func (r *Raft) observe() {
 					}
 				}
 				wake(r.changes)
+				wake(r.transport.gate.pulse)
+				r.log.news.tell()
 			case <-r.stopped:
 				return
 			}

@@ -39,6 +39,7 @@ type Transport struct {
 	acknowledged func(node string, term, index uint64)
 	gate         *gate
 	pool         pool
+	rhythm       rhythm
 	// life is canceled by Close.
 	life context.Context
 	end  context.CancelFunc
@@ -52,6 +53,7 @@ func newTransport(cfg Config, deps Deps, g *gate) *Transport {
 		tracing: deps.Tracing, acknowledged: deps.Acknowledged, gate: g,
 	}
 	t.life, t.end = context.WithCancel(context.Background())
+	t.rhythm = rhythm{origin: t.clock.Now(), due: map[string]time.Time{}}
 	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.handler(t.serveBulk))
@@ -81,6 +83,7 @@ func (t *Transport) AppendEntries(
 ) error {
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
+		t.awaitBeat(string(id))
 		return t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
 	}
 	ctx, cancel := t.within(connectWait)

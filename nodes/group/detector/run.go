@@ -1,0 +1,52 @@
+package detector
+
+import (
+	"context"
+)
+
+// idleTicks is how many ticks the detector waits for the next heartbeat of an idle leader, which is due after two and a half. Their
+// silence counts for one miss less, because the first of these ticks would have found the last heartbeat.
+const idleTicks = 3
+
+// Run watches the leader until ctx ends.
+//
+// While the log grows, it ticks after each Config.Every. Otherwise the leader's heartbeats cause the ticks, because they wake the
+// process anyway. The timer then only fires if a heartbeat is half a tick late.
+func (d *Detector) Run(ctx context.Context) {
+	// The timer is set after each tick. A node that was paused therefore counts the pause as one
+	// tick, however long it was, and does not blame the leader for it.
+	timer, worth := d.deps.Clock.NewTimer(d.cfg.Every), 1
+	defer func() { timer.Stop() }()
+	var index uint64
+	for watches := true; ; {
+		next := d.cfg.Every
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.Chan():
+			d.tick(worth)
+			worth = 1
+		case <-d.raft.Pulse():
+			before := index
+			index = d.raft.LastIndex()
+			if index != before && watches && worth == 1 {
+				continue
+			}
+			d.tick(0)
+			if worth = 1; index == before {
+				worth, next = idleTicks-1, idleTicks*next
+			}
+		}
+		timer.Stop() // after a Reset, Go would still wake up at the former time
+		if watches = d.watches(); watches {
+			timer = d.deps.Clock.NewTimer(next)
+		}
+	}
+}
+
+// watches reports whether there is a leader to watch.
+func (d *Detector) watches() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.leader != ""
+}

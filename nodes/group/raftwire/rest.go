@@ -1,0 +1,89 @@
+package raftwire
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lockstep/internal/probe"
+)
+
+// longestRest is how long a pipeline sends nothing. Only a request finds out that the follower has reset the stream.
+const longestRest = 10 * time.Second
+
+// news wakes those who wait while nothing happens.
+type news struct {
+	mu sync.Mutex
+	// awaited is nil while nobody waits, so that a busy node allocates nothing here.
+	awaited chan struct{}
+}
+
+// next returns a channel that the next call of tell closes.
+func (n *news) next() <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.awaited == nil {
+		n.awaited = make(chan struct{})
+	}
+	return n.awaited
+}
+
+func (n *news) tell() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.awaited != nil {
+		close(n.awaited)
+		n.awaited = nil
+	}
+}
+
+// News returns a channel that is closed when this node next stores entries or installs a snapshot, or when Leading or Leader change.
+// Raft acts on the entries a moment later.
+func (r *Raft) News() <-chan struct{} { return r.log.news.next() }
+
+// Pulse returns a channel that receives a value after each heartbeat of a leader, and after each change of Leading or Leader. Unread
+// values are merged into one.
+func (r *Raft) Pulse() <-chan struct{} { return r.transport.gate.pulse }
+
+// onlyCommits reports whether a request only says that all entries that were sent are committed.
+func onlyCommits(r *raft.AppendEntriesRequest) bool {
+	return len(r.Entries) == 0 && r.PrevLogEntry > 0 && r.LeaderCommitIndex == r.PrevLogEntry
+}
+
+// answered notes whether the follower knows everything, so that the pipeline may rest.
+//
+// During a rest, only heartbeats renew the leader's lease. Raft sends each up to a fifth of HeartbeatTimeout after the response to
+// the last one. A pipeline does not rest unless enough of them fit into the lease.
+func (p *pipeline) answered(f *appendFuture) {
+	cfg := &p.t.cfg
+	if f.response.Success && onlyCommits(f.request) && cfg.HeartbeatTimeout/5+p.t.clock.Since(f.start) <= cfg.LeaderLease/beatsPerLease {
+		p.known.Store(f.request.PrevLogEntry)
+	}
+}
+
+// rest blocks while the follower needs no request. It reports whether it did so: the request is then outdated.
+//
+// Raft repeats its commit index after each CommitTimeout, also if the index has not moved. A longer CommitTimeout would
+// delay commits on followers, and Raft's retries. Holding Raft's goroutine here stops the timer only while it is useless.
+func (p *pipeline) rest(request *raft.AppendEntriesRequest) bool {
+	if !onlyCommits(request) || p.known.Swap(0) != request.PrevLogEntry {
+		return false
+	}
+	log := p.t.gate.log
+	news := log.news.next() // before LastIndex, so that no entry slips between the two
+	if last, _ := log.LastIndex(); last > request.PrevLogEntry {
+		return false
+	}
+	probe.Reached(probe.RaftPipelineRested)
+	timer := p.t.clock.NewTimer(longestRest)
+	defer timer.Stop()
+	select {
+	case <-news:
+	case <-p.out.Lost(): // a follower that starts again has forgotten the commit index
+	case <-p.failed:
+	case <-p.life.Done():
+	case <-timer.Chan():
+	}
+	return true
+}
