@@ -1,7 +1,6 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,57 +23,6 @@ type dialRound struct {
 	err error
 	// hopeless is set if every node answered and refused for a permanent reason.
 	hopeless bool
-}
-
-// connect tries all candidates, each one a little after the previous one. It returns the first
-// connection that receives a Welcome.
-func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	candidates := l.client.candidates(avoid)
-	type dialled struct {
-		conn *conn
-		err  error
-	}
-	results := make(chan dialled, len(candidates))
-	launched, ended := 0, 0
-	launch := func() {
-		if launched < len(candidates) {
-			address := candidates[launched]
-			launched++
-			go func() {
-				c, err := l.openConn(ctx, address)
-				results <- dialled{c, err}
-			}()
-		}
-	}
-	hedge := l.client.mono().NewTicker(hedgeDelay)
-	defer hedge.Stop()
-	launch()
-	var errs []error
-	for {
-		select {
-		case r := <-results:
-			ended++
-			if r.err == nil {
-				go func() { // close the connections that lost the race
-					for range launched - ended {
-						if late := <-results; late.conn != nil {
-							late.conn.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
-						}
-					}
-				}()
-				return r.conn, nil
-			}
-			errs = append(errs, r.err)
-			if ended == len(candidates) {
-				return nil, &roundError{errs: errs}
-			}
-			launch()
-		case <-hedge.Chan():
-			launch()
-		}
-	}
 }
 
 // roundError contains why no candidate accepted this client.

@@ -109,6 +109,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return &codedError{exits.Config, err}
 	}
+	gate.SetFollows(node.Follows)
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{

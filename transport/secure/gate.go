@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/jonboulle/clockwork"
 
@@ -32,6 +33,7 @@ type Gate struct {
 	refusals   refusals
 	outdated   outdated
 	handshakes handshakes
+	follows    atomic.Pointer[func() bool]
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
@@ -58,6 +60,15 @@ func Fixed(own *certs.Credentials) *Gate {
 
 // Credentials returns those for the next handshake.
 func (g *Gate) Credentials() *certs.Credentials { return g.deps.Credentials() }
+
+// SetFollows tells the Gate how to answer Follows.
+func (g *Gate) SetFollows(follows func() bool) { g.follows.Store(&follows) }
+
+// Follows reports whether this process is a node that refuses a transport.LeaderWish now.
+func (g *Gate) Follows() bool {
+	follows := g.follows.Load()
+	return follows != nil && (*follows)()
+}
 
 // Verified is a peer whose certificate was accepted.
 type Verified struct {

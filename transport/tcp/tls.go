@@ -37,9 +37,9 @@ func TLS(gate *secure.Gate) Security { return mutualTLS{gate} }
 type mutualTLS struct{ gate *secure.Gate }
 
 // Client implements Security.
-func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
+func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error) {
 	own := m.gate.Credentials()
-	conn := tls.Client(socket, fullRecords(own.ClientTLS(Protocol)))
+	conn := tls.Client(socket, wishing(ctx, fullRecords(own.ClientTLS(Protocol))))
 	if err := handshake(conn); err != nil {
 		return Secured{}, handshakeError(own, err)
 	}
@@ -79,9 +79,9 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		return Secured{}, errGone
 	}
 	stranger := &probation{Conn: socket, left: maxHandshake}
-	conn := tls.Server(stranger, fullRecords(m.gate.Credentials().UnverifiedServerTLS(Protocol)))
+	conn := tls.Server(stranger, m.heeding(fullRecords(m.gate.Credentials().UnverifiedServerTLS(Protocol))))
 	if err := handshake(conn); err != nil {
-		if stranger.left == maxHandshake && ctx.Err() == nil {
+		if stranger.left == maxHandshake && ctx.Err() == nil || errors.Is(err, errFollows) {
 			arrival.Withdraw()
 		}
 		return Secured{}, err
