@@ -45,6 +45,7 @@ func BenchmarkMemory(b *testing.B) {
 			c := harness.StartCluster(b, harness.Options{})
 			leader := c.WaitLeader(b)
 			nodes := append([]*harness.Node{leader}, c.Followers(leader)...)
+			time.Sleep(atRest / 2) // the garbage of the start would hide some of the growth
 			before := footprints(b, nodes, of.name)
 			of.add(b, c, of.n)
 			time.Sleep(atRest)

@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"regexp"
@@ -233,11 +232,14 @@ func (f *files) read(o oldFile) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	text, err := io.ReadAll(unpacked(o.name, file))
-	if errors.As(err, new(*fs.PathError)) {
+	var text bytes.Buffer
+	if info, err := file.Stat(); err == nil { // enough for a file that is not packed yet, which then is not copied again
+		text.Grow(int(min(info.Size(), maxFileBytes)) + bytes.MinRead)
+	}
+	if _, err := text.ReadFrom(unpacked(o.name, file)); errors.As(err, new(*fs.PathError)) {
 		return nil, err
 	}
-	return text, nil
+	return text.Bytes(), nil
 }
 
 // replace puts one packed file with these lines in the place of adjacent files. Without lines, it deletes the files.
