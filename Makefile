@@ -213,15 +213,12 @@ SIM := $(BIN)/lockstep-sim
 SEEDS ?= 20
 # How the runs are drawn, and what is done about failures: see lockstep-sim --help.
 SIM_ARGS ?=
-ONE_OR_MANY = $(if $(SEED),run --seed $(SEED),swarm --seeds $(SEEDS)) $(if $(TIME),--time $(TIME)) $(SIM_ARGS)
+OVER = $(if $(TRANSPORT),--transport $(TRANSPORT))
+ONE_OR_MANY = $(if $(SEED),run --seed $(SEED),swarm --seeds $(SEEDS)) $(if $(TIME),--time $(TIME)) $(OVER) $(SIM_ARGS)
 
 .PHONY: sim
-sim: build guest ## play 20 random seeds under faults (SEED=n replays one, SEEDS=n, TIME=virtual duration)
+sim: build guest ## play 20 random seeds under faults (SEED=n replays one, SEEDS=n, TIME=virtual duration, TRANSPORT=quic)
 	@$(SIM) $(ONE_OR_MANY)
-
-.PHONY: sim-full
-sim-full: build guest ## the same with QUIC over datagrams
-	@$(SIM) $(ONE_OR_MANY) --full
 
 # Fuzzers and property tests draw at random, too: the gate plays what they found before.
 .PHONY: hunt
@@ -238,8 +235,8 @@ holds: build native ## 100,000 holds with all clocks at the bound: no validity o
 	@$(SIM) swarm --native $(NATIVE) --scene rates-beyond --from 1 --seeds 4 --again 0 --no-shrink $(SIM_ARGS)
 
 .PHONY: mutants
-mutants: build guest ## switch on each mutant: an oracle must catch it (RUN=regexp chooses)
-	@$(SIM) mutants $(if $(RUN),--run '$(RUN)') $(SIM_ARGS)
+mutants: build guest ## switch on each mutant: an oracle must catch it (RUN=regexp chooses, TRANSPORT=tcp, quic or auto)
+	@$(SIM) mutants $(if $(RUN),--run '$(RUN)') $(OVER) $(SIM_ARGS)
 
 # Known seeds first, then the same fresh ones each time: seeds bound it, not seconds.
 .PHONY: mutants-ci

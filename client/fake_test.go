@@ -104,6 +104,7 @@ func newService(t *testing.T, nodes ...string) *service {
 		epoch:    7,
 		sessions: make(map[uint64]*fakeSession), locks: make(map[string]*fakeLock), executed: make(map[[2]uint64]int),
 	}
+	t.Cleanup(s.net.Close)
 	for _, n := range nodes {
 		s.nodes = append(s.nodes, &lockstepv1.Member{Node: n, Address: n + ":1", Voter: true})
 		s.start(n)

@@ -104,8 +104,8 @@ var greeds = map[string]greed{
 		func(g *guest, _ int) *lockstepv1.Problem {
 			stream, frames := nodestest.OpenStream(g.t, g.conn, transport.PurposeOps)
 			require.NoError(g.t, transport.ReadMessage(frames, new(lockstepv1.Welcome)))
-			_, err := stream.Write(transport.AppendFrame(nil, make([]byte, 250<<10))[:200<<10])
-			require.NoError(g.t, err)
+			// A node that refuses the request reads no more of it, so this write may never end.
+			go func() { _, _ = stream.Write(transport.AppendFrame(nil, make([]byte, 250<<10))[:200<<10]) }()
 			require.NoError(g.t, stream.SetReadDeadline(g.c.Clocks().Mono.Now().Add(time.Second)))
 			f := new(lockstepv1.NodeFrame)
 			if transport.ReadMessage(frames, f) != nil {

@@ -49,7 +49,7 @@ export function record({ sim, out, seed, plan, more = [], name = `seed-${seed}` 
 export function allKinds(sim) {
   const told = spawnSync(sim, ['kinds', '-o', 'json'], { encoding: 'utf8' });
   if (told.status !== 0) throw new Error(`${sim} kinds: ${told.stderr ?? told.error}`);
-  return JSON.parse(told.stdout).map(({ name, needs }) => ({ name, datagrams: needs === 'mangle' }));
+  return JSON.parse(told.stdout).map(({ name, needs }) => ({ name, datagrams: ['mangle', 'block'].includes(needs) }));
 }
 
 // look returns the kinds of faults that began in a run, and the number of events in its traces.
@@ -66,7 +66,7 @@ function drawn(missing) {
   const flags = [];
   for (const datagrams of [true, false]) {
     const of = missing.filter((k) => k.datagrams === datagrams).map((k) => k.name);
-    while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), ...(datagrams ? ['--full'] : [])]);
+    while (of.length > 0) flags.push(['--kinds', of.splice(0, together).join(), '--transport', datagrams ? 'auto' : 'plain']);
   }
   return flags.length > 0 ? flags : [[], []];
 }

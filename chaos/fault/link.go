@@ -84,6 +84,27 @@ var linkKinds = []Kind{
 		takes: []parameter{share(500_000, 100_000)},
 		begin: func(in *Injection, v values) error { return in.impairAll(LinkQuality{Duplicate: v.share}) },
 	},
+	{
+		Name: "middlebox", Family: network, Needs: CanForget, Least: time.Second,
+		Does:  "a middlebox before a node forgets TCP connections that are idle for a time, and silently drops their packets",
+		Heals: "no more connections are forgotten",
+		takes: []parameter{anyNode, by(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
+		begin: func(in *Injection, v values) error {
+			return in.one(v.who, in.members(), func(one string) { in.impairAround(one, LinkQuality{ForgetAfter: v.by}) })
+		},
+	},
+	{
+		Name: "block-udp", Family: network, Needs: CanBlock, Least: 5 * time.Second,
+		Does:  "a firewall drops all packets of UDP, so that only the other transport works",
+		Heals: "UDP passes again",
+		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoUDP: true}) },
+	},
+	{
+		Name: "block-tcp", Family: network, Needs: CanBlock, Least: 5 * time.Second,
+		Does:  "a firewall drops all packets of TCP, so that only the other transport works",
+		Heals: "TCP passes again",
+		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoTCP: true}) },
+	},
 }
 
 func slowWay(in *Injection, v values) error {

@@ -120,6 +120,10 @@ func worstLink(all []LinkQuality) LinkQuality {
 		worst.Reset = max(worst.Reset, q.Reset)
 		worst.Duplicate = max(worst.Duplicate, q.Duplicate)
 		worst.Reorder = max(worst.Reorder, q.Reorder)
+		worst.NoUDP, worst.NoTCP = worst.NoUDP || q.NoUDP, worst.NoTCP || q.NoTCP
+		if worst.ForgetAfter == 0 || q.ForgetAfter > 0 && q.ForgetAfter < worst.ForgetAfter {
+			worst.ForgetAfter = q.ForgetAfter
+		}
 		if worst.Bandwidth == 0 || q.Bandwidth > 0 && q.Bandwidth < worst.Bandwidth {
 			worst.Bandwidth = q.Bandwidth
 		}

@@ -95,7 +95,7 @@ type LinkQuality struct {
 	// BulkLag is the largest random delay added to an entire stream of bulk data, such as a
 	// snapshot. It needs CanDelayBulk.
 	BulkLag time.Duration
-	// Loss is the number of lost packets per million. A stream sees a loss as a stall of LossStall,
+	// Loss is the number of lost packets per million. TCP sees a loss as a stall of LossStall,
 	// as for a retransmission.
 	Loss      int
 	LossStall time.Duration
@@ -106,6 +106,10 @@ type LinkQuality struct {
 	Duplicate, Reorder int
 	// Bandwidth is the limit in bytes a second; 0 means that of the settings.
 	Bandwidth int
+	// ForgetAfter is how long a TCP connection may be idle before a middlebox drops its packets for good; 0 means for ever.
+	ForgetAfter time.Duration
+	// NoUDP and NoTCP drop all packets of one protocol.
+	NoUDP, NoTCP bool
 }
 
 // Processes starts and ends nodes and client processes.
@@ -314,6 +318,10 @@ const (
 	CanLie
 	// CanReport: the target reports each Event to its nemesis.
 	CanReport
+	// CanForget: SetLink with ForgetAfter.
+	CanForget
+	// CanBlock: SetLink with NoUDP or NoTCP, while processes may use either transport.
+	CanBlock
 
 	lastCapability
 )
@@ -325,7 +333,7 @@ var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",
 	"slow-disk", "stall-disk", "fail-disk", "fill-disk", "rot", "skew-nodes", "skew-clients", "jump",
 	"change-members", "transfer", "snapshot", "crash-clients", "tell", "preempt",
-	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events",
+	"exchange-disks", "replace-disks", "intrude", "annex", "restore", "govern", "lie", "report-events", "forget", "block",
 }
 
 // Has reports whether the set contains all of others.

@@ -300,7 +300,7 @@ func playDrawn(t *testing.T, p plan.Plan) (o outcome) {
 
 // A disk may begin to fail while its node is paused. The node notices when it resumes.
 func TestNodeIsPausedWhileItsDiskFails(t *testing.T) {
-	require.Empty(t, playDrawn(t, plan.Draw(0xae26, plan.Limits{Network: plan.Datagrams})).wrong)
+	require.Empty(t, playDrawn(t, plan.Draw(0xae26, plan.Limits{Transport: plan.Auto})).wrong)
 }
 
 // The cluster cannot detect an old copy of a disk until it has heard from the process that was
@@ -334,7 +334,7 @@ func TestCopyOfADiskEndsBeforeItsNodeIsStruck(t *testing.T) {
 // fault that began has healed or is still there at the end, and that the core is sound.
 func TestProp_DrawnFaultsPairUp(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		p := plan.Draw(rapid.Uint64().Draw(r, "seed"), plan.Limits{Network: plan.Datagrams})
+		p := plan.Draw(rapid.Uint64().Draw(r, "seed"), plan.Limits{Transport: plan.Auto})
 		o := playDrawn(t, p)
 		require.Empty(r, o.wrong)
 		for _, d := range o.target.damage() {

@@ -13,7 +13,7 @@ import (
 )
 
 // Limits restrict what Draw may draw. With the zero Limits, Draw assumes a target that can
-// do everything and simulates the network as streams.
+// do everything.
 type Limits struct {
 	// Scene is the subject of the run; 0 means SceneMixed.
 	Scene Scene
@@ -22,8 +22,8 @@ type Limits struct {
 	// Can lists the target's capabilities; 0 means all. Draw omits kinds of faults that need
 	// others.
 	Can fault.Capabilities
-	// Network forces a simulation depth. With 0, the network carries streams.
-	Network NetworkDepth
+	// Transport is that of the plan; 0 means Plain.
+	Transport Transport
 	// Kinds are the kinds of faults to draw from, as fault.Kind.Among selects them; nil means all. If Kinds is set, the
 	// plan contains each of them that is possible.
 	Kinds []string
@@ -98,7 +98,7 @@ func Draw(seed uint64, limits Limits) Plan {
 	case SceneFailover:
 		d.failover()
 	}
-	d.depth()
+	d.network()
 	if limits.Duration > 0 {
 		d.plan.Settings.Duration = limits.Duration
 	}
@@ -129,6 +129,7 @@ func (d *drawing) mixed() {
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}
+	d.plan.Settings.HangUp = random.Mix(d.seed^hash("hang-up"))%3 == 0
 	d.clocks(random.New(d.seed, random.DrawClocks, 0))
 }
 
@@ -141,11 +142,10 @@ func (d *drawing) idle() {
 	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: usual(new(OpenSession))}}}}
 }
 
-// depth sets the forced depth of the network. It draws the log's segments for all seeds with
-// datagrams, and for one in four of the others.
-func (d *drawing) depth() {
-	d.plan.Settings.Network = cmp.Or(d.limits.Network, d.plan.Settings.Network)
-	if d.limits.Scene == SceneMixed && (d.limits.Network == Datagrams || random.OneIn(random.New(d.seed, random.DrawCluster, 1), 4)) {
+// network sets the transport. It draws the log's segments for all seeds with QUIC, and for one in four of the others.
+func (d *drawing) network() {
+	d.plan.Settings.Transport = cmp.Or(d.limits.Transport, d.plan.Settings.Transport)
+	if d.limits.Scene == SceneMixed && (d.limits.Transport >= QUIC || random.OneIn(random.New(d.seed, random.DrawCluster, 1), 4)) {
 		d.segments(random.New(d.seed, random.DrawCluster, 2))
 	}
 }

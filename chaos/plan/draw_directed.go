@@ -23,7 +23,7 @@ const (
 	// directedOneIn: one seed in this many includes a directed plan.
 	directedOneIn = 2
 	// directedNeed lists the capabilities that a target needs for directed plans.
-	directedNeed = fault.EverythingCan &^ (fault.CanMangle | fault.CanResetStreams | fault.CanDelayBulk)
+	directedNeed = fault.EverythingCan &^ (fault.CanMangle | fault.CanForget | fault.CanBlock)
 )
 
 // directed adds one of the directed plans to the drawn plan.

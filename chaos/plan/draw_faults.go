@@ -132,7 +132,7 @@ func (d *drawing) kinds(r *rand.Rand) (timed, pairs []fault.Kind) {
 		switch {
 		case !d.limits.Can.Has(k.Needs) || !k.Possible(cluster):
 		case len(d.limits.Kinds) > 0 && !forced:
-		case k.Needs.Has(fault.CanMangle) && d.plan.Settings.Network != Datagrams: // streams have nothing to mangle
+		case !d.plan.Settings.Transport.Can().Has(k.Needs):
 		case forced || k.On == 0 && int(rank%100) < share || k.On != 0 && share == fewKinds && rank%100 < pairShare:
 			if rank /= 2; k.On == fault.EventOtherDisk {
 				// Three voters can spare a disk only until their membership first changes, so these pairs come first.

@@ -68,6 +68,8 @@ func (s *Settings) bearable() {
 	if s.HeartbeatTimeout/5+10*max(2*(s.Latency+s.Jitter), 10*time.Millisecond) > s.HeartbeatTimeout*time.Duration(s.LeaderLease)/100 {
 		s.Loss = 0
 	}
+	// A handshake of TLS over TCP takes three round trips.
+	s.HandshakeTimeout = max(s.HandshakeTimeout, 8*(s.Latency+s.Jitter))
 	// Only one entry is in flight at a time. If an entry takes long, it must carry enough commands
 	// to keep sessions alive besides the other work.
 	s.BatchCommands = max(s.BatchCommands, int(leastCommands*s.entryTime()/time.Second))

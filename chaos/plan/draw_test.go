@@ -26,7 +26,7 @@ func genLimits() *rapid.Generator[Limits] {
 			Scene:       Scene(rapid.IntRange(0, 5).Draw(t, "scene")),
 			Duration:    rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
 			Can:         fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.EverythingCan,
-			Network:     NetworkDepth(rapid.IntRange(0, 2).Draw(t, "network")),
+			Transport:   Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
 			Calm:        rapid.Bool().Draw(t, "calm"),
 			MostClients: rapid.IntRange(0, 8).Draw(t, "clients"),
 			MostRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
@@ -46,8 +46,8 @@ func TestProp_DrawnPlansAreValid(t *testing.T) {
 		if limits.Duration > 0 {
 			require.Equal(t, limits.Duration, p.Settings.Duration)
 		}
-		if limits.Network > 0 {
-			require.Equal(t, limits.Network, p.Settings.Network)
+		if limits.Transport > 0 {
+			require.Equal(t, limits.Transport, p.Settings.Transport)
 		}
 		if limits.Calm {
 			require.Empty(t, p.Faults)
@@ -84,8 +84,8 @@ func TestDrawnSettingsAreAcceptedByEverybody(t *testing.T) {
 		require.NoError(t, cl.Validate(), "seed %d", seed)
 
 		net := simnet.DefaultConfig()
-		net.Latency, net.IdleTimeout, net.HandshakeTimeout = s.Latency, s.IdleTimeout, s.HandshakeTimeout
-		net.StreamWindow, net.MaxStreams = s.StreamWindow, s.MaxStreams
+		net.Latency, net.TCP.IdleTimeout, net.TCP.HandshakeTimeout = s.Latency, s.IdleTimeout, s.HandshakeTimeout
+		net.TCP.StreamWindow, net.TCP.MaxStreams, net.TCP.KeepAlive = s.StreamWindow, s.MaxStreams, s.IdleTimeout/2
 		require.NoError(t, net.Validate(), "seed %d", seed)
 		if s.Grace > GraceSmallest {
 			require.GreaterOrEqual(t, percentOf(s.TTL, int(s.Grace)), validity.MinGrace(s.TTL))
@@ -123,7 +123,7 @@ func TestSwarmCoversEverything(t *testing.T) {
 	kindsDrawn, possible, steps, settings := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}
 	texts := map[string]bool{}
 	for seed := range uint64(seeds) {
-		p := Draw(seed, Limits{Network: Datagrams})
+		p := Draw(seed, Limits{Transport: Auto})
 		texts[p.String()] = true
 		seen := map[string]bool{}
 		for _, f := range p.Faults {

@@ -76,7 +76,7 @@ func TestParseErrorsSayWhereAndWhatWasMeant(t *testing.T) {
 		"a setting meant":   {"plan 2\nset voter=3", `; did you mean "voters"?`},
 		"a setting's value": {"plan 2\nset voters=many", `line 2: "voters=many": "many" is not a whole number`},
 		"a setting's bound": {"plan 2\nset voters=9", `line 2: "voters=9": 9 is not within 1 to 5`},
-		"a choice":          {"plan 2\nset network=stream", `"stream" is none of streams, datagrams; did you mean "streams"?`},
+		"a choice":          {"plan 2\nset transport=quick", `"quick" is none of plain, tcp, quic, auto; did you mean "quic"?`},
 		"a setting twice":   {"plan 2\nset voters=3\nset voters=5", `line 3: "voters": stood in line 2 already`},
 		"a bare setting":    {"plan 2\nset voters 3", `line 2: "voters": a setting is written as voters=5`},
 		"a step":            {"plan 2\nstep c1/w1 acquier path=/a", `line 2: "acquier": no step is called so; there are open, acquire, `},
@@ -127,7 +127,7 @@ func TestVersionTwoMeansThis(t *testing.T) {
 	assert.Equal(t, strings.Fields(`
 		duration=30s live-within=1m0s core-clients=2 principals=1 grant-within=0s restart-after=1s voters=3 nonvoters=0 spares=0
 		old-voters=0 upgrade-at=10s
-		network=streams latency=1ms jitter=0s bandwidth=0 loss=0% mtu=1452
+		transport=plain hang-up=no latency=1ms jitter=0s bandwidth=0 loss=0% mtu=1452
 		idle-timeout=4s handshake-timeout=3s stream-window=262144 max-streams=16384 segment=65536 sync-time=0s
 		delay-share=0% delay-most=0s heartbeat-timeout=750ms election=100 leader-lease=100
 		commit-timeout=25ms snapshot-threshold=16384 trailing-logs=8192 snapshot-interval=30s restore-timeout=1m0s

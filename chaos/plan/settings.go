@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
-	"lockstep/chaos/field"
 )
 
 // Settings configure the cluster, network, disks and clients of a run. Start from DefaultSettings.
@@ -35,8 +34,9 @@ type Settings struct {
 	OldVoters int
 	UpgradeAt time.Duration
 
-	// Network is the simulation depth of the network.
-	Network NetworkDepth
+	Transport Transport
+	// HangUp makes the kernel close the TCP connections of a process that ends. Otherwise they stay half open, as after a power cut.
+	HangUp bool
 	// Latency is the one-way delay, and Jitter the largest random addition. Bandwidth is in bytes a
 	// second for each direction; 0 means unlimited.
 	Latency, Jitter time.Duration
@@ -93,16 +93,6 @@ type Settings struct {
 	Grace Grace
 }
 
-// NetworkDepth is the level of detail at which the network is simulated.
-type NetworkDepth uint8
-
-const (
-	// Streams simulates whole streams.
-	Streams NetworkDepth = 1
-	// Datagrams simulates datagrams under the production transport.
-	Datagrams NetworkDepth = 2
-)
-
 // Grace is the share of a TTL that is the grace period: a percentage from 2 to 90, GraceDefault, or
 // GraceSmallest.
 type Grace int
@@ -115,11 +105,6 @@ const (
 	GraceSmallest Grace = 1
 )
 
-var networkDepths = []string{Streams: "streams", Datagrams: "datagrams"}
-
-// String returns the name of the depth.
-func (d NetworkDepth) String() string { return field.NameOf(d, networkDepths) }
-
 // ElectionTimeout returns the election timeout: Election percent of HeartbeatTimeout.
 func (s Settings) ElectionTimeout() time.Duration { return percentOf(s.HeartbeatTimeout, s.Election) }
 
@@ -128,14 +113,6 @@ func (s Settings) LeaseTimeout() time.Duration { return percentOf(s.HeartbeatTim
 
 func percentOf(d time.Duration, percent int) time.Duration {
 	return d * time.Duration(percent) / 100
-}
-
-// Can returns the capabilities of a simulated world with a network of this depth: all, except those of the other depth.
-func (d NetworkDepth) Can() fault.Capabilities {
-	if d == Datagrams {
-		return fault.EverythingCan &^ (fault.CanResetStreams | fault.CanDelayBulk)
-	}
-	return fault.EverythingCan &^ fault.CanMangle
 }
 
 // Link returns the quality of a link that a fault makes worse than the settings.

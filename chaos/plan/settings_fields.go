@@ -35,7 +35,8 @@ func (s *Settings) fields() []field.Field {
 		field.Count("old-voters", &s.OldVoters, 0, 5, 0),
 		field.Duration("upgrade-at", &s.UpgradeAt, sec, 24*time.Hour, 10*sec),
 
-		field.OneOf("network", &s.Network, networkDepths, Streams),
+		field.OneOf("transport", &s.Transport, transports, Plain),
+		field.Yes("hang-up", &s.HangUp),
 		field.Duration("latency", &s.Latency, 0, 2*sec, ms),
 		field.Duration("jitter", &s.Jitter, 0, 2*sec, 0),
 		field.Count("bandwidth", &s.Bandwidth, 0, 1<<40, 0),

@@ -46,7 +46,7 @@ func Fit(p plan.Plan) plan.Plan {
 	s.Duration, s.LiveWithin, s.CoreClients = drawn.Duration, max(drawn.LiveWithin, time.Minute), drawn.CoreClients
 	s.RestartAfter = max(drawn.RestartAfter, 500*time.Millisecond)
 	s.Voters = max(drawn.Voters, 3)
-	s.Network = plan.Datagrams
+	s.Transport = plan.Auto
 	s.Latency, s.Jitter = min(drawn.Latency, 10*time.Millisecond), min(drawn.Jitter, 10*time.Millisecond)
 	s.Loss, s.Bandwidth = min(drawn.Loss, 5000), max(drawn.Bandwidth, min(drawn.Bandwidth, 1)*(1<<20))
 	s.CommitTimeout = max(drawn.CommitTimeout, 20*time.Millisecond)

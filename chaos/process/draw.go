@@ -40,7 +40,7 @@ func Draw(seed uint64, duration time.Duration) plan.Plan {
 	some := max(leastKinds, int(duration/kindEvery)) - len(kinds)
 	kinds = append(kinds, others[:min(some, len(others))]...)
 	limits := plan.Limits{
-		Duration: duration, Can: Can, Network: plan.Datagrams, Kinds: kinds,
+		Duration: duration, Can: Can, Transport: plan.Auto, Kinds: kinds,
 		MostClients: mostClients, MostRate: mostRate,
 	}
 	for {

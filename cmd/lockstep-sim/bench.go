@@ -18,18 +18,18 @@ import (
 
 // targets are the required speeds on one core.
 var targets = []struct {
-	name    string
-	scene   plan.Scene
-	network plan.NetworkDepth
+	name      string
+	scene     plan.Scene
+	transport plan.Transport
 	// virtual is the duration of a run; 0: set by the scene.
 	virtual time.Duration
 	// least is the required number of virtual seconds, or of operations, per real second.
 	least float64
 }{
-	{"idle, streams", plan.SceneIdle, plan.Streams, time.Hour, 300},
-	{"idle, datagrams", plan.SceneIdle, plan.Datagrams, 0, 20},
-	{"load, streams", plan.SceneLoad, plan.Streams, 2 * time.Second, 500},
-	{"load, datagrams", plan.SceneLoad, plan.Datagrams, time.Second, 100},
+	{"idle, plain", plan.SceneIdle, plan.Plain, time.Hour, 300},
+	{"idle, quic", plan.SceneIdle, plan.QUIC, 0, 20},
+	{"load, plain", plan.SceneLoad, plan.Plain, 2 * time.Second, 500},
+	{"load, quic", plan.SceneLoad, plan.QUIC, time.Second, 100},
 }
 
 // mostShare is the maximum share of a run's real time that the WIT oracle may take.
@@ -66,7 +66,7 @@ func (a *app) benchCommand() *cobra.Command {
 		Use:   "bench",
 		Short: "Measure the speed of the simulation on one core",
 		Long: `Measures the speed of the simulation, one run at a time: virtual seconds of an idle cluster of
-three nodes per real second, and operations under load per real second, at both depths. It also
+three nodes per real second, and operations under load per real second, for two transports. It also
 shows the share of time that the oracles took. Figures are medians. RATIO is the figure divided
 by its target. Other load on the machine lowers the figures.`,
 		Example: `  lockstep-sim bench
@@ -94,7 +94,7 @@ by its target. Other load on the machine lowers the figures.`,
 func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
-		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Network: t.network, Duration: t.virtual}}
+		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
 		var all []measured
 		for seed := range uint64(runs) {
 			j, err := play(cmd.Context(), recipe.Draw(seed+1), judge.Options{SmallIsFine: true})

@@ -29,7 +29,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"unknown bug", "draw --seed 1 --with-mutant M99", `unknown name "M99"`},
 		{"unknown mutant", "draw --seed 1 --mutant M99", `unknown mutant "M99"`},
 		{"unknown oracle", "draw --seed 1 --silent WAT", `did you mean "WATCH"?`},
-		{"mutant and more", "draw --seed 1 --mutant readers-pass-writer --full", "--mutant already sets --full"},
+		{"mutant and more", "draw --seed 1 --mutant readers-pass-writer --calm", "--mutant already sets --calm"},
 		{"no source", "run", "name a --seed or a --plan"},
 		{"two sources", "run --seed 1 --plan x", "choose one of --seed and --plan"},
 		{"two kinds of seeds", "swarm --from 1 --seeds-of x", "choose one of --from and --seeds-of"},

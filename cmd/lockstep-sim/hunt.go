@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// fullShare: one in this many seeds runs at full depth.
-	fullShare = 8
 	// mostClasses bounds how many classes of failures a hunt shrinks.
 	mostClasses = 10
 	// mostHunted bounds the seeds of a hunt. The time limit ends a hunt long before.
@@ -58,7 +56,7 @@ If you interrupt the hunt, it prints its table.`,
 		}
 		cfg.Workers, cfg.Again, cfg.Shrunk, cfg.Brief = a.workers, 0, mostClasses, true
 		of = cmp.Or(of, rand.Text())
-		cfg.Seeds, cfg.Full = swarm.SeedsOf(of, mostHunted), inHunts
+		cfg.Seeds = swarm.SeedsOf(of, mostHunted)
 		fmt.Fprintf(a.told(format), "hunting for %v with seeds derived from %q\n", cfg.Within, of)
 		return a.playingExactly(cmd.Context(), func(exact swarm.Play) error {
 			deps, err := a.huntingDeps(cmd.Context(), exact, a.told(format))
@@ -70,6 +68,3 @@ If you interrupt the hunt, it prints its table.`,
 	}
 	return cmd
 }
-
-// inHunts reports whether a hunt runs the seed at full depth.
-func inHunts(seed uint64) bool { return seed%fullShare == 0 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/chaos/plan"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
@@ -52,6 +53,7 @@ keeps the fastest run that catches the mutant.
 	flags.BoolVar(&m.fresh, "fresh", false, "ignore the seeds that caught mutants before")
 	flags.BoolVar(&m.write, "write", false, "write the seeds that catch mutants to "+knownFile)
 	flags.StringSliceVar(&m.only, "only", []string{"hunt", catalog.Canary, "oracles"}, "run only these parts: hunt, canary, oracles")
+	flags.Var(&cfg.Transport, "transport", transportHelp+" (default plain)")
 	flags.DurationVar(&cfg.Within, "within", cfg.Within, "maximum real time for each mutant")
 	flags.DurationVar(&cfg.Patience, "patience", cfg.Patience, "maximum real time of one run")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -60,6 +62,9 @@ keeps the fastest run that catches the mutant.
 		}
 		if m.run != "" && !slices.Contains(m.only, "hunt") {
 			return usage("%s: --run selects mutants to hunt, but --only leaves the hunt out: remove one of the two flags", cmd.CommandPath())
+		}
+		if m.write && cfg.Transport > plan.Plain {
+			return usage("%s: --write keeps seeds for the default transport: leave out --transport", cmd.CommandPath())
 		}
 		if len(m.only) == 0 {
 			return usage("%s: --only is empty: want hunt, canary or oracles", cmd.CommandPath())
@@ -123,8 +128,10 @@ func (m hunting) hunt(cmd *cobra.Command, cfg mutants.Config, before mutants.Kno
 	if err != nil {
 		return err
 	}
-	if err := m.learn(r, before, out); err != nil {
-		return err
+	if cfg.Transport <= plan.Plain { // the known seeds are those of the default
+		if err := m.learn(r, before, out); err != nil {
+			return err
+		}
 	}
 	return verdictOf(r)
 }

@@ -14,17 +14,18 @@ import (
 	"lockstep/sim/swarm"
 )
 
+const transportHelp = "transport of all processes: plain (TCP without TLS), tcp, quic or auto"
+
 // recipeFlags set how plans are generated and which mutants are enabled.
 type recipeFlags struct {
 	given         swarm.Recipe
-	full          bool
 	scene, mutant string
 }
 
 func drawn(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
 	flags, limits := cmd.Flags(), &r.given.Limits
-	flags.BoolVar(&r.full, "full", false, "use the production transport over simulated datagrams")
+	flags.Var(&limits.Transport, "transport", transportHelp+" (default: chosen by the seed)")
 	flags.StringVar(&r.scene, "scene", "", "workload and faults of the run: "+strings.Join(scenes(), ", ")+" (default mixed)")
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
 	flags.StringSliceVar(&limits.Kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
@@ -37,7 +38,7 @@ func drawn(cmd *cobra.Command) *recipeFlags {
 		"maximum steps of the search for a linearization of one lock's operations (default: as lockstep-sim check)")
 	flags.StringVar(&r.mutant, "mutant", "", "switch on this `mutant`, with the workload and faults that \"lockstep-sim mutants\" uses for it")
 	for flag, words := range map[string][]string{
-		"scene": scenes(),
+		"scene": scenes(), "transport": plan.Transports(),
 		"kinds": kindNames(), "with-mutant": mutantNames(), "mutant": mutantNames(), "silent": catalog.Oracles(),
 	} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
@@ -67,9 +68,6 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	if r.mutant != "" {
 		return r.ofMutant(cmd)
 	}
-	if r.full {
-		l.Network = plan.Datagrams
-	}
 	if r.scene != "" {
 		var err error
 		if l.Scene, err = plan.ParseScene(r.scene); err != nil {
@@ -80,18 +78,18 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 }
 
 // ofMutant returns the recipe that package mutants uses for a mutant. Flags that would change it
-// are errors, except --time, which cuts the run short.
+// are errors, except --transport and --time, which cuts the run short.
 func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 	mutant, err := catalog.Find(r.mutant)
 	if err != nil {
 		return swarm.Recipe{}, usage("%s: --mutant: %w", cmd.CommandPath(), err)
 	}
-	for _, flag := range []string{"full", "scene", "kinds", "calm", "clients", "rate", "with-mutant"} {
+	for _, flag := range []string{"scene", "kinds", "calm", "clients", "rate", "with-mutant"} {
 		if cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --mutant already sets --%s: leave out one of them", cmd.CommandPath(), flag)
 		}
 	}
-	recipe := mutants.RecipeOf(mutant.Name, r.given.Limits.Duration)
+	recipe := mutants.RecipeOf(mutant.Name, r.given.Limits.Duration, r.given.Limits.Transport)
 	recipe.Silent, recipe.Steps = r.given.Silent, r.given.Steps
 	return recipe, nil
 }

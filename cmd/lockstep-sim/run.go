@@ -101,7 +101,7 @@ shrunk only if you set --shrink-runs.
 --history stores every recorded event, one per line, for lockstep-sim check. --log shows the
 logs of nodes and clients.`,
 		Example: `  lockstep-sim run --seed 7
-  lockstep-sim run --seed 7 --full --log 2> log.txt
+  lockstep-sim run --seed 7 --transport quic --log 2> log.txt
   lockstep-sim run --seed 7 --with-mutant valid-until-told --no-shrink
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl`,
 		Args: noArguments,

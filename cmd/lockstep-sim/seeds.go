@@ -19,7 +19,7 @@ const seedsFile = "sim/testdata/seeds.txt"
 
 const seedsHead = `# The seeds that the gate plays, chosen by ` + "`make seeds`" + ` so that together they bring about
 # every fault, every coverage mark and every oracle's work. They stay the same until somebody
-# renews them on purpose. "full" stands behind a seed that is played at full depth.
+# renews them on purpose.
 `
 
 // batch is the number of candidates that are played before the best of them are confirmed.
@@ -65,7 +65,6 @@ then exits with the code of that verdict.
 
 func (a *app) chooseSeeds(ctx context.Context, seeds []uint64, count int, write bool, fast, exact swarm.Play) error {
 	cfg := swarm.DefaultConfig(a.workers)
-	cfg.Full = inHunts
 	worst, runs := judge.OK, 0
 	tell := func(one swarm.Covered) {
 		if f := one.Failed; f != nil {
@@ -106,11 +105,11 @@ func (a *app) chooseSeeds(ctx context.Context, seeds []uint64, count int, write 
 func readSeeds(file string) (swarm.Chosen, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return swarm.Chosen{}, err
+		return nil, err
 	}
 	chosen, err := swarm.ReadChosen(string(text))
 	if err != nil {
-		return swarm.Chosen{}, fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return chosen, nil
 }

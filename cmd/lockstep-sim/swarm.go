@@ -31,7 +31,7 @@ fails if too little happened for its size, unless you set --no-gates. With --cov
 of any size fails unless each possible kind of fault fired, each coverage mark was reached, and
 each oracle checked something. If you interrupt the swarm, it prints its table.`,
 		Example: `  lockstep-sim swarm --seeds 20
-  lockstep-sim swarm --from 1000 --seeds 300 --full
+  lockstep-sim swarm --from 1000 --seeds 300 --transport quic
   lockstep-sim swarm --seeds-of $(git rev-parse HEAD) --seeds 100 -o json
   lockstep-sim swarm --with-mutant readers-pass-writer --seeds 5`,
 		Args: noArguments,
@@ -86,7 +86,7 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 			if err != nil {
 				return err
 			}
-			cfg.Seeds, cfg.Full = list.Seeds, list.IsFull
+			cfg.Seeds = list
 		case seeds.of != "":
 			cfg.Seeds = swarm.SeedsOf(seeds.of, seeds.count)
 		default:

@@ -171,15 +171,17 @@ const (
 	RaftDeposedBeforeSync
 
 	TransportFrameTornByReset
+	TCPOutOfCredit
+	TCPPeerSilent
+	ChoiceFellBack
 	SimnetForgottenConnection
 	SimnetTookTurns
 	SimnetNobodyToSendAgain
 	SimnetTooEarly
-	SimnetBrokeMidway
 	SimnetHeardOfTheLost
 	SimnetDialGivenUpTooLate
-	SimnetDeafOnOneSide
-	SimnetWindowFull
+	SimnetMiddleboxForgot
+	SimnetSocketFull
 
 	lastMark
 )
@@ -352,13 +354,15 @@ var markNames = [lastMark]string{
 	RaftDeposedBeforeSync:        "raftwire: a leader met a later term before it had synced its last entry",
 
 	TransportFrameTornByReset: "transport: a stream was reset in the middle of a frame",
+	TCPOutOfCredit:            "tcp: a sender waited for credit",
+	TCPPeerSilent:             "tcp: a connection was lost because its peer was silent",
+	ChoiceFellBack:            "choice: only the transport that a process does not prefer has worked",
 	SimnetForgottenConnection: "simnet: a process sent data on a connection that its peer had forgotten",
-	SimnetTookTurns:           "simnet: several streams took turns on a link with limited bandwidth",
-	SimnetNobodyToSendAgain:   "simnet: data that a cut had stopped was dropped because its sender was gone",
-	SimnetTooEarly:            "simnet: data waited for earlier data of its stream",
-	SimnetBrokeMidway:         "simnet: a stream broke after a part of the data had arrived",
-	SimnetHeardOfTheLost:      "simnet: a resumed process received data of a connection that its peer had lost",
+	SimnetTookTurns:           "simnet: several connections took turns on a link with limited bandwidth",
+	SimnetNobodyToSendAgain:   "simnet: lost data was not sent again because its sender was gone",
+	SimnetTooEarly:            "simnet: data waited for earlier data of its connection",
+	SimnetHeardOfTheLost:      "simnet: data waited for a paused process on a connection that its peer had given up",
 	SimnetDialGivenUpTooLate:  "simnet: a dial was given up after the connection had been accepted",
-	SimnetDeafOnOneSide:       "simnet: one side lost a connection that the other side still had",
-	SimnetWindowFull:          "simnet: a writer waited because its reader had not read yet",
+	SimnetMiddleboxForgot:     "simnet: a middlebox dropped a packet of a connection that it had forgotten",
+	SimnetSocketFull:          "simnet: a writer waited because its socket was full",
 }

@@ -8,7 +8,6 @@ const Version = 1
 // Targets of a run.
 const (
 	TargetSim     = "sim"
-	TargetSimFull = "sim-full"
 	TargetProcess = "process"
 )
 
@@ -16,7 +15,7 @@ const (
 type Header struct {
 	Version int    `json:"version"`
 	Seed    uint64 `json:"seed,string"`
-	// Target is one of TargetSim, TargetSimFull and TargetProcess.
+	// Target is TargetSim or TargetProcess.
 	Target string `json:"target"`
 	// Plan is the text of the run's plan.
 	Plan    string   `json:"plan,omitempty"`

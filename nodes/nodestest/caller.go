@@ -47,6 +47,8 @@ func OpenStream(tb testing.TB, conn transport.Conn, purpose transport.Purpose) (
 type Caller struct {
 	t      testing.TB
 	Stream transport.Stream
+	// writing holds a value during a Send. A mutex would stop the time of a synctest bubble while the write waits for its window.
+	writing chan struct{}
 
 	mu     sync.Mutex
 	last   uint64
@@ -66,6 +68,7 @@ func newCaller(tb testing.TB, conn transport.Conn, purpose transport.Purpose) *C
 	tb.Helper()
 	stream, frames := OpenStream(tb, conn, purpose)
 	c := &Caller{t: tb, Stream: stream, open: make(map[uint64]chan *lockstepv1.NodeFrame), done: make(chan struct{})}
+	c.writing = make(chan struct{}, 1)
 	welcome := new(lockstepv1.Welcome)
 	require.NoError(tb, transport.ReadMessage(frames, welcome))
 	require.Nil(tb, welcome.GetProblem())
@@ -110,6 +113,8 @@ func (c *Caller) end() {
 // Send sends a request and returns the channel on which the response will arrive. If the stream
 // ends first, the channel is closed without a response.
 func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFrame, error) {
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ended {
@@ -124,7 +129,10 @@ func (c *Caller) Send(body *lockstepv1.ClientFrame) (<-chan *lockstepv1.NodeFram
 	if err != nil {
 		return nil, err
 	}
-	if _, err := c.Stream.Write(frame); err != nil {
+	c.mu.Unlock()
+	_, err = c.Stream.Write(frame)
+	c.mu.Lock()
+	if err != nil {
 		delete(c.open, f.Id)
 		return nil, fmt.Errorf("%w: %w", ErrStreamEnded, err)
 	}

@@ -306,9 +306,7 @@ func (c *Cluster) end(name string, cause error) {
 
 // Stop stops all running nodes and closes the connections of all clients.
 func (c *Cluster) Stop() {
-	for i := range c.hosts {
-		c.net.Crash(fmt.Sprintf("client-%d", i+1))
-	}
+	c.net.Close()
 	for _, name := range c.Names() {
 		c.Crash(name)
 	}

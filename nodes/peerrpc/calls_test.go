@@ -57,6 +57,7 @@ func pair(t *testing.T, f func(t *testing.T, net *simnet.Net, a, b *node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		net := simnet.New(clocks.Steady(), simnet.DefaultConfig())
+		defer net.Close()
 		ctx, cancel := context.WithCancel(context.Background())
 		start := func(name string) *node {
 			host := net.Host(name, simnet.AsNode(name))

@@ -40,6 +40,7 @@ func inWorld(t *testing.T, f func(t *testing.T, w *world)) {
 			t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()),
 			all: make(map[string]*Manager), ids: make(map[string]*identity), log: slog.DiscardHandler,
 		}
+		defer w.net.Close()
 		defer func() {
 			for _, end := range w.ends {
 				end()

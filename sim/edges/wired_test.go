@@ -84,6 +84,7 @@ func newWired(t *testing.T, size int) *wired {
 func newWiredOn(t *testing.T, size int, kind disk.Config) *wired {
 	t.Helper()
 	c := &wired{t: t, net: simnet.New(clocks.Steady(), simnet.DefaultConfig()), nodes: make(map[string]*wiredNode)}
+	t.Cleanup(c.net.Close)
 	for i := range size {
 		name := fmt.Sprintf("n%d", i+1)
 		d, err := disk.New(kind, mono, rand.New(rand.NewPCG(1, uint64(i))))

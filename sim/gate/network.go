@@ -168,12 +168,13 @@ func (s *stream) SetWriteDeadline(t time.Time) error {
 }
 
 // Park implements transport.Parker. Whoever is woken meets the gate in AcceptStream.
-func (c *conn) Park(ready func()) bool { return park(c.Conn, ready) }
+func (c *conn) Park(ready func()) bool { return Park(c.Conn, ready) }
 
 // Park implements transport.Parker. Whoever is woken meets the gate in Read.
-func (s *stream) Park(ready func()) bool { return park(s.Stream, ready) }
+func (s *stream) Park(ready func()) bool { return Park(s.Stream, ready) }
 
-func park(inner any, ready func()) bool {
+// Park parks on a wrapped connection or stream if that is a transport.Parker.
+func Park(inner any, ready func()) bool {
 	parker, can := inner.(transport.Parker)
 	return can && parker.Park(ready)
 }

@@ -140,7 +140,6 @@ func (r Run) text(b *strings.Builder, name string) {
 
 var targets = map[string]string{
 	history.TargetSim:     "the simulated world",
-	history.TargetSimFull: "the simulated world at full depth",
 	history.TargetProcess: "real processes",
 }
 

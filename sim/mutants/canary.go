@@ -28,7 +28,7 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		return r, err
 	}
 	r.Expected = canary.Caught
-	each := swarm.Config{Recipe: RecipeOf(catalog.Canary, canaryUntil), Workers: cfg.Workers, Patience: cfg.Patience}
+	each := swarm.Config{Recipe: RecipeOf(catalog.Canary, canaryUntil, cfg.Transport), Workers: cfg.Workers, Patience: cfg.Patience}
 	batches := [][]uint64{}
 	if known, is := cfg.Known.Seeds[catalog.Canary]; is {
 		batches = append(batches, swarm.SeedsFrom(known.Seed-min(known.Seed, canaryNeighbours), 2*canaryNeighbours+1))
@@ -48,7 +48,7 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 				continue // the canary did not cause this failure
 			}
 			r.Known = i == 0 && run.Seed == cfg.Known.Seeds[catalog.Canary].Seed
-			r.caught(Reproducer{catalog.Canary, run.Seed, canaryUntil}, j)
+			r.caught(cfg, Reproducer{catalog.Canary, run.Seed, canaryUntil}, j)
 			return r, nil
 		}
 	}

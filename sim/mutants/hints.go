@@ -1,6 +1,7 @@
 package mutants
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -173,18 +174,24 @@ var hints = map[string]hint{
 }
 
 // RecipeOf returns a recipe whose runs often contain what a mutant needs to take effect. Their safety phase is cut off after
-// the virtual time until, unless that is 0.
-func RecipeOf(bug string, until time.Duration) swarm.Recipe {
+// the virtual time until, unless that is 0. A seed gives the same plan over every transport; 0 means plan.Plain.
+func RecipeOf(bug string, until time.Duration, over plan.Transport) swarm.Recipe {
 	h := hints[bug]
 	r := swarm.Recipe{Limits: h.limits, Mutants: []string{bug}, Flags: " --mutant " + bug}
 	r.Limits.NoDirected = true // mutants choose their own directed plans
-	r.Adjust = h.adjust
+	r.Limits.Transport = plan.Plain
 	if until > 0 {
 		r.Flags += fmt.Sprintf(" --time %v", until)
-		r.Adjust = func(p *plan.Plan) {
-			if h.adjust != nil {
-				h.adjust(p)
-			}
+	}
+	if over != 0 {
+		r.Flags += fmt.Sprintf(" --transport %v", over)
+	}
+	r.Adjust = func(p *plan.Plan) {
+		if h.adjust != nil {
+			h.adjust(p)
+		}
+		p.Settings.Transport = cmp.Or(over, p.Settings.Transport)
+		if until > 0 {
 			p.Settings.Duration = min(p.Settings.Duration, until)
 			p.Faults = slices.DeleteFunc(p.Faults, func(f plan.Fault) bool { return f.At >= until })
 		}

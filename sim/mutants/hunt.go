@@ -18,6 +18,8 @@ import (
 type Config struct {
 	// Bugs lists the mutants, which are activated one at a time.
 	Bugs []catalog.Mutant
+	// Transport is that of all runs; 0 means plan.Plain.
+	Transport plan.Transport
 	// Known seeds are tried first.
 	Known Known
 	// Fresh seeds are tried afterwards, in this order.
@@ -124,7 +126,7 @@ func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Tr
 
 // try plays a run, and keeps it if it is the fastest so far that catches the mutant.
 func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plain) error {
-	p := w.recipe().Draw(w.Seed)
+	p := w.recipe(cfg).Draw(w.Seed)
 	opts := judge.Options{Mutants: []string{w.Mutant}, SmallIsFine: true, Patience: cfg.Patience}
 	j, err := without.play(ctx, p, opts)
 	if err != nil {
@@ -154,7 +156,7 @@ func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plai
 			return err
 		}
 	}
-	r.caught(w, j)
+	r.caught(cfg, w, j)
 	return nil
 }
 
@@ -170,9 +172,9 @@ func Caught(j *judge.Judged) bool {
 	return !j.Stopped && j.Verdict.Proven() && len(j.Findings) > 0
 }
 
-func (r *Trial) caught(w Reproducer, j *judge.Judged) {
+func (r *Trial) caught(cfg Config, w Reproducer, j *judge.Judged) {
 	r.Caught, r.Reproducer, r.Verdict, r.fastest = true, w, j.Verdict, j.Wall
-	r.Replay = w.recipe().Command(w.Seed)
+	r.Replay = w.recipe(cfg).Command(w.Seed)
 	r.By = swarm.Oracles(j.Findings)
 	r.Says = j.Findings[0].String()
 }

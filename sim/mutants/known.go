@@ -34,7 +34,9 @@ type Reproducer struct {
 	Until time.Duration `json:"until_ns,omitzero"`
 }
 
-func (w Reproducer) recipe() swarm.Recipe { return RecipeOf(w.Mutant, w.Until) }
+func (w Reproducer) recipe(cfg Config) swarm.Recipe {
+	return RecipeOf(w.Mutant, w.Until, cfg.Transport)
+}
 
 // run prints the seed and the time, as ReadKnown reads them.
 func (w Reproducer) run() string {

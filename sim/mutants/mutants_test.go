@@ -37,8 +37,8 @@ func (c catches) play(t *testing.T, seeds ...uint64) swarm.Play {
 		if !begun[bug] {
 			begun[bug] = true
 			for _, s := range seeds {
-				drawn[bug+RecipeOf(bug, 0).Draw(s).String()] = s
-				drawn[bug+RecipeOf(bug, canaryUntil).Draw(s).String()] = s
+				drawn[bug+RecipeOf(bug, 0, 0).Draw(s).String()] = s
+				drawn[bug+RecipeOf(bug, canaryUntil, 0).Draw(s).String()] = s
 			}
 		}
 		return drawn[bug+p.String()]
@@ -125,7 +125,7 @@ func TestBestSeedIsKept(t *testing.T) {
 	walls := map[uint64]time.Duration{1: 9 * time.Second, 2: time.Second, 3: 2 * time.Second, 4: 3 * time.Second, 5: time.Millisecond}
 	plays := map[string]int{}
 	play := func(_ context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		seed := seeds[slices.IndexFunc(seeds, func(s uint64) bool { return RecipeOf(bug, 0).Draw(s).Seed == p.Seed })]
+		seed := seeds[slices.IndexFunc(seeds, func(s uint64) bool { return RecipeOf(bug, 0, 0).Draw(s).Seed == p.Seed })]
 		j := &judge.Judged{Verdict: judge.OK, Wall: walls[seed]}
 		plays[p.String()]++
 		if len(opts.Mutants) > 0 && p.Settings.Duration > 3*time.Second && (seed != 2 || plays[p.String()] == 1) {
@@ -292,9 +292,9 @@ func TestRecipesDrawSoundPlans(t *testing.T) {
 		t.Skip("not with -short: a long search of a single goroutine")
 	}
 	for _, d := range catalog.All() {
-		assert.Equal(t, []string{d.Name}, RecipeOf(d.Name, 0).Mutants)
+		assert.Equal(t, []string{d.Name}, RecipeOf(d.Name, 0, 0).Mutants)
 		for seed, until := range []time.Duration{0, 0, 0, 0, 0, cuts[0]} {
-			p := RecipeOf(d.Name, until).Draw(uint64(seed))
+			p := RecipeOf(d.Name, until, 0).Draw(uint64(seed))
 			require.NoError(t, p.Validate(), "%s, seed %d", d.Name, seed)
 			back, err := plan.Parse(p.String())
 			require.NoError(t, err)

@@ -70,7 +70,7 @@ func need(ctx context.Context, cfg Config, oracle string, candidates []Reproduce
 			break
 		}
 		n.Tried++
-		recipe := w.recipe()
+		recipe := w.recipe(cfg)
 		opts := judge.Options{Mutants: recipe.Mutants, SmallIsFine: true, Patience: cfg.Patience, Silent: []string{oracle}}
 		without, err := play(ctx, recipe.Draw(w.Seed), opts)
 		if err != nil {

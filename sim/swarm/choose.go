@@ -11,26 +11,19 @@ import (
 	"time"
 
 	"lockstep/chaos/fault"
+	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
 )
 
 // Chosen is a list of seeds that are played again and again, such as those of CI.
-type Chosen struct {
-	Seeds []uint64
-	// Full lists the seeds that are played at full depth.
-	Full []uint64
-}
+type Chosen []uint64
 
 // ErrChosen is wrapped by the errors of ReadChosen.
 var ErrChosen = errors.New("swarm: the list of seeds makes no sense")
 
-// fullWord marks a seed that is played at full depth.
-const fullWord = "full"
-
-// ReadChosen parses the output of Chosen.String: one seed a line, followed by the word "full" if it
-// is played at full depth. A # begins a comment.
+// ReadChosen parses the output of Chosen.String: one seed a line. A # begins a comment.
 func ReadChosen(list string) (Chosen, error) {
 	var c Chosen
 	for i, line := range strings.Split(list, "\n") {
@@ -40,34 +33,22 @@ func ReadChosen(list string) (Chosen, error) {
 			continue
 		}
 		seed, err := strconv.ParseUint(words[0], 10, 64)
-		full := len(words) == 2 && words[1] == fullWord
-		if err != nil || len(words) > 1 && !full || slices.Contains(c.Seeds, seed) {
-			return Chosen{}, fmt.Errorf("%w: line %d, %q: write a seed that is not there yet, and maybe the word %s",
-				ErrChosen, i+1, text, fullWord)
+		if err != nil || len(words) > 1 || slices.Contains(c, seed) {
+			return nil, fmt.Errorf("%w: line %d, %q: write a seed that is not there yet", ErrChosen, i+1, text)
 		}
-		c.Seeds = append(c.Seeds, seed)
-		if full {
-			c.Full = append(c.Full, seed)
-		}
+		c = append(c, seed)
 	}
-	if len(c.Seeds) == 0 {
-		return Chosen{}, fmt.Errorf("%w: there is none", ErrChosen)
+	if len(c) == 0 {
+		return nil, fmt.Errorf("%w: there is none", ErrChosen)
 	}
 	return c, nil
 }
 
-// IsFull reports whether a seed is played at full depth. It can serve as Recipe.Full.
-func (c Chosen) IsFull(seed uint64) bool { return slices.Contains(c.Full, seed) }
-
 // String prints one seed a line.
 func (c Chosen) String() string {
 	var b strings.Builder
-	for _, seed := range c.Seeds {
-		fmt.Fprint(&b, seed)
-		if c.IsFull(seed) {
-			b.WriteString(" " + fullWord)
-		}
-		b.WriteString("\n")
+	for _, seed := range c {
+		fmt.Fprintln(&b, seed)
 	}
 	return b.String()
 }
@@ -75,11 +56,9 @@ func (c Chosen) String() string {
 // Covered describes the run of one seed.
 type Covered struct {
 	Seed uint64
-	// Full is set if the seed was played at full depth.
-	Full bool
 	// Wall is the real time of the run.
 	Wall time.Duration
-	// Features lists the coverage marks reached, the faults injected and the oracles that compared something. A failed run has none.
+	// Features lists the transport, the marks reached, the faults injected and the oracles that compared something. A failed run has none.
 	Features []string
 	// Failed is the run if it failed, or nil.
 	Failed *Run
@@ -93,7 +72,7 @@ func Cover(ctx context.Context, cfg Config, play Play, tell func(Covered)) ([]Co
 		if err != nil {
 			return Covered{}, fmt.Errorf("swarm: seed %d: %w", seed, err)
 		}
-		c := Covered{Seed: seed, Full: cfg.Full != nil && cfg.Full(seed), Wall: j.Wall, Features: features(j)}
+		c := Covered{Seed: seed, Wall: j.Wall, Features: features(j)}
 		if j.Verdict != judge.OK {
 			c.Features, c.Failed = nil, new(RunOf(seed, j))
 		}
@@ -105,7 +84,7 @@ func Cover(ctx context.Context, cfg Config, play Play, tell func(Covered)) ([]Co
 // their runs to sure until there are n, and no candidate that is left has a feature that all of them lack.
 func Confirm(ctx context.Context, cfg Config, exact Play, sure, candidates []Covered, n int, tell func(Covered)) ([]Covered, error) {
 	for {
-		if cfg.Seeds = extend(sure, candidates, n).Seeds; len(cfg.Seeds) == 0 {
+		if cfg.Seeds = extend(sure, candidates, n); len(cfg.Seeds) == 0 {
 			return sure, nil
 		}
 		more, err := Cover(ctx, cfg, exact, tell)
@@ -118,7 +97,7 @@ func Confirm(ctx context.Context, cfg Config, exact Play, sure, candidates []Cov
 
 // features returns the features of a run; see Covered.Features.
 func features(j *judge.Judged) []string {
-	var all []string
+	all := []string{"transport " + j.Plan.Settings.Transport.String()}
 	for _, m := range j.Result.Marks {
 		if m.Times > 0 {
 			all = append(all, "mark "+m.Mark)
@@ -155,7 +134,7 @@ func extend(taken, of []Covered, n int) Chosen {
 	for _, t := range taken {
 		take(t)
 	}
-	for wanted := 1; (wanted == 1 || len(taken)+len(c.Seeds) < n) && len(rest) > 0 && wanted <= n; {
+	for wanted := 1; (wanted == 1 || len(taken)+len(c) < n) && len(rest) > 0 && wanted <= n; {
 		worth := func(one Covered) float64 {
 			missing := 0
 			for _, f := range one.Features {
@@ -171,15 +150,12 @@ func extend(taken, of []Covered, n int) Chosen {
 			continue
 		}
 		take(best)
-		c.Seeds = append(c.Seeds, best.Seed)
-		if best.Full {
-			c.Full = append(c.Full, best.Seed)
-		}
+		c = append(c, best.Seed)
 	}
 	return c
 }
 
-// NotCovered returns the coverage marks, faults and oracles that no seed covers.
+// NotCovered returns the coverage marks, faults, transports and oracles that no seed covers.
 func NotCovered(of []Covered) []string {
 	var all []string
 	for _, m := range probe.AllCoverage() {
@@ -187,6 +163,9 @@ func NotCovered(of []Covered) []string {
 	}
 	for _, k := range fault.Kinds() {
 		all = append(all, "fault "+k.Name)
+	}
+	for _, t := range plan.Transports() {
+		all = append(all, "transport "+t)
 	}
 	for _, o := range catalog.Oracles() {
 		all = append(all, "oracle "+o)

@@ -13,14 +13,12 @@ import (
 )
 
 func TestChosenSeedsAreReadBack(t *testing.T) {
-	c := Chosen{Seeds: []uint64{7, 5, 9}, Full: []uint64{5}}
+	c := Chosen{7, 5, 9}
 	back, err := ReadChosen("# why\n\n" + c.String())
 	require.NoError(t, err)
 	assert.Equal(t, c, back)
-	assert.True(t, back.IsFull(5))
-	assert.False(t, back.IsFull(7))
 	for name, text := range map[string]string{
-		"nothing": "# 7\n", "no number": "seven\n", "another word": "7 half\n", "too much": "7 full full\n", "one twice": "7\n8\n7 full\n",
+		"nothing": "# 7\n", "no number": "seven\n", "another word": "7 half\n", "one twice": "7\n8\n7\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := ReadChosen(text)
@@ -34,13 +32,13 @@ func TestChooseCoversEverythingOnceThenTwice(t *testing.T) {
 		{Seed: 1, Features: []string{"a", "b"}, Wall: time.Second},
 		{Seed: 2, Features: []string{"a", "b"}, Wall: 10 * time.Second},
 		{Seed: 3, Features: []string{"a"}, Wall: time.Second},
-		{Seed: 4, Features: []string{"c"}, Wall: time.Minute, Full: true},
+		{Seed: 4, Features: []string{"c"}, Wall: time.Minute},
 		{Seed: 5, Features: nil},
 	}
-	assert.Equal(t, Chosen{Seeds: []uint64{1, 4}, Full: []uint64{4}}, Choose(all, 2), "what is rare is chosen although it is slow")
-	assert.Equal(t, []uint64{1, 4}, Choose(all, 1).Seeds, "every feature is covered, however few seeds are wanted")
-	assert.Equal(t, []uint64{1, 4, 3}, Choose(all, 3).Seeds)
-	assert.Equal(t, []uint64{1, 4, 3, 2}, Choose(all, 9).Seeds, "a seed without any feature is never chosen")
+	assert.Equal(t, Chosen{1, 4}, Choose(all, 2), "what is rare is chosen although it is slow")
+	assert.Equal(t, Chosen{1, 4}, Choose(all, 1), "every feature is covered, however few seeds are wanted")
+	assert.Equal(t, Chosen{1, 4, 3}, Choose(all, 3))
+	assert.Equal(t, Chosen{1, 4, 3, 2}, Choose(all, 9), "a seed without any feature is never chosen")
 }
 
 // A feature that a seed shows natively may be missing from its run in the guest.
@@ -68,13 +66,13 @@ func TestConfirmTrustsOnlyExactRuns(t *testing.T) {
 	require.Len(t, all, 3)
 	require.NotNil(t, all[2].Failed)
 	assert.Equal(t, judge.Safety, all[2].Failed.Verdict)
-	assert.Equal(t, []uint64{1, 2}, Choose(all, 3).Seeds, "a seed that fails is not chosen")
-	assert.Equal(t, []uint64{1}, Choose(all, 1).Seeds)
+	assert.Equal(t, Chosen{1, 2}, Choose(all, 3), "a seed that fails is not chosen")
+	assert.Equal(t, Chosen{1}, Choose(all, 1))
 
 	sure, err := Confirm(t.Context(), cfg, w.play, nil, all, 1, tell)
 	require.NoError(t, err)
 	require.Len(t, sure, 2, "seed 1 was lucky")
-	assert.Equal(t, []uint64{2}, Choose(sure, 1).Seeds)
+	assert.Equal(t, Chosen{2}, Choose(sure, 1))
 	assert.Subset(t, sure[1].Features, []string{always, rare, "oracle WIT"})
 	assert.Contains(t, NotCovered(sure), lucky)
 	assert.NotContains(t, NotCovered(sure), always)

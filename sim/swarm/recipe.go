@@ -12,11 +12,9 @@ import (
 // Recipe says how to draw the plan of a seed, and which mutants are active in the run. The zero
 // Recipe draws like `make sim`.
 type Recipe struct {
-	// Limits restricts the draw. Draw sets Limits.Can to the capabilities of a simulated world of
-	// the plan's depth.
+	// Limits restricts the draw. Draw sets Limits.Can to the capabilities of a simulated world with
+	// the plan's transport. Without Limits.Transport, the seed of a mixed scene chooses one.
 	Limits plan.Limits
-	// Full selects the seeds that are played at full depth: with QUIC over datagrams. nil selects none.
-	Full func(seed uint64) bool
 	// Mutants lists the mutants to activate, Silent the oracles to switch off.
 	Mutants, Silent []string
 	// Steps bounds each search of an oracle. 0 means the default.
@@ -27,19 +25,19 @@ type Recipe struct {
 	Flags  string
 }
 
-// limits returns the limits for one seed.
-func (r Recipe) limits(seed uint64) plan.Limits {
-	l := r.Limits
-	if r.Full != nil && r.Full(seed) {
-		l.Network = plan.Datagrams
-	}
-	return l
+// transportOf returns the transport of a seed. Most seeds go without TLS, which takes real time and adds few interleavings.
+func transportOf(seed uint64) plan.Transport {
+	const shares = 16
+	return cmp.Or([shares]plan.Transport{0: plan.Auto, 4: plan.TCP, 8: plan.QUIC}[seed%shares], plan.Plain)
 }
 
 // Draw draws the plan of a seed.
 func (r Recipe) Draw(seed uint64) plan.Plan {
-	limits := r.limits(seed)
-	limits.Can = cmp.Or(limits.Can, limits.Network.Can())
+	limits := r.Limits
+	if limits.Transport == 0 && r.mixed() {
+		limits.Transport = transportOf(seed)
+	}
+	limits.Can = cmp.Or(limits.Can, limits.Transport.Can())
 	p := plan.Draw(seed, limits)
 	if r.Adjust != nil {
 		r.Adjust(&p)
@@ -49,16 +47,14 @@ func (r Recipe) Draw(seed uint64) plan.Plan {
 
 // Command returns the command that replays a seed of the recipe.
 func (r Recipe) Command(seed uint64) string {
-	r.Limits = r.limits(seed)
 	plain := r.Limits
-	plain.Duration = 0
-	full := reflect.DeepEqual(plain, plan.Limits{Network: plan.Datagrams})
-	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !full && !reflect.DeepEqual(plain, plan.Limits{}) {
+	plain.Duration, plain.Transport = 0, 0
+	if len(r.Mutants)+len(r.Silent)+r.Steps > 0 || r.Adjust != nil || !reflect.DeepEqual(plain, plan.Limits{}) {
 		return fmt.Sprintf("bin/lockstep-sim run --seed %d%s", seed, r.flags())
 	}
 	command := fmt.Sprintf("make sim SEED=%d", seed)
-	if full {
-		command = fmt.Sprintf("make sim-full SEED=%d", seed)
+	if r.Limits.Transport != 0 {
+		command += fmt.Sprintf(" TRANSPORT=%v", r.Limits.Transport)
 	}
 	if r.Limits.Duration != 0 {
 		command += fmt.Sprintf(" TIME=%v", r.Limits.Duration)
@@ -88,7 +84,7 @@ func (r Recipe) flags() string {
 		return b.String()
 	}
 	l := r.Limits
-	add(l.Network == plan.Datagrams, "full")
+	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)
 	add(l.Duration != 0, "time %v", l.Duration)
 	add(len(l.Kinds) > 0, "kinds %s", strings.Join(l.Kinds, ","))

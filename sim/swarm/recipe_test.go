@@ -10,7 +10,7 @@ import (
 )
 
 func TestCommandReplaysTheRecipe(t *testing.T) {
-	full, long := plan.Limits{Network: plan.Datagrams}, plan.Limits{Network: plan.Datagrams}
+	quic, long := plan.Limits{Transport: plan.QUIC}, plan.Limits{Transport: plan.QUIC}
 	long.Duration = 30 * time.Minute
 	for _, c := range []struct {
 		name   string
@@ -19,8 +19,8 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 	}{
 		{"as usual", Recipe{}, "make sim SEED=7"},
 		{"longer", Recipe{Limits: plan.Limits{Duration: time.Minute}}, "make sim SEED=7 TIME=1m0s"},
-		{"full depth", Recipe{Limits: full}, "make sim-full SEED=7"},
-		{"full depth, longer", Recipe{Limits: long}, "make sim-full SEED=7 TIME=30m0s"},
+		{"a transport", Recipe{Limits: quic}, "make sim SEED=7 TRANSPORT=quic"},
+		{"a transport, longer", Recipe{Limits: long}, "make sim SEED=7 TRANSPORT=quic TIME=30m0s"},
 		{"a scene", Recipe{Limits: plan.Limits{Scene: plan.SceneLoad}}, "bin/lockstep-sim run --seed 7 --scene load"},
 		{
 			"mutants",
@@ -28,9 +28,9 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 			"bin/lockstep-sim run --seed 7 --silent LIVE,WIT --with-mutant readers-pass-writer",
 		},
 		{
-			"full, with a mutant",
-			Recipe{Limits: full, Mutants: []string{"readers-pass-writer"}},
-			"bin/lockstep-sim run --seed 7 --full --with-mutant readers-pass-writer",
+			"quic, with a mutant",
+			Recipe{Limits: quic, Mutants: []string{"readers-pass-writer"}},
+			"bin/lockstep-sim run --seed 7 --transport quic --with-mutant readers-pass-writer",
 		},
 		{
 			"some kinds",
@@ -47,15 +47,23 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 	}
 }
 
-func TestRecipeDrawsForItsDepth(t *testing.T) {
+func TestRecipeDrawsForItsTransport(t *testing.T) {
 	for seed := range uint64(50) {
-		for _, f := range (Recipe{Limits: plan.Limits{Network: plan.Datagrams}}).Draw(seed).Faults {
-			assert.NotEqual(t, "reset-streams", f.Kind(), "seed %d", seed)
+		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.QUIC}}).Draw(seed).Faults {
+			assert.NotEqual(t, "middlebox", f.Kind(), "seed %d", seed)
 		}
-		for _, f := range (Recipe{}).Draw(seed).Faults {
-			assert.NotContains(t, []string{"reorder", "duplicate"}, f.Kind(), "seed %d", seed)
+		for _, f := range (Recipe{Limits: plan.Limits{Transport: plan.TCP}}).Draw(seed).Faults {
+			assert.NotContains(t, []string{"reorder", "duplicate", "block-udp"}, f.Kind(), "seed %d", seed)
 		}
 	}
+}
+
+func TestSeedsChooseEveryTransport(t *testing.T) {
+	seen := map[plan.Transport]int{}
+	for seed := range uint64(16) {
+		seen[Recipe{}.Draw(seed).Settings.Transport]++
+	}
+	assert.Equal(t, map[plan.Transport]int{plan.Plain: 13, plan.TCP: 1, plan.QUIC: 1, plan.Auto: 1}, seen)
 }
 
 func TestSeeds(t *testing.T) {

@@ -145,7 +145,7 @@ func (r *Report) addKinds(j *judge.Judged, cfg Config) {
 func (r Recipe) couldDraw(k fault.Kind, p plan.Plan) bool {
 	l := r.Limits
 	chosen := len(l.Kinds) == 0 || k.Among(l.Kinds)
-	able := p.Settings.Network.Can().Has(k.Needs)
+	able := p.Settings.Transport.Can().Has(k.Needs)
 	return r.mixed() && !l.Calm && chosen && able && p.Admits(k)
 }
 

@@ -32,7 +32,8 @@ func (m *machine) pause(how fault.Pausing) {
 		return
 	}
 	m.gate.Pause()
-	m.world.net.faults.Pause(m.name)
+	m.world.net.tcp.Pause(m.name)
+	m.world.net.udp.Pause(m.name)
 	if how == fault.PauseMachine {
 		m.clocks.Suspend()
 		m.suspended = true
@@ -47,7 +48,8 @@ func (m *machine) resume() {
 	}
 	m.wake()
 	m.world.tell(m.name, history.ProcessResumed, "")
-	m.world.net.faults.Resume(m.name)
+	m.world.net.tcp.Resume(m.name)
+	m.world.net.udp.Resume(m.name)
 	m.gate.Resume()
 }
 
@@ -63,7 +65,12 @@ func (m *machine) wake() {
 func (m *machine) vanish() {
 	m.wake()
 	m.gate.Close()
-	m.world.net.faults.Crash(m.name)
+	if m.world.plan.Settings.HangUp {
+		m.world.net.tcp.Kill(m.name)
+	} else {
+		m.world.net.tcp.Crash(m.name)
+	}
+	m.world.net.udp.Crash(m.name)
 	m.world.net.hosts[m.name].leave()
 	m.gate = nil
 }

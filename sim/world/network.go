@@ -1,8 +1,9 @@
 package world
 
 import (
-	"io"
-	"log/slog"
+	"math/rand/v2"
+	"strings"
+	"sync"
 
 	"github.com/jonboulle/clockwork"
 
@@ -10,95 +11,78 @@ import (
 	"lockstep/chaos/plan"
 	"lockstep/chaos/random"
 	"lockstep/sim/clock"
-	"lockstep/transport"
+	"lockstep/transport/certs"
 	"lockstep/transport/simnet"
+	"lockstep/transport/simnet/datagrams"
 )
 
-// network is the world's network, at either depth.
+// network carries TCP and UDP between the machines. A fault strikes both. The maps do not change once all machines have joined.
 type network struct {
-	faults simnet.Faults
-	hosts  map[string]*host
-	// add connects a machine.
-	add func(name string, who simnet.Identity, clocks *clock.Process) (*host, error)
+	tcp *simnet.Net
+	udp *datagrams.Net
+	// authority is nil with plan.Plain.
+	authority *certs.Authority
+	hosts     map[string]*host
+	// names has the machine of each host of an address.
+	names map[string]string
+
+	// mu guards chance, and the values to which worse points.
+	mu     sync.Mutex
+	chance *rand.Rand
+	worse  map[way]*fault.LinkQuality
 }
 
-// host is a machine's connection to the network.
-type host struct {
-	// address is the one on which the machine's node listens.
-	address string
-	// network returns the network for a new process on the machine.
-	network func() transport.Network
-	// become sets the identity of future processes on the machine.
-	become func(who simnet.Identity) error
-	// present is the network of the current process; guarded by world.mu.
-	present transport.Network
-}
-
-// enter creates the network of a new process. The caller holds world.mu.
-func (h *host) enter() transport.Network {
-	h.present = h.network()
-	return h.present
-}
-
-// leave stops the parts of a network that run inside its process.
-func (h *host) leave() {
-	if closer, ok := h.present.(io.Closer); ok {
-		go closer.Close() //nolint:errcheck // the process is gone, and its sockets with it
+func (n *network) build(p plan.Plan) (err error) {
+	s := p.Settings
+	deps := func(number uint64) simnet.Deps {
+		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.ForNetwork, number)}
 	}
-	h.present = nil
-}
-
-func newNetwork(p plan.Plan, logger *slog.Logger) (network, error) {
-	if p.Settings.Network == plan.Datagrams {
-		return newDatagrams(p, logger)
+	udp := datagrams.DefaultConfig()
+	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.LeastMTU)
+	n.udp = datagrams.New(deps(0), udp)
+	// The runs with small windows also have small sockets, which take only a part of a write.
+	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: 4 * s.StreamWindow, TCP: tcpConfig(s)})
+	n.chance = random.New(p.Seed, random.ForNetwork, 2)
+	n.hosts, n.names, n.worse = map[string]*host{}, map[string]string{}, map[way]*fault.LinkQuality{}
+	if s.Transport != plan.Plain {
+		n.authority, err = certs.NewAuthority(clusterName, validity())
 	}
-	net := simnet.NewWith(simnet.Deps{
-		Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.ForNetwork, 0),
-	}, networkConfig(p.Settings))
-	add := func(name string, who simnet.Identity, clocks *clock.Process) (*host, error) {
-		h := net.Host(name, who)
-		h.UseClock(clocks.Ungated())
-		become := func(who simnet.Identity) error {
-			h.Become(who)
-			return nil
-		}
-		return &host{address: name + port, network: func() transport.Network { return h }, become: become}, nil
-	}
-	return network{faults: net, hosts: map[string]*host{}, add: add}, nil
+	return err
 }
 
 // join adds a machine to the network, with the link quality of the settings.
 func (w *World) join(name string, who simnet.Identity, clocks *clock.Process) error {
-	h, err := w.net.add(name, who, clocks)
-	if err != nil {
-		return err
+	h := &host{world: w, clocks: clocks, udp: w.net.udp.Host(name)}
+	at := name
+	if w.plan.Settings.Transport != plan.Plain {
+		at, _, _ = strings.Cut(h.udp.Address(0), ":")
 	}
-	others := w.hosts()
-	w.net.hosts[name] = h
-	q := quality(w.plan.Settings, fault.LinkQuality{})
-	for _, other := range others {
-		if other != name {
-			w.net.faults.SetLink(name, other, q)
-			w.net.faults.SetLink(other, name, q)
+	h.address, h.tcp = at+port, w.net.tcp.Add(simnet.Machine{Name: name, Address: at, Clock: clocks.Ungated()})
+	w.net.hosts[name], w.net.names[at] = h, name
+	for _, other := range append(w.hosts(), name) {
+		for _, one := range []way{{name, other}, {other, name}} {
+			w.net.worse[one] = new(fault.LinkQuality)
+			w.setLink(one, fault.LinkQuality{})
 		}
 	}
-	return nil
+	return h.become(who)
 }
 
 // Cut implements fault.Network.
-func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, w.net.faults.Cut) }
+func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, simnet.Ways.Cut) }
 
 // Join implements fault.Network.
-func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, w.net.faults.Join) }
+func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, simnet.Ways.Join) }
 
 // way is one direction of a link.
 type way struct{ from, to string }
 
-func (w *World) setCut(one way, cut bool, apply func(from, to string)) error {
+func (w *World) setCut(one way, cut bool, apply func(of simnet.Ways, from, to string)) error {
 	if err := w.know(one.from, one.to); err != nil {
 		return err
 	}
-	apply(one.from, one.to)
+	apply(w.net.tcp, one.from, one.to)
+	apply(w.net.udp, one.from, one.to)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.cuts[one] = cut
@@ -117,8 +101,16 @@ func (w *World) SetLink(from, to string, worse fault.LinkQuality) error {
 	if err := w.know(from, to); err != nil {
 		return err
 	}
-	w.net.faults.SetLink(from, to, quality(w.plan.Settings, worse))
+	w.setLink(way{from, to}, worse)
 	return nil
+}
+
+func (w *World) setLink(one way, worse fault.LinkQuality) {
+	w.net.tcp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoTCP))
+	w.net.udp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoUDP))
+	w.net.mu.Lock()
+	defer w.net.mu.Unlock()
+	*w.net.worse[one] = worse
 }
 
 // ResetConnections implements fault.Network.
@@ -126,7 +118,8 @@ func (w *World) ResetConnections(a, b string) error {
 	if err := w.know(a, b); err != nil {
 		return err
 	}
-	w.net.faults.ResetConnections(a, b)
+	w.net.tcp.ResetConnections(a, b)
+	w.net.udp.ResetConnections(a, b)
 	return nil
 }
 

@@ -125,9 +125,5 @@ func (w *World) lastEntry() uint64 {
 
 // Header returns the first line of the history, which describes the run.
 func Header(p plan.Plan, enabled []string) history.Header {
-	target := history.TargetSim
-	if p.Settings.Network == plan.Datagrams {
-		target = history.TargetSimFull
-	}
-	return nemesis.Header(p, target, HistoryLimits(limits(p.Settings)), enabled)
+	return nemesis.Header(p, history.TargetSim, HistoryLimits(limits(p.Settings)), enabled)
 }

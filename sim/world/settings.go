@@ -98,19 +98,15 @@ func (w *World) clientConfig() client.Config {
 	return workload.ClientConfig(s, clusterName, "sim", endpoints)
 }
 
-func networkConfig(s plan.Settings) simnet.Config {
-	return simnet.Config{
-		Latency: s.Latency, IdleTimeout: s.IdleTimeout, HandshakeTimeout: s.HandshakeTimeout,
-		StreamWindow: s.StreamWindow, MaxStreams: s.MaxStreams, Backlog: backlog,
-	}
-}
-
 // quality combines the link quality of the settings with a further degradation.
-func quality(s plan.Settings, worse fault.LinkQuality) simnet.Quality {
+func quality(s plan.Settings, worse fault.LinkQuality, blocked bool) simnet.Quality {
 	q := s.Link(worse)
+	if blocked {
+		q.Loss = million
+	}
 	return simnet.Quality{
-		Latency: q.Latency, Jitter: q.Jitter, BulkLag: q.BulkLag, Loss: chance(q.Loss), Stall: q.LossStall,
-		Duplicate: chance(q.Duplicate), Reorder: chance(q.Reorder), StreamReset: chance(q.Reset), Bandwidth: int64(q.Bandwidth),
+		Latency: q.Latency, Jitter: q.Jitter, ForgetAfter: q.ForgetAfter, Loss: chance(q.Loss), Stall: q.LossStall,
+		Duplicate: chance(q.Duplicate), Reorder: chance(q.Reorder), Bandwidth: int64(q.Bandwidth),
 	}
 }
 

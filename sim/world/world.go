@@ -91,8 +91,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	probe.Listen(probe.ConfirmAsked, func() { w.nemesis.Happened(fault.EventQuorumCheck, "") })
 	probe.Listen(probe.RaftFollowerSyncedFirst, func() { w.nemesis.Happened(fault.EventUnsynced, "") })
 	probe.Listen(probe.RaftDeposedBeforeSync, func() { w.nemesis.Happened(fault.EventDeposedUnsynced, "") })
-	var err error
-	if w.net, err = newNetwork(p, deps.Logger); err != nil {
+	err := w.net.build(p)
+	if err != nil {
 		return nil, err
 	}
 	var names []string
@@ -129,8 +129,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 }
 
 // Capabilities implements fault.Target. A simulated world supports every fault, except that some
-// depend on the depth of its network.
-func (w *World) Capabilities() fault.Capabilities { return w.plan.Settings.Network.Can() }
+// depend on its transport.
+func (w *World) Capabilities() fault.Capabilities { return w.plan.Settings.Transport.Can() }
 
 // Now implements fault.Time.
 func (w *World) Now() time.Duration { return w.deps.Clock.Now() }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
+	"lockstep/internal/probe"
 	"lockstep/transport"
 	"lockstep/transport/secure"
 	"lockstep/transport/tcp"
@@ -90,6 +91,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		_ = won.conn.Close("the other transport works, too")
 		return conn, nil
 	}
+	probe.Reached(probe.ChoiceFellBack)
 	d.remember(address, true)
 	return won.conn, nil
 }

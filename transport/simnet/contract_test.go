@@ -22,20 +22,24 @@ func TestContract(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
-				return newWorld(settings, c.latency, c.clock)
+				return newWorld(t, settings, c.latency, c.clock)
 			})
 		})
 	}
 }
 
-func newWorld(settings transporttest.Settings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
+func newWorld(t *testing.T, settings transporttest.Settings, latency time.Duration, clock clockwork.Clock) transporttest.Fixture {
+	t.Helper()
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = latency
-	cfg.IdleTimeout, cfg.HandshakeTimeout = 200*time.Millisecond, 300*time.Millisecond
+	if settings.Faults {
+		cfg.TCP.KeepAlive, cfg.TCP.IdleTimeout, cfg.TCP.HandshakeTimeout = 100*time.Millisecond, 400*time.Millisecond, 500*time.Millisecond
+	}
 	if settings.MaxStreams != 0 {
-		cfg.MaxStreams = settings.MaxStreams
+		cfg.TCP.MaxStreams = settings.MaxStreams
 	}
 	net := simnet.New(clocks.Clocks{Mono: clock}, cfg)
+	t.Cleanup(net.Close)
 	elapse := func() {}
 	if fake, ok := clock.(*clockwork.FakeClock); ok {
 		elapse = func() { fake.Advance(10 * time.Millisecond) }

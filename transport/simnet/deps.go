@@ -6,10 +6,10 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// Deps are the dependencies of a simulated network of streams or of datagrams.
+// Deps are the dependencies of a simulated network of TCP sockets or of datagrams.
 type Deps struct {
 	// Mono is true time, on which data travels. Deadlines and timeouts run on the clock of their
-	// host, which is Mono unless Host.UseClock sets another one.
+	// host, which is Mono unless Machine.Clock is another one.
 	Mono clockwork.Clock
 	// Rand makes all random decisions. Only the network may use it. It may be nil if no Quality
 	// needs chance.

@@ -1,9 +1,9 @@
-// Package simnet implements transport.Network in memory. It has named hosts, connections with
-// latency, streams with flow control, and faults that the caller injects. The caller's clock
-// determines when data arrives. Like QUIC, the network never loses, duplicates or reorders data
-// within a stream.
+// Package simnet simulates TCP sockets between named hosts, and runs the production transport/tcp over them. It has no streams of
+// its own. The caller's clock determines when data arrives.
 //
-// Faults and random events happen only if the caller asks for them. Without latency, written data
-// is in the peer's buffer when Write returns. Timers exist only while data is in transit or a peer
-// is silent, so a test on a fake clock sees exactly the timers that it caused.
+// The faults are those of TCP. A socket never loses, duplicates or reorders bytes: a lost packet stalls everything behind it. A crash
+// leaves connections half open, a reset overtakes data that is under way, and a middlebox forgets idle connections.
+//
+// Faults and random events happen only if the caller asks for them. Without latency, written data is in the peer's socket when
+// Write returns.
 package simnet

@@ -1,6 +1,6 @@
 package simnet
 
-// Faults injects faults into a simulated network. The network of streams (Net) and the one of
+// Faults injects faults into a simulated network. The network of TCP sockets (Net) and the one of
 // datagrams (package datagrams) both implement it. Hosts have the names with which they were added.
 // All methods may be called from any goroutine, and take effect immediately.
 type Faults interface {
@@ -15,7 +15,7 @@ type Faults interface {
 type Ways interface {
 	// Cut blocks the way from one host to another until Join. Data in transit does not arrive.
 	Cut(from, to string)
-	// Join ends a Cut. Streams then continue where they were, unless their connection was lost in
+	// Join ends a Cut. Connections then continue where they were, unless they were lost in
 	// the meantime.
 	Join(from, to string)
 	// SetLink sets the quality of a way from now on. It panics if the quality is invalid, or if it
@@ -29,13 +29,13 @@ type Ways interface {
 
 // Machines controls the process on each host. Its methods panic if the host does not exist.
 type Machines interface {
-	// Pause stops a host as SIGSTOP does. The host sends nothing, none of its deadlines expires,
+	// Pause stops a host as SIGSTOP does. The host sends nothing, none of its timers fires,
 	// and data sent to it waits in its sockets. Its peers lose their connections after the idle
 	// timeout.
 	Pause(host string)
 	// Resume lets a paused host continue. It first receives the waiting data, in order.
 	Resume(host string)
-	// Crash ends the process on a host as SIGKILL does. Its listeners and its sides of connections
+	// Crash ends the process on a host as a power cut does. Its listeners and its sides of connections
 	// end without notifying the peers. The host is no longer paused, and may listen and dial again.
 	Crash(host string)
 }

@@ -1,67 +1,72 @@
 package simnet
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"fmt"
-	"strconv"
-	"strings"
+	"maps"
+	"slices"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
+	"lockstep/transport/tcp"
 )
 
-var _ transport.Network = (*Host)(nil)
-
-// Identity is the identity of a host, as in a certificate.
-type Identity struct {
-	// Principal is the name in the certificate. It must not be empty.
-	Principal string
-	// Node is the node ID, or "" if the host is not a cluster node.
-	Node string
-	// Stranger means that another authority issued the certificate. Other hosts and the stranger
-	// refuse each other.
-	Stranger bool
-	// Serial and Issued are those of the certificate. They may be zero.
-	Serial string
-	Issued time.Time
+// Machine describes a host.
+type Machine struct {
+	// Name is what faults call the host. It must be new.
+	Name string
+	// Address is the part of the host's addresses before the colon. Empty means Name.
+	Address string
+	Who     Identity
+	// Clock is the clock of the host's deadlines and timeouts. It must never block. nil means Deps.Mono.
+	Clock clockwork.Clock
 }
 
-// AsNode returns the identity of a cluster node.
-func AsNode(id string) Identity { return Identity{Principal: "node/" + id, Node: id} }
-
-// AsClient returns the identity of a client.
-func AsClient(principal string) Identity { return Identity{Principal: principal} }
-
-// AsStranger returns an identity whose certificate another authority issued.
-func AsStranger(principal string) Identity { return Identity{Principal: principal, Stranger: true} }
-
-// Host is one host of the network.
+// Host is one host of the network. A restarted process keeps its host.
 type Host struct {
-	net  *Net
-	name string
-	who  Identity
-	// Guarded by net.mu.
-	mono      clockwork.Clock
+	// Network is the production TCP transport without TLS. An address is HOST:PORT, and a port is any word.
+	transport.Network
+	net           *Net
+	name, address string
+	mono          clockwork.Clock
+
+	// The rest is guarded by net.mu.
+	who       Identity
 	listeners map[string]*listener
 	lastPort  int
 	// down means that the host crashed and has not listened again. A Dial does not reset it,
 	// because the rest of a crashed process may still dial in a test.
 	paused, down bool
-	// waiting holds parcels that arrived during a pause. unsent holds those that the host sent
-	// during it.
-	waiting, unsent []*parcel
+	resumed      sync.Cond
 }
 
-// UseClock sets the clock for the host's deadlines, idle timeouts and handshake timeouts from now
-// on. This is the clock of the process on the host. The network reads it with its lock held, so it
-// must never block.
-func (h *Host) UseClock(mono clockwork.Clock) {
-	h.net.mu.Lock()
-	defer h.net.mu.Unlock()
-	h.mono = mono
+// Host adds a host whose address is its name.
+func (n *Net) Host(name string, who Identity) *Host { return n.Add(Machine{Name: name, Who: who}) }
+
+// Add adds a host.
+func (n *Net) Add(m Machine) *Host {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if _, taken := n.hosts[m.Name]; taken || m.Name == "" {
+		panic(fmt.Sprintf("simnet: host name %q is taken or empty", m.Name))
+	}
+	h := &Host{
+		net: n, name: m.Name, address: cmp.Or(m.Address, m.Name), mono: cmp.Or(m.Clock, n.deps.Mono), who: m.Who,
+		listeners: map[string]*listener{},
+	}
+	h.resumed.L, h.Network = &n.mu, h.Transport(trusting{})
+	n.hosts[h.name], n.byAddress[h.address] = h, h
+	return h
+}
+
+// Transport returns another production transport on the host's sockets and clock.
+func (h *Host) Transport(security tcp.Security) *tcp.Network {
+	network, _ := tcp.New(h.net.cfg.TCP, tcp.Deps{Sockets: h.Sockets(), Security: security, Clock: pausing{h.mono, h}})
+	return network // NewWith has validated the configuration
 }
 
 // Become sets the host's identity from now on. Existing connections keep the old one.
@@ -71,151 +76,54 @@ func (h *Host) Become(who Identity) {
 	h.who = who
 }
 
-// Name returns the host's name, which is the part of its addresses before the colon.
+// Name returns the host's name.
 func (h *Host) Name() string { return h.name }
 
-// Listen implements transport.Network. An address is NAME:PORT. NAME is the host's own name or
-// empty. PORT is any word. If PORT is 0 or empty, Listen selects a free one.
-func (h *Host) Listen(address string) (transport.Listener, error) {
-	host, port, _ := strings.Cut(address, ":")
-	if host != "" && host != h.name {
-		return nil, fmt.Errorf("%w: listen on %q at host %s", transport.ErrAddress, address, h.name)
-	}
-	h.net.mu.Lock()
-	defer h.net.mu.Unlock()
-	if port == "" || port == "0" {
-		port = h.freePort()
-	}
-	if _, taken := h.listeners[port]; taken {
-		return nil, fmt.Errorf("%w: %s:%s", transport.ErrAddressInUse, h.name, port)
-	}
-	l := &listener{host: h, port: port}
-	h.listeners[port] = l
-	h.down = false
-	return l, nil
+// resume lets the process continue. The caller of resume, crash and endProcess holds net.mu.
+func (h *Host) resume() {
+	h.paused = false
+	h.resumed.Broadcast()
 }
 
-func (h *Host) freePort() string {
-	for {
-		h.lastPort++
-		port := strconv.Itoa(h.lastPort)
-		if _, taken := h.listeners[port]; !taken {
-			return port
+func (h *Host) crash() {
+	h.down = true
+	h.endProcess(func(s *socket) {
+		s.unread.Reset()
+		s.vanish(syscall.ENETDOWN)
+	})
+}
+
+// endProcess ends each socket with end, and closes the listeners.
+func (h *Host) endProcess(end func(*socket)) {
+	for _, s := range slices.Clone(h.net.sockets) {
+		if s.local.host == h {
+			end(s)
 		}
 	}
+	for _, port := range slices.Sorted(maps.Keys(h.listeners)) {
+		h.listeners[port].close()
+	}
+	h.resume()
 }
 
-// Dial implements transport.Network.
-func (h *Host) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	host, port, found := strings.Cut(address, ":")
-	if !found || host == "" || port == "" {
-		return nil, fmt.Errorf("%w: %q is not NAME:PORT", transport.ErrAddress, address)
-	}
-	if err := context.Cause(ctx); err != nil {
-		return nil, fmt.Errorf("transport: dial %s: %w", address, err)
-	}
-	n := h.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	peer, known := n.hosts[host]
-	if !known {
-		return nil, fmt.Errorf("%w: %s: no such host", transport.ErrUnreachable, address)
-	}
-	s := n.connect(h, peer, port)
-	deadline := h.mono.Now().Add(n.cfg.HandshakeTimeout)
-	for {
-		switch {
-		case errors.Is(s.err, transport.ErrLost):
-			return nil, fmt.Errorf("%w: %s: %w", transport.ErrUnreachable, address, s.err)
-		case s.err != nil:
-			return nil, s.err
-		case s.established && peer.who.Stranger:
-			err := fmt.Errorf("%w: %s has a certificate of a stranger, %s", transport.ErrRefused, address, peer.who.Principal)
-			s.close(err, "certificate of a stranger")
-			return nil, err
-		case s.established:
-			return s, nil
-		case ctx.Err() != nil:
-			err := fmt.Errorf("transport: dial %s: %w", address, context.Cause(ctx))
-			s.abandon(err)
-			return nil, err
-		case h.passed(deadline):
-			err := fmt.Errorf("%w: %s: no answer within %v", transport.ErrUnreachable, address, n.cfg.HandshakeTimeout)
-			s.abandon(err)
-			return nil, err
-		}
-		h.wait(s.changed.await(), ctx.Done(), deadline)
+// run waits while the process is paused. The caller holds net.mu.
+func (h *Host) run() {
+	for h.paused {
+		h.resumed.Wait()
 	}
 }
 
-// listener accepts connections to one port of a host.
-type listener struct {
+// pausing is a clock that calls no function while a host is paused.
+type pausing struct {
+	clockwork.Clock
 	host *Host
-	port string
-	// Guarded by net.mu.
-	backlog  []*side
-	accepted []*side
-	closed   bool
-	changed  signal
 }
 
-var _ transport.Listener = (*listener)(nil)
-
-// Accept implements transport.Listener.
-func (l *listener) Accept(ctx context.Context) (transport.Conn, error) {
-	n := l.host.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for {
-		switch {
-		case l.closed:
-			return nil, fmt.Errorf("%w: listener of %s", transport.ErrClosed, l.Addr())
-		case len(l.backlog) > 0:
-			s := l.backlog[0]
-			l.backlog = l.backlog[1:]
-			if s.err != nil {
-				continue // the connection has ended in the meantime
-			}
-			l.accepted = append(l.living(), s)
-			return s, nil
-		case ctx.Err() != nil:
-			return nil, context.Cause(ctx)
-		}
-		l.host.wait(l.changed.await(), ctx.Done(), noDeadline)
-	}
-}
-
-// Addr implements transport.Listener.
-func (l *listener) Addr() string { return l.host.name + ":" + l.port }
-
-// Close implements transport.Listener.
-func (l *listener) Close() error {
-	n := l.host.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, s := range append(l.living(), l.backlog...) {
-		s.closeFor("listener closed")
-	}
-	l.shut()
-	return nil
-}
-
-// shut removes the listener from its port.
-func (l *listener) shut() {
-	if l.host.listeners[l.port] == l {
-		delete(l.host.listeners, l.port)
-	}
-	l.closed, l.accepted, l.backlog = true, nil, nil
-	l.changed.fire()
-}
-
-// living returns the accepted connections that have not ended.
-func (l *listener) living() []*side {
-	living := l.accepted[:0]
-	for _, s := range l.accepted {
-		if s.err == nil {
-			living = append(living, s)
-		}
-	}
-	return living
+func (p pausing) AfterFunc(d time.Duration, f func()) clockwork.Timer {
+	return p.Clock.AfterFunc(d, func() {
+		p.host.net.mu.Lock()
+		p.host.run()
+		p.host.net.mu.Unlock()
+		f()
+	})
 }

@@ -2,6 +2,8 @@ package simnet
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 
 	"lockstep/transport/clocks"
@@ -13,17 +15,18 @@ type Net struct {
 	deps Deps
 	cfg  Config
 
-	// mu guards everything below, and every host, connection and stream. With a single lock, a
+	// mu guards everything below, and every host, listener and socket. With a single lock, a
 	// fault affects the whole network at one instant.
-	mu       sync.Mutex
-	hosts    map[string]*Host // never iterated, because the order is random
-	ways     map[ends]*way    // likewise; allWays returns them in order
-	allWays  []*way
-	conns    []*conn
-	lastConn uint64
-	agenda   *agenda.Agenda[*parcel]
-	spare    []*parcel // for reuse
-	tally    Tally
+	mu        sync.Mutex
+	hosts     map[string]*Host // its order is random
+	byAddress map[string]*Host // likewise
+	ways      map[ends]*way    // likewise; allWays returns them in order
+	allWays   []*way
+	sockets   []*socket // those that have not ended, the oldest first
+	lastConn  uint64
+	agenda    *agenda.Agenda[*segment]
+	spare     []*segment // for reuse
+	tally     Tally
 }
 
 // ends are the two hosts of a way.
@@ -38,22 +41,18 @@ func NewWith(deps Deps, cfg Config) *Net {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
 	}
-	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, ways: map[ends]*way{}}
+	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, byAddress: map[string]*Host{}, ways: map[ends]*way{}}
 	n.agenda = agenda.New(deps.Mono, &n.mu, n.begin)
 	return n
 }
 
-// Host adds a host, which implements transport.Network for the processes on it. The name must be
-// new. A restarted process keeps its host and closes its listener.
-func (n *Net) Host(name string, who Identity) *Host {
+// Close crashes all hosts, which ends the goroutines of their transports.
+func (n *Net) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if _, taken := n.hosts[name]; taken || name == "" {
-		panic(fmt.Sprintf("simnet: host name %q is taken or empty", name))
+	for _, name := range slices.Sorted(maps.Keys(n.hosts)) {
+		n.hosts[name].crash()
 	}
-	h := &Host{net: n, name: name, who: who, mono: n.deps.Mono, listeners: map[string]*listener{}}
-	n.hosts[name] = h
-	return h
 }
 
 // host returns a host by name. The caller of host and of all functions below holds mu.
@@ -78,23 +77,11 @@ func (n *Net) way(from, to string) *way {
 	return w
 }
 
-// forget removes an ended connection.
-func (n *Net) forget(gone *conn) {
-	for i, c := range n.conns {
-		if c == gone {
-			n.conns = append(n.conns[:i], n.conns[i+1:]...)
-			return
-		}
-	}
-}
-
-// note counts and traces an event of a parcel.
-func (n *Net) note(what What, p *parcel) {
+// note counts and traces an event of a segment.
+func (n *Net) note(what What, p *segment) {
 	n.tally[what]++
 	if n.deps.Trace != nil {
-		n.deps.Trace(Happening{
-			At: n.agenda.Now(), What: what, From: p.from.host.name, To: p.from.remote.host.name,
-			Flow: p.from.conn.number, Part: p.stream, Bytes: p.bytes(),
-		})
+		between := p.from.out.ends
+		n.deps.Trace(Happening{At: n.agenda.Now(), What: what, From: between.from, To: between.to, Flow: p.from.conn.number, Bytes: p.bytes()})
 	}
 }

@@ -18,13 +18,13 @@ import (
 // drawQuality draws a way with every kind of fault that still delivers everything in the end.
 func drawQuality(t *rapid.T) simnet.Quality {
 	return simnet.Quality{
-		Latency:     time.Duration(rapid.IntRange(0, 20).Draw(t, "latency ms")) * time.Millisecond,
-		Jitter:      time.Duration(rapid.IntRange(0, 20).Draw(t, "jitter ms")) * time.Millisecond,
-		Loss:        rapid.Float64Range(0, 0.5).Draw(t, "loss"),
-		Reorder:     rapid.Float64Range(0, 0.5).Draw(t, "reorder"),
-		Duplicate:   rapid.Float64Range(0, 0.5).Draw(t, "duplicate"),
-		Bandwidth:   int64(rapid.SampledFrom([]int{0, 0, 10_000, 1_000_000}).Draw(t, "bandwidth")),
-		StreamReset: rapid.SampledFrom([]float64{0, 0, 0, 0.02}).Draw(t, "stream reset"),
+		Latency:   time.Duration(rapid.IntRange(0, 20).Draw(t, "latency ms")) * time.Millisecond,
+		Jitter:    time.Duration(rapid.IntRange(0, 20).Draw(t, "jitter ms")) * time.Millisecond,
+		Loss:      rapid.Float64Range(0, 0.5).Draw(t, "loss"),
+		Reorder:   rapid.Float64Range(0, 0.5).Draw(t, "reorder"),
+		Duplicate: rapid.Float64Range(0, 0.5).Draw(t, "duplicate"),
+		Bandwidth: int64(rapid.SampledFrom([]int{0, 0, 10_000, 1_000_000}).Draw(t, "bandwidth")),
+		Reset:     rapid.SampledFrom([]float64{0, 0, 0, 0.02}).Draw(t, "reset"),
 	}
 }
 
@@ -44,13 +44,13 @@ func drawScript(t *rapid.T) []step {
 	for i := range script {
 		s := &script[i]
 		s.what = rapid.SampledFrom([]string{
-			"send", "send", "send", "send", "wait", "wait", "link", "cut", "join", "pause", "resume",
+			"send", "send", "send", "send", "wait", "wait", "link", "cut", "join", "pause",
 		}).Draw(t, "step")
 		switch s.what {
 		case "send":
 			s.stream = rapid.IntRange(0, scriptStreams-1).Draw(t, "stream")
 			s.amount = rapid.IntRange(1, 3000).Draw(t, "bytes")
-		case "wait":
+		case "wait", "pause":
 			s.amount = rapid.IntRange(1, 500).Draw(t, "ms")
 		case "link":
 			s.there, s.back = drawQuality(t), drawQuality(t)
@@ -60,7 +60,7 @@ func drawScript(t *rapid.T) []step {
 }
 
 // The data read from a stream is always a prefix of the data written to it. Unless a fault broke
-// the stream, all data is read in the end.
+// the connection, all data is read in the end.
 func TestProp_StreamsKeepTheirOrder(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		seed, script := rapid.Uint64().Draw(rt, "seed"), drawScript(rt)
@@ -84,7 +84,6 @@ func (w *pairOf) play(script []step) []tape {
 		w.do(s, tapes)
 	}
 	w.HealAll()
-	w.Resume("b")
 	w.both(simnet.Quality{})
 	w.sleep(time.Minute)
 	synctest.Wait()
@@ -110,7 +109,7 @@ func (w *pairOf) do(s step, tapes []*tape) {
 		w.Join("a", "b")
 	case "pause":
 		w.Pause("b")
-	case "resume":
+		w.sleep(time.Duration(s.amount) * time.Millisecond)
 		w.Resume("b")
 	}
 }
@@ -153,7 +152,7 @@ func (p *tape) check(rt *rapid.T) {
 		require.Len(rt, p.read, len(p.sent), "%s: something is missing", p.name)
 	}
 	for _, err := range []error{p.writeErr, p.readErr} {
-		if err != nil && !errors.Is(err, transport.ErrReset) && !errors.Is(err, transport.ErrLost) {
+		if err != nil && !errors.Is(err, transport.ErrLost) {
 			rt.Fatalf("%s: %v", p.name, err)
 		}
 	}

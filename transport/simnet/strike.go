@@ -2,19 +2,13 @@ package simnet
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 	"time"
-
-	"lockstep/internal/probe"
-	"lockstep/transport"
 )
 
 var _ Faults = (*Net)(nil)
 
 // Cut implements Faults. Data sent during the Cut arrives after the Join, in order, if its
-// connection still exists. The receiving side loses the connection after the idle timeout. It then
-// falls silent itself, so the sending side loses the connection one idle timeout later.
+// connection still exists.
 func (n *Net) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -29,7 +23,7 @@ func (n *Net) Join(from, to string) {
 	n.agenda.Settle()
 }
 
-// SetLink implements Faults. Data in transit keeps its arrival time, and data of one stream stays
+// SetLink implements Faults. Data in transit keeps its arrival time, and data of one socket stays
 // in order. A way that loses everything behaves as if it were cut.
 func (n *Net) SetLink(from, to string, q Quality) {
 	if err := q.Validate(); err != nil {
@@ -41,7 +35,6 @@ func (n *Net) SetLink(from, to string, q Quality) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.way(from, to).set(q)
-	n.watchSilence()
 	n.agenda.Settle()
 }
 
@@ -50,8 +43,8 @@ func (n *Net) ResetConnections(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := n.between(a, b)
-	for _, c := range all {
-		c.breakOff()
+	for _, s := range all {
+		s.breakOff()
 	}
 	return len(all)
 }
@@ -61,65 +54,27 @@ func (n *Net) Pause(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.host(host).paused = true
-	n.watchSilence()
 }
 
-// Resume implements Faults. If a peer has lost a connection, the process learns of it when it sends
-// something on the connection, or else after the idle timeout.
+// Resume implements Faults.
 func (n *Net) Resume(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h := n.host(host)
-	if !h.paused {
-		return
-	}
-	h.paused = false
-	waiting, unsent := h.waiting, h.unsent
-	h.waiting, h.unsent = nil, nil
-	for _, p := range waiting {
-		if p.from.vanished {
-			probe.Reached(probe.SimnetHeardOfTheLost)
-		}
-		n.reach(p)
-	}
-	for _, p := range unsent {
-		p.from.out.post(p)
-	}
-	n.watchSilence()
-	for _, c := range n.conns {
-		for _, s := range [2]*side{c.dialer, c.listener} {
-			if s.host == h {
-				s.wake() // a deadline may have expired in the meantime
-			}
-		}
-	}
-	n.agenda.Settle()
+	n.host(host).resume()
 }
 
-// Crash implements Faults. Pending calls of the process return transport.ErrLost. Those on its
-// listeners return transport.ErrClosed.
+// Crash implements Faults. The peers' connections stay half open. Once the host listens again, it answers their data with resets.
 func (n *Net) Crash(host string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h := n.host(host)
-	h.paused, h.down = false, true
-	waiting := append(h.waiting, h.unsent...)
-	h.waiting, h.unsent = nil, nil
-	for _, p := range waiting {
-		n.drop(p)
-	}
-	for _, port := range slices.Sorted(maps.Keys(h.listeners)) {
-		h.listeners[port].shut()
-	}
-	err := fmt.Errorf("%w: %s crashed", transport.ErrLost, host)
-	for _, c := range slices.Clone(n.conns) {
-		for _, s := range [2]*side{c.dialer, c.listener} {
-			if s.host == h {
-				s.end(err)
-			}
-		}
-	}
-	n.watchSilence()
+	n.host(host).crash()
+}
+
+// Kill ends the process on a host as SIGKILL does. It differs from Crash in that the kernel closes the sockets, so the peers notice.
+func (n *Net) Kill(host string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.host(host).endProcess((*socket).close)
 }
 
 // Tally implements Faults.
@@ -177,26 +132,17 @@ func (n *Net) setCut(from, to string, cut bool) {
 	w := n.way(from, to)
 	blocked := w.blocked()
 	w.cut = cut
-	n.watchSilence()
 	if blocked && !w.blocked() {
 		w.resend()
 	}
 }
 
-// watchSilence updates the idle timers of all connections after a change.
-func (n *Net) watchSilence() {
-	for _, c := range n.conns {
-		c.dialer.watchSilence()
-		c.listener.watchSilence()
-	}
-}
-
-func (n *Net) between(a, b string) []*conn {
-	var found []*conn
-	for _, c := range n.conns {
-		d, l := c.dialer.host.name, c.listener.host.name
-		if c.dialer.err == nil && c.listener.err == nil && (d == a && l == b || d == b && l == a) {
-			found = append(found, c)
+// between returns one socket of each connection between two hosts that neither side has ended.
+func (n *Net) between(a, b string) []*socket {
+	var found []*socket
+	for _, s := range n.sockets {
+		if s.dialed && s.sends() && s.remote.sends() && (s.out.ends == ends{a, b} || s.out.ends == ends{b, a}) {
+			found = append(found, s)
 		}
 	}
 	return found

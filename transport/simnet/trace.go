@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// What is a kind of event. It happens to a packet, or on a network of streams to a parcel, which is
-// the data of one call on one stream.
+// What is a kind of event. It happens to a datagram, or to a segment, which is the data of one write to a TCP socket.
 type What uint8
 
 const (
@@ -15,13 +14,13 @@ const (
 	Sent What = iota
 	// Arrived means that the process at the other end received it.
 	Arrived
-	// Lost means that it was lost by chance. On a network of streams it is then sent again.
+	// Lost means that it was lost by chance. TCP then sends it again.
 	Lost
 	// Reordered means that it was delayed so that others could overtake it.
 	Reordered
 	// Duplicated means that it arrives twice.
 	Duplicated
-	// Stopped means that a cut stopped it. On a network of streams it is sent again after the Join.
+	// Stopped means that a cut stopped it. TCP sends it again after the Join.
 	Stopped
 	// Waited means that it waited in the socket of a paused host.
 	Waited
@@ -30,14 +29,12 @@ const (
 	Dropped
 	// Broke means that it broke its connection.
 	Broke
-	// BrokeStream means that it broke its stream.
-	BrokeStream
 
 	whats
 )
 
 var whatNames = [whats]string{
-	"sent", "arrived", "lost", "reordered", "duplicated", "stopped", "waited", "dropped", "broke", "broke stream",
+	"sent", "arrived", "lost", "reordered", "duplicated", "stopped", "waited", "dropped", "broke",
 }
 
 // String returns one or two words.
@@ -50,15 +47,15 @@ type Happening struct {
 	What What
 	// From and To are the names of hosts.
 	From, To string
-	// Flow identifies the connection, and Part the stream in it. Both are zero for datagrams.
-	Flow, Part uint64
-	// Bytes is the size of the packet or parcel.
+	// Flow identifies the connection. It is zero for datagrams.
+	Flow uint64
+	// Bytes is the size of the datagram or segment.
 	Bytes int
 }
 
 // String returns the event as one line.
 func (h Happening) String() string {
-	return fmt.Sprintf("%v %s>%s #%d.%d %v %d", h.At, h.From, h.To, h.Flow, h.Part, h.What, h.Bytes)
+	return fmt.Sprintf("%v %s>%s #%d %v %d", h.At, h.From, h.To, h.Flow, h.What, h.Bytes)
 }
 
 // Tally counts the events of each kind.

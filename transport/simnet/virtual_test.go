@@ -2,6 +2,8 @@ package simnet_test
 
 import (
 	"context"
+	"io"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,9 +20,7 @@ type pairOf struct {
 	*simnet.Net
 	t        *testing.T
 	clock    clockwork.Clock
-	began    time.Time
 	a, b     *simnet.Host
-	listener transport.Listener
 	atA, atB transport.Conn
 	trace    []string
 }
@@ -30,34 +30,30 @@ func inVirtualTime(t *testing.T, seed uint64, test func(t *testing.T, w *pairOf)
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w := newPair(t, seed)
+		w.connect()
 		test(t, w)
-		w.atA.Close("test over")
-		w.atB.Close("test over")
 	})
 }
 
 func newPair(t *testing.T, seed uint64) *pairOf {
 	t.Helper()
 	w := &pairOf{t: t, clock: clockwork.NewRealClock()}
-	w.began = w.clock.Now()
 	w.Net = simnet.NewWith(simnet.Deps{
 		Mono: w.clock, Rand: chance(seed),
 		Trace: func(h simnet.Happening) { w.trace = append(w.trace, h.String()) },
 	}, simnet.DefaultConfig())
 	w.a, w.b = w.Host("a", simnet.AsNode("a")), w.Host("b", simnet.AsNode("b"))
-	var err error
-	w.listener, err = w.b.Listen(":1")
-	require.NoError(t, err)
-	w.connect()
+	t.Cleanup(w.Close)
 	return w
 }
 
 func (w *pairOf) connect() {
 	w.t.Helper()
-	var err error
+	listener, err := w.b.Listen(":1")
+	require.NoError(w.t, err)
 	w.atA, err = w.a.Dial(w.t.Context(), "b:1")
 	require.NoError(w.t, err)
-	w.atB, err = w.listener.Accept(w.t.Context())
+	w.atB, err = listener.Accept(w.t.Context())
 	require.NoError(w.t, err)
 }
 
@@ -80,9 +76,6 @@ func (w *pairOf) streamFor(purpose transport.Purpose) (atA, atB transport.Stream
 	return atA, atB
 }
 
-// elapsed returns how long the test has been running.
-func (w *pairOf) elapsed() time.Duration { return w.clock.Since(w.began) }
-
 func (w *pairOf) sleep(d time.Duration) { w.clock.Sleep(d) }
 
 // since returns how long a call takes.
@@ -98,4 +91,37 @@ func (w *pairOf) requireLost(c transport.Conn) {
 	require.ErrorIs(w.t, context.Cause(c.Context()), transport.ErrLost)
 }
 
-func (w *pairOf) count(what simnet.What) uint64 { return w.Tally()[what] }
+// withSockets is inVirtualTime with two connected sockets in place of the transport.
+func withSockets(t *testing.T, seed uint64, test func(w *pairOf, atA, atB net.Conn)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		w := newPair(t, seed)
+		atA, atB := w.sockets()
+		test(w, atA, atB)
+	})
+}
+
+func (w *pairOf) sockets() (atA, atB net.Conn) {
+	w.t.Helper()
+	listener, err := w.b.Sockets().Listen(":0")
+	require.NoError(w.t, err)
+	atA, err = w.a.Sockets().Dial(w.t.Context(), listener.Addr().String())
+	require.NoError(w.t, err)
+	atB, err = listener.Accept()
+	require.NoError(w.t, err)
+	return atA, atB
+}
+
+func send(t *testing.T, to io.Writer, text string) {
+	t.Helper()
+	_, err := io.WriteString(to, text)
+	require.NoError(t, err)
+}
+
+func receive(t *testing.T, from io.Reader, text string) {
+	t.Helper()
+	got := make([]byte, len(text))
+	_, err := io.ReadFull(from, got)
+	require.NoError(t, err)
+	require.Equal(t, text, string(got))
+}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/internal/probe"
 	"lockstep/transport"
 )
 
@@ -201,6 +202,7 @@ func (c *conn) step() {
 	case c.socket.heard.Swap(false):
 		c.silent = 0
 	case time.Duration(c.silent)*cfg.step() >= cfg.IdleTimeout:
+		probe.Reached(probe.TCPPeerSilent)
 		c.lose(errSilent)
 	case c.silent >= 2:
 		c.send(header{kind: kindPing}, nil)

@@ -3,6 +3,7 @@ package tcp
 import (
 	"sync"
 
+	"lockstep/internal/probe"
 	"lockstep/transport/internal/fair"
 )
 
@@ -24,6 +25,7 @@ func (c *credit) add(h header) error {
 // has reports whether credit is left, and otherwise asks for more.
 func (c *conn) has(credit *credit, stream uint32) bool {
 	if credit.left == 0 && !credit.asked {
+		probe.Reached(probe.TCPOutOfCredit)
 		credit.asked = true
 		c.send(header{kind: kindBlocked, stream: stream}, nil)
 	}

@@ -74,6 +74,7 @@ func newCluster(t *testing.T, size int) *cluster {
 	cfg := simnet.DefaultConfig()
 	cfg.Latency = 200 * time.Microsecond
 	c := &cluster{t: t, net: simnet.New(clocks.Steady(), cfg), nodes: make(map[string]*node)}
+	t.Cleanup(c.net.Close)
 	for i := range size {
 		c.add(fmt.Sprintf("n%d", i+1))
 	}

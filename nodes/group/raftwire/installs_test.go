@@ -139,14 +139,23 @@ func (c *cluster) behindASnapshot() (leader, lagging *node, meta *raft.SnapshotM
 	return leader, lagging, meta, data
 }
 
+// requireBrokenOff reads the end of half an installation: Raft's error, unless the stream's reset overtakes it.
+func requireBrokenOff(t *testing.T, read func() ([]byte, error)) {
+	t.Helper()
+	answer, err := read()
+	if err == nil {
+		require.Contains(t, string(answer), io.ErrUnexpectedEOF.Error())
+		_, err = read()
+	}
+	require.ErrorIs(t, err, transport.ErrReset)
+}
+
 func TestU9_InstallationThatBreaksOffChangesNothing(t *testing.T) {
 	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
 		leader, lagging, meta, data := c.behindASnapshot()
 		c.net.Heal(leader.name, lagging.name)
 		require.NoError(t, leader.peers.Await(t.Context(), lagging.name))
-		half := leader.install(lagging.name, leader.raft.Term(), meta, data[:len(data)/2])
-		_, err := half.Read()
-		require.Error(t, err)
+		requireBrokenOff(t, leader.install(lagging.name, leader.raft.Term(), meta, data[:len(data)/2]).Read)
 		c.net.HealAll()
 		c.agreed(c.propose("after"))
 	})
@@ -163,8 +172,7 @@ func TestU13_CandidateThatASnapshotReachesFollowsNobody(t *testing.T) {
 		lagging.peers.SetMembers(map[string]string{sender.name: sender.name + ":1"})
 		c.until("it is a candidate", func() bool { return lagging.raft.Stats().State == raftwire.Candidate })
 		require.NoError(t, sender.peers.Await(t.Context(), lagging.name))
-		_, err := sender.install(lagging.name, term, meta, data[:len(data)/2]).Read()
-		require.Error(t, err)
+		requireBrokenOff(t, sender.install(lagging.name, term, meta, data[:len(data)/2]).Read)
 		node, _ := lagging.raft.Leader()
 		require.Empty(t, node)
 		sender.crash()

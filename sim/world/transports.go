@@ -1,0 +1,128 @@
+package world
+
+import (
+	"io"
+	"time"
+
+	"lockstep/chaos/plan"
+	"lockstep/sim/clock"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+	"lockstep/transport/choice"
+	"lockstep/transport/quic"
+	"lockstep/transport/secure"
+	"lockstep/transport/simnet"
+	"lockstep/transport/simnet/datagrams"
+	"lockstep/transport/tcp"
+)
+
+// validFor is the validity of certificates, which is longer than any run.
+const validFor = 10 * 365 * 24 * time.Hour
+
+// host is a machine's connection to the network.
+type host struct {
+	world  *World
+	clocks *clock.Process
+	tcp    *simnet.Host
+	udp    *datagrams.Host
+	// address is the one on which the machine's node listens.
+	address string
+
+	// Guarded by world.mu. credentials are those of future processes, and present is the transport of the current one.
+	// Both are nil with plan.Plain.
+	credentials *certs.Credentials
+	present     io.Closer
+}
+
+// become sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
+// test the effect of wrong wall clocks on certificates.
+func (h *host) become(who simnet.Identity) error {
+	authority := h.world.net.authority
+	if authority == nil {
+		h.tcp.Become(who)
+		return nil
+	}
+	root, err := authority.Pair()
+	if err != nil {
+		return err
+	}
+	own, err := issue(authority, who)
+	if err != nil {
+		return err
+	}
+	if h.credentials, err = certs.Load(root.Cert, own, trueWall); err != nil {
+		return err
+	}
+	h.udp.SetResetKey(h.credentials.ResetKey())
+	return nil
+}
+
+// enter creates the network of a new process. The caller holds world.mu.
+func (h *host) enter() transport.Network {
+	return &meddling{Network: h.transport(), net: &h.world.net, host: h.tcp.Name()}
+}
+
+func (h *host) transport() transport.Network {
+	s, own := h.world.plan.Settings, h.credentials
+	if s.Transport == plan.Plain {
+		return h.tcp.Network
+	}
+	gate := secure.New(secure.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
+	if s.Transport == plan.TCP {
+		net := h.tcp.Transport(tcp.TLS(gate))
+		h.present = net
+		return net
+	}
+	net, err := choice.New(
+		choice.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
+		choice.Deps{Gate: gate, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
+	)
+	if err != nil {
+		panic("world: the settings make no transport: " + err.Error()) // the bounds of the settings prevent this
+	}
+	h.present = net
+	return clock.OnClock(net, h.clocks.Ungated()) // quic-go runs on true time
+}
+
+// leave stops the parts of a network that run inside its process.
+func (h *host) leave() {
+	if h.present != nil {
+		go h.present.Close() //nolint:errcheck // the process is gone, and its sockets with it
+	}
+	h.present = nil
+}
+
+func issue(a *certs.Authority, who simnet.Identity) (certs.Pair, error) {
+	if who.Node != "" {
+		return a.IssueNode(who.Node, nil, validity())
+	}
+	return a.IssueClient(who.Principal, validity())
+}
+
+func validity() certs.Validity {
+	return certs.Validity{Now: trueWall().Add(-time.Hour), For: validFor}
+}
+
+// trueWall returns the accurate wall-clock time.
+func trueWall() time.Time {
+	return time.Now() //nolint:forbidigo // the guest's time is the world's
+}
+
+func tcpConfig(s plan.Settings) tcp.Config {
+	cfg := tcp.DefaultConfig()
+	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
+	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/2)
+	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, backlog
+	return cfg
+}
+
+func quicConfig(s plan.Settings) quic.Config {
+	cfg := quic.DefaultConfig()
+	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout
+	cfg.KeepAlive = min(cfg.KeepAlive, s.IdleTimeout/3)
+	cfg.StreamWindow, cfg.MaxStreamWindow = s.StreamWindow, max(cfg.MaxStreamWindow, s.StreamWindow)
+	cfg.MaxStreams, cfg.Backlog = s.MaxStreams, backlog
+	cfg.DialFrom = ":0"
+	return cfg
+}

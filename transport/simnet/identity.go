@@ -1,0 +1,68 @@
+package simnet
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"lockstep/transport"
+	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
+)
+
+// Identity is the identity of a host, as in a certificate.
+type Identity struct {
+	// Principal is the name in the certificate. It must not be empty.
+	Principal string
+	// Node is the node ID, or "" if the host is not a cluster node.
+	Node string
+	// Stranger means that another authority issued the certificate. Other hosts and the stranger
+	// refuse each other.
+	Stranger bool
+	// Serial and Issued are those of the certificate. They may be zero.
+	Serial string
+	Issued time.Time
+}
+
+// AsNode returns the identity of a cluster node.
+func AsNode(id string) Identity { return Identity{Principal: "node/" + id, Node: id} }
+
+// AsClient returns the identity of a client.
+func AsClient(principal string) Identity { return Identity{Principal: principal} }
+
+// AsStranger returns an identity whose certificate another authority issued.
+func AsStranger(principal string) Identity { return Identity{Principal: principal, Stranger: true} }
+
+// endpoint is the address of a socket. It also says who the host was when the socket was opened.
+type endpoint struct {
+	host *Host
+	port string
+	who  Identity
+}
+
+func (e endpoint) Network() string { return "tcp" }
+func (e endpoint) String() string  { return e.host.address + ":" + e.port }
+
+// trusting takes the place of TLS. It believes the addresses of a socket, so it costs neither computation nor a round trip.
+type trusting struct{}
+
+// Client implements tcp.Security.
+func (t trusting) Client(ctx context.Context, socket net.Conn) (tcp.Secured, error) {
+	return t.Server(ctx, socket)
+}
+
+// Server implements tcp.Security.
+func (trusting) Server(_ context.Context, socket net.Conn) (tcp.Secured, error) {
+	here, there := socket.LocalAddr().(endpoint), socket.RemoteAddr().(endpoint)
+	for _, who := range []Identity{here.who, there.who} {
+		if who.Stranger {
+			return tcp.Secured{}, secure.Rejected(fmt.Errorf("%s has the certificate of a stranger", who.Principal))
+		}
+	}
+	who, address := there.who, strings.TrimSuffix(there.String(), ":"+dialingPort)
+	return tcp.Secured{ReadWriter: socket, Peer: transport.Peer{
+		Principal: who.Principal, Node: who.Node, Address: address, Serial: who.Serial, Issued: who.Issued,
+	}}, nil
+}

@@ -1,0 +1,166 @@
+package simnet
+
+import (
+	"syscall"
+
+	"lockstep/internal/probe"
+)
+
+const (
+	// overhead is the size of a packet's headers in bytes.
+	overhead = 40
+	// maxSpare is the maximum number of segments kept for reuse.
+	maxSpare = 256
+)
+
+// segment is the unit that travels over ways and that faults affect.
+type segment struct {
+	kind segmentKind
+	data []byte
+	from *socket
+	// next is the socket's next segment.
+	next *segment
+	// passing means that it takes the way's bandwidth, and arrived that it waits for an earlier segment.
+	passing, arrived bool
+	// resent means that the sender has to send it again. It arrives only if the sender lives until then.
+	resent bool
+	// breaks means that the connection is reset in the middle of it.
+	breaks bool
+}
+
+type segmentKind uint8
+
+const (
+	// segmentSyn asks for a connection, and segmentSynAck confirms it.
+	segmentSyn segmentKind = iota + 1
+	segmentSynAck
+	segmentData
+	// segmentFin follows the last data.
+	segmentFin
+	// segmentReset ends or refuses a connection. It waits for no other segment, and is never sent again.
+	segmentReset
+)
+
+// bytes returns the size that counts against a way's bandwidth.
+func (p *segment) bytes() int { return len(p.data) + p.packets()*overhead }
+
+// packets returns the number of packets that the segment would take.
+func (p *segment) packets() int { return max(1, (len(p.data)+PacketSize-1)/PacketSize) }
+
+// send sends a segment with a copy of data.
+func (s *socket) send(kind segmentKind, data []byte) {
+	n, w, now := s.net, s.out, s.net.agenda.Now()
+	p := n.take()
+	p.kind, p.from, p.data = kind, s, append(p.data, data...)
+	n.note(Sent, p)
+	if limit := w.quality.ForgetAfter; s.conn.forgotten || limit > 0 && now-s.conn.lastUsed > limit {
+		probe.Reached(probe.SimnetMiddleboxForgot)
+		s.conn.forgotten = true
+		n.note(Dropped, p)
+		return
+	}
+	s.conn.lastUsed = now
+	switch {
+	case w.plain && !w.cut && s.first == nil:
+		n.deliver(p)
+	case kind == segmentReset:
+		n.agenda.Add(now+w.quality.Latency+w.quality.Jitter, p)
+	default:
+		if s.first == nil {
+			s.first = p
+		} else {
+			s.last.next = p
+		}
+		s.last = p
+		w.post(p, now)
+	}
+}
+
+// arrive handles a segment at the end of its way.
+func (n *Net) arrive(p *segment) {
+	s, w := p.from, p.from.out
+	switch {
+	case p.resent && s.vanished:
+		probe.Reached(probe.SimnetNobodyToSendAgain)
+		n.note(Dropped, p) // it stays in the list, so nothing follows the gap
+	case w.blocked():
+		n.note(Stopped, p)
+		p.resent, w.stopped = true, append(w.stopped, p)
+	case p.kind == segmentReset:
+		n.deliver(p)
+	default:
+		if p.arrived = true; p != s.first {
+			probe.Reached(probe.SimnetTooEarly)
+		}
+		for p = s.first; p != nil && p.arrived; p = s.first {
+			s.first = p.next
+			n.deliver(p)
+		}
+	}
+}
+
+// deliver passes a segment to the kernel that it is for.
+func (n *Net) deliver(p *segment) {
+	defer n.done(p)
+	s := p.from.remote
+	switch {
+	case s.err != nil:
+		n.note(Dropped, p)
+		if (p.kind == segmentData || p.kind == segmentSynAck) && !s.local.host.down {
+			probe.Reached(probe.SimnetForgottenConnection)
+			s.abort()
+		}
+		return
+	case p.breaks:
+		n.note(Broke, p)
+		s.unread.Write(p.data[:n.deps.Rand.IntN(len(p.data)+1)])
+		s.breakOff()
+		return
+	case s.local.host.paused:
+		n.note(Waited, p)
+	default:
+		n.note(Arrived, p)
+	}
+	s.receive(p)
+}
+
+func (s *socket) receive(p *segment) {
+	switch p.kind {
+	case segmentSyn:
+		s.admit()
+	case segmentSynAck:
+		s.established = true
+	case segmentData:
+		s.unread.Write(p.data)
+	case segmentFin:
+		if s.peerEnded = true; s.local.host.paused && s.unread.Len() > 0 {
+			probe.Reached(probe.SimnetHeardOfTheLost)
+		}
+	case segmentReset:
+		if s.established {
+			s.vanish(syscall.ECONNRESET)
+		} else {
+			s.vanish(syscall.ECONNREFUSED)
+		}
+	}
+	s.changed.Broadcast()
+}
+
+// take returns an empty segment.
+func (n *Net) take() *segment {
+	last := len(n.spare) - 1
+	if last < 0 {
+		return new(segment)
+	}
+	p := n.spare[last]
+	n.spare = n.spare[:last]
+	return p
+}
+
+// done releases a segment for reuse.
+func (n *Net) done(p *segment) {
+	if len(n.spare) < maxSpare {
+		*p = segment{data: p.data[:0]}
+		n.spare = append(n.spare, p)
+	}
+}

@@ -1,0 +1,182 @@
+package simnet
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"lockstep/internal/probe"
+)
+
+// maxUnsent is how many bytes a socket takes that wait for a way with limited bandwidth. It is what transport/tcp asks of Linux.
+const maxUnsent = 32 << 10
+
+// conn is what a middlebox knows about a connection.
+type conn struct {
+	number    uint64
+	lastUsed  time.Duration
+	forgotten bool
+}
+
+// socket is one end of a connection, and a net.Conn without deadlines. Its fields are guarded by net.mu.
+type socket struct {
+	net    *Net
+	conn   *conn
+	local  endpoint
+	remote *socket
+	out    *way
+
+	changed             sync.Cond
+	dialed, established bool
+	// ended and peerEnded say which side has sent its FIN.
+	ended, peerEnded bool
+	// err is why the socket has ended. vanished means that its kernel sends no lost packet again.
+	err      error
+	vanished bool
+
+	unread bytes.Buffer
+	// first and last are the ends of the list of segments that are under way. From waiting on, they wait for bandwidth.
+	first, waiting, last *segment
+	// owed counts the bytes that the peer has not read, and unsent those that wait for bandwidth. full says that Write waits.
+	owed, unsent int
+	full         bool
+}
+
+// Read returns the data that has arrived before an error, as Linux does.
+func (s *socket) Read(p []byte) (int, error) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	for {
+		switch s.local.host.run(); {
+		case s.unread.Len() > 0:
+			n, _ := s.unread.Read(p)
+			s.remote.owed -= n
+			s.remote.madeRoom()
+			return n, nil
+		case s.err != nil:
+			return 0, s.err
+		case s.peerEnded:
+			return 0, io.EOF
+		}
+		s.changed.Wait()
+	}
+}
+
+func (s *socket) Write(p []byte) (written int, err error) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	for {
+		s.local.host.run()
+		n, err := s.write(p[written:])
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
+		probe.Reached(probe.SimnetSocketFull)
+		s.full = true
+		s.changed.Wait()
+	}
+}
+
+// TryWrite writes what fits.
+func (s *socket) TryWrite(p []byte) (int, error) {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	return s.write(p)
+}
+
+func (s *socket) write(p []byte) (written int, err error) {
+	for written < len(p) {
+		if !s.sends() {
+			return written, syscall.EPIPE
+		}
+		n := min(len(p)-written, s.net.cfg.SocketBuffer-s.owed, maxUnsent-s.unsent)
+		if s.out.quality.Bandwidth > 0 {
+			n = min(n, narrowSegment)
+		}
+		if n == 0 || s.local.host.paused {
+			break
+		}
+		s.owed += n
+		s.send(segmentData, p[written:written+n])
+		written += n
+	}
+	return written, nil
+}
+
+func (s *socket) sends() bool { return s.err == nil && !s.ended }
+
+func (s *socket) madeRoom() {
+	if s.full {
+		s.full = false
+		s.changed.Broadcast()
+	}
+}
+
+// CloseWrite sends a FIN.
+func (s *socket) CloseWrite() error {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	s.closeWrite()
+	return nil
+}
+
+func (s *socket) closeWrite() {
+	if s.sends() {
+		s.ended = true
+		s.send(segmentFin, nil)
+	}
+}
+
+// Close sends a FIN, or a reset if data is unread.
+func (s *socket) Close() error {
+	s.net.mu.Lock()
+	defer s.net.mu.Unlock()
+	s.close()
+	return nil
+}
+
+func (s *socket) close() {
+	if s.err == nil && s.unread.Len() > 0 {
+		s.abort()
+	}
+	s.closeWrite()
+	s.unread.Reset()
+	s.end(net.ErrClosed)
+}
+
+// abort gives the connection up, and sends a reset.
+func (s *socket) abort() {
+	s.vanish(net.ErrClosed)
+	s.send(segmentReset, nil)
+}
+
+// breakOff resets both sides at once, as a firewall does.
+func (s *socket) breakOff() {
+	s.vanish(syscall.ECONNRESET)
+	s.remote.vanish(syscall.ECONNRESET)
+}
+
+// vanish ends the socket without a word to the peer.
+func (s *socket) vanish(err error) {
+	s.vanished = true
+	s.end(err)
+}
+
+func (s *socket) end(err error) {
+	if s.err == nil {
+		s.err = err
+		s.changed.Broadcast()
+		s.net.sockets = slices.DeleteFunc(s.net.sockets, func(other *socket) bool { return other == s })
+	}
+}
+
+func (s *socket) LocalAddr() net.Addr              { return s.local }
+func (s *socket) RemoteAddr() net.Addr             { return s.remote.local }
+func (s *socket) SetDeadline(time.Time) error      { return errors.ErrUnsupported }
+func (s *socket) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
+func (s *socket) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }
