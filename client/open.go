@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"lockstep/internal/locate"
 	"lockstep/transport"
@@ -46,6 +47,14 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		}
 	}
 	clocks := system.Clocks()
+	if timeout := o.timeout(); timeout > 0 { // it includes the wait for a turn
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
+	if !o.inBackground {
+		defer openTurns.take(ctx, clocks.Mono)()
+	}
 	found, credentials, err := o.find(clocks)
 	if err != nil {
 		return nil, err
@@ -75,10 +84,15 @@ func (o *openOptions) config(found *locate.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
-	if o.requestTimeoutSet {
-		cfg.RequestTimeout = o.requestTimeout
-	}
+	cfg.RequestTimeout = o.timeout()
 	return cfg
+}
+
+func (o *openOptions) timeout() time.Duration {
+	if o.requestTimeoutSet {
+		return o.requestTimeout
+	}
+	return DefaultConfig().RequestTimeout
 }
 
 // self names this process for people, such as "app@web3[4711] worker".
