@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"lockstep/internal/traffic"
@@ -131,6 +132,9 @@ type Deps struct {
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
 	Observer traffic.Observer
+
+	// lastLeader, if not nil, has the address at which a new client has last found a leader. The next one tries that endpoint first.
+	lastLeader *atomic.Pointer[string]
 }
 
 func (d Deps) validate() error {

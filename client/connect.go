@@ -50,6 +50,7 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 			switch {
 			case a.err == nil:
 				go closeLate(results, len(running))
+				l.client.shareLeader(a)
 				return a.conn, nil
 			case a.delivered() && errors.Is(a.err, transport.ErrBusy): // it may relay to a leader that this client cannot reach
 				next = append(next, &attempt{address: a.address})
@@ -66,6 +67,10 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 func (c *Client) attempts(avoid string) []*attempt {
 	candidates := c.candidates(avoid)
 	wishes := c.Epoch() == 0 && len(candidates) > 1 && !c.cfg.PreferEndpoints
+	if last := c.deps.lastLeader; wishes && last != nil && last.Load() != nil {
+		i := max(slices.Index(candidates, *last.Load()), 0)
+		candidates[0], candidates[i] = candidates[i], candidates[0]
+	}
 	all := make([]*attempt, len(candidates))
 	for i, address := range candidates {
 		all[i] = &attempt{address: address}
@@ -74,6 +79,14 @@ func (c *Client) attempts(avoid string) []*attempt {
 		}
 	}
 	return all
+}
+
+// shareLeader tells later clients of an attempt that has found the leader.
+func (c *Client) shareLeader(a *attempt) {
+	if last := c.deps.lastLeader; last != nil && a.conn.welcome.GetLeader().GetNode() == a.conn.node() {
+		address := a.address // a pointer into a would keep the connection in memory
+		last.Store(&address)
+	}
 }
 
 func (a *attempt) delivered() bool { return a.wish != nil && a.wish.Delivered.Load() }

@@ -10,6 +10,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"lockstep/internal/locate"
@@ -18,6 +19,9 @@ import (
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/secure"
 )
+
+// lastLeader is Deps.lastLeader for all clients of this process.
+var lastLeader atomic.Pointer[string]
 
 // Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.
@@ -71,7 +75,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.config(found), Deps{
 		Network: network, Clocks: clocks, Rand: system.Rand(), Logger: o.logger, Closed: release,
-		Endpoints: func() []string { return o.findAgain(found) },
+		Endpoints: func() []string { return o.findAgain(found) }, lastLeader: &lastLeader,
 	})
 	if err != nil {
 		release()
