@@ -159,6 +159,9 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 	if n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0 && !n.upgraded; n.old {
 		process.KnowOnly(engine.KindRaiseLevel - 1)
 	}
+	if secure := n.world.net.hosts[n.name].secure; secure != nil {
+		secure.SetFollows(process.Follows)
+	}
 	return true
 }
 
