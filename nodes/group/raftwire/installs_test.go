@@ -11,6 +11,7 @@ import (
 
 	"lockstep/nodes/group/raftwire"
 	"lockstep/transport"
+	"lockstep/transport/clocks"
 )
 
 // snapshotOften configures frequent snapshots and short logs.
@@ -153,6 +154,7 @@ func requireBrokenOff(t *testing.T, read func() ([]byte, error)) {
 func TestU9_InstallationThatBreaksOffChangesNothing(t *testing.T) {
 	inTunedCluster(t, 3, snapshotOften, func(t *testing.T, c *cluster) {
 		leader, lagging, meta, data := c.behindASnapshot()
+		clocks.Steady().Mono.Sleep(10 * time.Second) // the leader gives its half-open connection up
 		c.net.Heal(leader.name, lagging.name)
 		require.NoError(t, leader.peers.Await(t.Context(), lagging.name))
 		requireBrokenOff(t, leader.install(lagging.name, leader.raft.Term(), meta, data[:len(data)/2]).Read)
