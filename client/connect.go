@@ -17,10 +17,10 @@ const leaderPatience = 5 * hedgeDelay
 // attempt is one dial of a round.
 type attempt struct {
 	address string
-	// wish is nil if any node will do.
-	wish *transport.LeaderWish
-	conn *conn
-	err  error
+	// request is nil if any node will do.
+	request *transport.LeaderRequest
+	conn    *conn
+	err     error
 }
 
 // connect tries all candidates, each one a little after the previous one. It returns the first
@@ -35,11 +35,11 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	var running []*attempt
 	var errs []error
 	for len(next)+len(running) > 0 {
-		if len(next) > 0 && (next[0].wish != nil || !awaitsLeader(running, mono.Since(began))) {
+		if len(next) > 0 && (next[0].request != nil || !awaitsLeader(running, mono.Since(began))) {
 			a := next[0]
 			next, running = next[1:], append(running, a)
 			go func() {
-				a.conn, a.err = l.openConn(transport.WithLeaderWish(ctx, a.wish), a.address)
+				a.conn, a.err = l.openConn(transport.WithLeaderRequest(ctx, a.request), a.address)
 				results <- a
 			}()
 		}
@@ -62,20 +62,20 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 	return nil, &roundError{errs: errs}
 }
 
-// attempts returns an attempt for each candidate. A client that has not met any node wishes for the leader, which saves it the
+// attempts returns an attempt for each candidate. A client that has not met any node asks for the leader, which saves it the
 // handshake with a follower. Later it is told who leads, and during an election any node serves it best.
 func (c *Client) attempts(avoid string) []*attempt {
 	candidates := c.candidates(avoid)
-	wishes := c.Epoch() == 0 && len(candidates) > 1 && !c.cfg.PreferEndpoints
-	if last := c.deps.lastLeader; wishes && last != nil && last.Load() != nil {
+	asks := c.Epoch() == 0 && len(candidates) > 1 && !c.cfg.PreferEndpoints
+	if last := c.deps.lastLeader; asks && last != nil && last.Load() != nil {
 		i := max(slices.Index(candidates, *last.Load()), 0)
 		candidates[0], candidates[i] = candidates[i], candidates[0]
 	}
 	all := make([]*attempt, len(candidates))
 	for i, address := range candidates {
 		all[i] = &attempt{address: address}
-		if wishes {
-			all[i].wish = new(transport.LeaderWish)
+		if asks {
+			all[i].request = new(transport.LeaderRequest)
 		}
 	}
 	return all
@@ -89,7 +89,7 @@ func (c *Client) shareLeader(a *attempt) {
 	}
 }
 
-func (a *attempt) delivered() bool { return a.wish != nil && a.wish.Delivered.Load() }
+func (a *attempt) delivered() bool { return a.request != nil && a.request.Delivered.Load() }
 
 func awaitsLeader(running []*attempt, waited time.Duration) bool {
 	return waited < leaderPatience && slices.ContainsFunc(running, (*attempt).delivered)

@@ -17,7 +17,7 @@ import (
 	"lockstep/transport"
 )
 
-// heeding is a network on which followers heed the wish for the leader.
+// heeding is a network on which followers heed the request for the leader.
 type heeding struct {
 	transport.Network
 	cluster *cluster
@@ -29,12 +29,12 @@ type heeding struct {
 }
 
 func (n *heeding) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	wish, follows := transport.LeaderWishOf(ctx), n.cluster.Node(strings.Split(address, ":")[0]).Follows()
-	if wish != nil {
-		wish.Delivered.Store(follows || !n.cut)
+	request, follows := transport.LeaderRequestOf(ctx), n.cluster.Node(strings.Split(address, ":")[0]).Follows()
+	if request != nil {
+		request.Delivered.Store(follows || !n.cut)
 	}
 	switch {
-	case follows && wish != nil:
+	case follows && request != nil:
 		return nil, transport.ErrBusy
 	case follows:
 		n.detours.Add(1)

@@ -64,7 +64,7 @@ func (g *Gate) Credentials() *certs.Credentials { return g.deps.Credentials() }
 // SetFollows tells the Gate how to answer Follows.
 func (g *Gate) SetFollows(follows func() bool) { g.follows.Store(&follows) }
 
-// Follows reports whether this process is a node that refuses a transport.LeaderWish now.
+// Follows reports whether this process is a node that refuses a transport.LeaderRequest now.
 func (g *Gate) Follows() bool {
 	follows := g.follows.Load()
 	return follows != nil && (*follows)()

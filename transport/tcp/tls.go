@@ -39,7 +39,7 @@ type mutualTLS struct{ gate *secure.Gate }
 // Client implements Security.
 func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error) {
 	own := m.gate.Credentials()
-	conn := tls.Client(socket, wishing(ctx, fullRecords(own.ClientTLS(Protocol))))
+	conn := tls.Client(socket, askingForLeader(ctx, fullRecords(own.ClientTLS(Protocol))))
 	if err := handshake(conn); err != nil {
 		return Secured{}, handshakeError(own, err)
 	}
