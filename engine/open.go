@@ -33,7 +33,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		incarnation: 1,
 		state:       SessionAlive,
 		secretHash:  c.SecretHash,
-		client:      &Client{Principal: c.Principal, Label: c.Label},
+		client:      e.sharedClient(&Client{Principal: c.Principal, Label: c.Label}),
 		ttl:         c.TTL,
 		grace:       c.Grace,
 		openTTL:     c.TTL,
@@ -50,6 +50,14 @@ func (e *Engine) openSession(c *OpenSession) Result {
 	e.bySecret[c.SecretHash] = s.id
 	e.digest.session(s)
 	return s.openedAnswer()
+}
+
+// sharedClient returns c, or the newest session's client if that is equal. A program often opens many sessions in a row.
+func (e *Engine) sharedClient(c *Client) *Client {
+	if _, newest, some := e.sessions.Max(); some && *newest.client == *c {
+		return newest.client
+	}
+	return c
 }
 
 func (s *session) openedAnswer() Result {

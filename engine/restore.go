@@ -157,6 +157,7 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 		memory += memoryOf(s.replies[i].result)
 	}
 	e.keeps(s, memory)
+	s.client = e.sharedClient(s.client)
 	e.sessions.Insert(e.generation, s.id, s)
 	e.bySecret[s.secretHash] = s.id
 	if s.state == SessionExpired {
