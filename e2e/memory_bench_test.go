@@ -52,6 +52,7 @@ func BenchmarkMemory(b *testing.B) {
 			var all footprint
 			for i, after := range footprints(b, nodes, of.name) {
 				var each footprint
+				before[i][1] = before[i][0] // the peak counts from the resident memory, not from the peak of the start
 				for k := range each {
 					each[k] = (after[k] - before[i][k]) / float64(of.n)
 					all[k] += each[k]

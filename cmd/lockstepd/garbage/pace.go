@@ -27,10 +27,10 @@ func Pace(ctx context.Context) {
 		return
 	}
 	first := read()
-	p := policy{room: mostRoom, last: first, began: first} // a node begins with work: it reads its data
+	p := policy{room: mostRoom, last: first, began: first, collected: first} // a node begins with work: it reads its data
 	collected, percent := nextCollection(), 0
 	for {
-		if next := int(100 * p.room / max(p.last.live, smallestHeap)); next != percent {
+		if next := int(100 * p.allowed() / max(p.last.live, smallestHeap)); next != percent {
 			percent = next
 			debug.SetGCPercent(percent) // stops all goroutines for a moment
 		}

@@ -9,11 +9,16 @@ const (
 	// It is at most mostRoom bytes, or one of mostParts of the live heap if that is more.
 	mostRoom  = 128 << 20
 	mostParts = 2
+	// The data grows if more than one of survivingParts of the new bytes survive a collection. The room is then at most growingRoom
+	// bytes, or one of growingParts of the live heap if that is more.
+	survivingParts = 10
+	growingRoom    = 4 << 20
+	growingParts   = 4
 	// window is the shortest time between two collections that the policy aims at, and how long a node must have had less work
 	// before it loses room.
 	window = 5 * time.Second
-	// markedPerSecond is how many live bytes the collector visits with about a hundredth of a core.
-	markedPerSecond = 8 << 20
+	// markedPerSecond is how many live bytes the collector visits with a few hundredths of a core.
+	markedPerSecond = 16 << 20
 )
 
 // reading is the state of the heap at one time.
@@ -42,10 +47,16 @@ type policy struct {
 	room uint64
 	// last is the previous reading, began the one with which the window began, and shrunk the one at which the room last shrank.
 	last, began, shrunk reading
+	// collected is the first reading after the last collection, and growing says whether the data had grown by then.
+	collected reading
+	growing   bool
 }
 
 // note sets the room after a reading. It reports whether the room has shrunk, so that there is memory to give back.
 func (p *policy) note(r reading) (shrunk bool) {
+	if before := p.collected; r.live != before.live {
+		p.collected, p.growing = r, r.live > before.live+(r.allocated-before.allocated)/survivingParts
+	}
 	p.room, p.last = max(p.room, r.need(p.last)), r
 	if r.at.Sub(p.began.at) < window {
 		return false
@@ -57,6 +68,15 @@ func (p *policy) note(r reading) (shrunk bool) {
 	}
 	p.room, p.shrunk = need, r
 	return true
+}
+
+// allowed returns the room until the next collection. Go never moves an object, so data that arises among much garbage keeps many
+// pages nearly empty for ever. With earlier collections, the next data fills the gaps.
+func (p *policy) allowed() uint64 {
+	if p.growing {
+		return min(p.room, max(growingRoom, p.last.live/growingParts))
+	}
+	return p.room
 }
 
 // settled reports whether the room cannot shrink, so that no reading is needed before the next collection.

@@ -23,15 +23,23 @@ func TestRoomFollowsTheWork(t *testing.T) {
 		{"a short pause changes nothing", 1, 8, 0, 128, false, false},
 		{"a large heap may grow by half", 2, 800, 900, 400, false, false},
 		{"a quiet window gives memory back", 5, 800, 0, 50, true, true},
-		{"a large heap is collected less often", 5, 800, 10, 200, false, false},
+		{"a large heap is collected less often", 5, 800, 20, 200, false, false},
 		{"bursts do not cost a collection each", 5, 800, 0, 200, false, false},
-		{"but one in an interval", 90, 800, 0, 50, true, true},
+		{"but one in an interval", 40, 800, 0, 50, true, true},
 	} {
 		r = reading{r.at.Add(step.seconds * time.Second), step.live << 20, r.allocated + step.allocated<<20}
 		require.Equal(t, step.shrunk, p.note(r), step.name)
 		require.Equal(t, step.room, p.room>>20, step.name)
 		require.Equal(t, step.settled, p.settled(), step.name)
 	}
+}
+
+func TestGrowingDataGetsLittleRoom(t *testing.T) {
+	p := policy{room: mostRoom}
+	p.note(reading{live: 40 << 20, allocated: 100 << 20})
+	require.EqualValues(t, 10<<20, p.allowed())
+	p.note(reading{live: 40<<20 + 1, allocated: 110 << 20})
+	require.EqualValues(t, mostRoom, p.allowed())
 }
 
 func TestCollectionsAreNoticed(t *testing.T) {
