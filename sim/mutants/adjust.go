@@ -227,6 +227,10 @@ var (
 	lateAnswers string
 	//go:embed plans/full-window.plan
 	fullWindow string
+	//go:embed plans/half-open.plan
+	halfOpen string
+	//go:embed plans/bursts.plan
+	bursts string
 	//go:embed plans/only-voter.plan
 	onlyVoter string
 	//go:embed plans/slow-followers.plan

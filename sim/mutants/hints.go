@@ -166,6 +166,8 @@ var hints = map[string]hint{
 	"stamp-of-old-term":              {adjust: directed("belated")},
 	"lock-delay-not-inherited":       {adjust: directed("closed")},
 	"answers-acknowledged-unseen":    {adjust: replaced(parsed(overtaking))},
+	"half-open-connection":           {adjust: replaced(parsed(halfOpen))},
+	"fourth-frame-lost":              {adjust: replaced(parsed(bursts))},
 	"late-request-executed":          {adjust: replaced(parsed(fullWindow))},
 	"validity-from-answer":           {adjust: replaced(parsed(lateAnswers))},
 	"commit-before-leader-syncs":     {adjust: directed("unsynced")},

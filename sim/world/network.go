@@ -40,8 +40,7 @@ func (n *network) build(p plan.Plan) (err error) {
 	udp := datagrams.DefaultConfig()
 	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.LeastMTU)
 	n.udp = datagrams.New(deps(0), udp)
-	// The runs with small windows also have small sockets, which take only a part of a write.
-	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: 4 * s.StreamWindow, TCP: tcpConfig(s)})
+	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
 	n.chance = random.New(p.Seed, random.ForNetwork, 2)
 	n.hosts, n.names, n.worse = map[string]*host{}, map[string]string{}, map[way]*fault.LinkQuality{}
 	if s.Transport != plan.Plain {

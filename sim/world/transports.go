@@ -109,6 +109,16 @@ func trueWall() time.Time {
 	return time.Now() //nolint:forbidigo // the guest's time is the world's
 }
 
+// socketBuffer gives the runs with small windows sockets that often take only a part of a write. They still carry a byte each
+// microsecond over a healthy link.
+func socketBuffer(s plan.Settings) int {
+	const smallWindow, leastBuffer = 16 << 10, 256
+	if s.StreamWindow > smallWindow {
+		return 4 * s.StreamWindow
+	}
+	return leastBuffer + int((s.Latency + s.Jitter).Microseconds())
+}
+
 func tcpConfig(s plan.Settings) tcp.Config {
 	cfg := tcp.DefaultConfig()
 	cfg.IdleTimeout, cfg.HandshakeTimeout = s.IdleTimeout, s.HandshakeTimeout

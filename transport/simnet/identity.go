@@ -45,7 +45,7 @@ type endpoint struct {
 func (e endpoint) Network() string { return "tcp" }
 func (e endpoint) String() string  { return e.host.address + ":" + e.port }
 
-// trusting takes the place of TLS. It believes the addresses of a socket, so it costs neither computation nor a round trip.
+// trusting takes the place of TLS. It takes identities from the addresses of a socket, so it costs neither computation nor a round trip.
 type trusting struct{}
 
 // Client implements tcp.Security.
