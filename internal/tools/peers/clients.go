@@ -15,7 +15,7 @@ import (
 )
 
 // usualAtOnce is how many clients connect or leave at the same time, where that is not what is measured.
-const usualAtOnce = 64
+const usualAtOnce = 16
 
 // shape says how many of everything a set of clients has, and how many of its clients connect at once.
 type shape struct{ clients, connections, locks, atOnce int }
@@ -39,10 +39,15 @@ func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 	}
 	// Each set of clients has new paths, because etcd gets slower with the history of a key.
 	prefix := time.Now().UnixMilli()
+	var broken atomic.Bool
 	err := each(of.clients, of.atOnce, func(i int) (err error) {
+		if broken.Load() { // or each of the others would wait for its own timeout
+			return nil
+		}
 		if err = dials[i%of.connections](); err == nil {
 			c.lockers[i], err = c.connections[i%of.connections].open(ctx, fmt.Sprintf("/%x/%d", prefix, i%of.locks))
 		}
+		broken.CompareAndSwap(false, err != nil)
 		return err
 	})
 	if err != nil {
@@ -55,7 +60,7 @@ func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 // leave ends the sessions and closes the connections. It returns how many sessions were lost.
 func (c *clientSet) leave(ctx context.Context) int {
 	var lost atomic.Int64
-	_ = each(len(c.lockers), usualAtOnce, func(i int) error {
+	_ = each(len(c.lockers), len(c.lockers), func(i int) error {
 		if c.lockers[i] != nil && c.lockers[i].end(ctx) != nil {
 			lost.Add(1)
 		}
