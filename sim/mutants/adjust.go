@@ -78,9 +78,6 @@ var trying = acquires(func(n int, a *plan.Acquire) {
 	a.Mode, a.Wait, a.Keep, a.End = plan.Exclusive, 0, 50*time.Millisecond, plan.EndRelease
 })
 
-// validating makes holders check whether their grants are still valid.
-var validating = acquires(func(_ int, a *plan.Acquire) { a.Validate = true })
-
 // listing makes every worker ask for a list after each of its other steps.
 func listing(p *plan.Plan, list plan.List) {
 	for i := range p.Workers {
@@ -147,19 +144,6 @@ var deafLeaders = with(
 	"at=3s for=2500ms partition shape=one-way who=leader is=deaf", "at=8s for=2500ms partition shape=one-way who=leader is=deaf",
 	"at=13s for=2500ms partition shape=one-way who=leader is=deaf", "at=18s for=2500ms partition shape=one-way who=leader is=deaf",
 )
-
-// frozenLeaders pauses leaders for longer than an election takes, but for less time than clients
-// wait for them. The old leader therefore answers pending requests when it resumes.
-func frozenLeaders(p *plan.Plan) {
-	s := &p.Settings
-	s.HeartbeatTimeout, s.SilenceTimeout = 200*time.Millisecond, 5*time.Second
-	s.Latency, s.Jitter, s.SyncTime = min(s.Latency, 5*time.Millisecond),
-		min(s.Jitter, 5*time.Millisecond), min(s.SyncTime, 5*time.Millisecond)
-	with(
-		"at=3s for=1500ms pause-leader", "at=6s for=1500ms pause-leader", "at=9s for=1500ms pause-leader",
-		"at=12s for=1500ms pause-leader", "at=15s for=1500ms pause-leader",
-	)(p)
-}
 
 // busy makes every worker request its own lock again and again.
 func busy(p *plan.Plan) {

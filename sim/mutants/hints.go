@@ -45,9 +45,9 @@ var hints = map[string]hint{
 	"log-clock-by-wall-clock":     {limits: kinds("node-wall-back", "node-wall-forward", "wall-chaos"), adjust: held},
 	"snapshot-renamed-unsynced":   {limits: kinds("power-cut", "torn-writes", "snapshot")},
 	"log-not-synced":              {limits: kinds("power-cut", "lost-writes", "crash-majority")},
-	"read-without-quorum-check":   {limits: kinds("jitter"), adjust: all(hot, validating, reading(0), frozenLeaders)},
+	"read-without-quorum-check":   {adjust: directed("nonvoters")},
 	"read-before-applied":         {limits: kinds("slow-link", "slow-disk"), adjust: reading(plan.Forever)},
-	"leader-before-commit":        {limits: kinds("crash-leader", "slow-disk"), adjust: reading(0)},
+	"leader-before-commit":        {adjust: directed("arrivals")},
 
 	"unacknowledged-answer-dropped":  {limits: few("reset-streams"), adjust: all(shared, flapping)},
 	"readers-ignore-lock-delay":      {limits: few("client-crash", "clients-crash"), adjust: all(readersAndWriters, delayed)},
