@@ -20,7 +20,7 @@ const (
 	// admitted is the verdict on a dialer that is accepted. Any other verdict is a secure.Code, followed by the reason.
 	admitted = 0
 	// alertCrowded ends a handshake for which there is no room. It is TLS's internal_error, as with QUIC.
-	alertCrowded tls.AlertError = 80
+	alertCrowded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
 	// maxHandshake is how many bytes a dialer may send before it is verified. crypto/tls would keep 256 KiB of certificates.
 	maxHandshake = 32 << 10
 )
