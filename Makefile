@@ -277,7 +277,7 @@ chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle 
 # Real processes make something else of a schedule each time, but it is the same schedule.
 # The first seed has a cloned and a wiped disk, and changes of leader with a TTL of 3 s, which the canary needs.
 # The second has a replaced and a rolled-back disk. Choose them anew when seeds draw other faults.
-CHAOS_SEEDS := 1090 776
+CHAOS_SEEDS := 5781 4571
 .PHONY: chaos-ci
 chaos-ci: chaos-canary ## fixed schedules on real processes, 30 s each, and a mutant that they must catch
 	@for seed in $(CHAOS_SEEDS); do $(SIM) chaos --seed $$seed --time 30s || exit; done
