@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -83,6 +84,7 @@ func TestLostConnectionCancelsItsStreamsAndIsReplaced(t *testing.T) {
 		require.True(t, out.Alive())
 		w.net.CutConnections("a", "b")
 		require.ErrorIs(t, <-cancelled, transport.ErrLost)
+		synctest.Wait() // each side learns of the reset by itself
 		require.False(t, out.Alive())
 		_, err = out.Read()
 		require.Error(t, err)
