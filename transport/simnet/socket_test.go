@@ -108,7 +108,7 @@ func TestMiddlebox_SparesConnectionsWithKeepAlives(t *testing.T) {
 		w.both(simnet.Quality{ForgetAfter: 5 * time.Second})
 		w.sleep(time.Minute)
 		w.stream()
-		w.both(simnet.Quality{ForgetAfter: time.Second})
+		w.both(simnet.Quality{ForgetAfter: 500 * time.Millisecond}) // the next ping may be due after one second
 		w.sleep(3500 * time.Millisecond)
 		w.both(simnet.Quality{}) // too late
 		w.sleep(time.Minute)
