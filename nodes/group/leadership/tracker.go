@@ -176,6 +176,7 @@ func (o *Tracker) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 	if t := o.current.Load(); t != nil {
 		t.follow(e, events)
+		t.proposer.Answering()
 	}
 }
 

@@ -7,15 +7,22 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// worthwhile returns the queue length to linger for if n more commands are awaited, or 0. The proposer asks as soon as an entry
-// is applied. Later, the queue may have some of the n commands, and they would count twice.
+// Answering tells the proposer that the entry in flight is applied, and that no client has its answer yet. The commands that
+// arrive from now on may be those that it lingers for.
+func (p *Proposer) Answering() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.early = len(p.queue)
+}
+
+// worthwhile returns the queue length to linger for if n more commands are awaited, or 0.
 func (p *Proposer) worthwhile(n int) int {
 	if n < 2 || p.cfg.Linger == 0 {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(n+len(p.queue), p.cfg.BatchCommands)
+	return min(n+p.early, p.cfg.BatchCommands)
 }
 
 // linger delays the next batch until the queue has the wanted length. It waits for at most the duration of the previous

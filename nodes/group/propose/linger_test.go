@@ -26,11 +26,15 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 		handOffs []uint32
 		// atOnce commands follow each answer immediately. Then the next entry closes after later more.
 		atOnce, later int
+		// before commands arrive while the entry is in flight, and pushed ones between its answers and its result.
+		before, pushed int
 	}{
 		"a hand-off":               {results: []engine.Result{done}, handOffs: []uint32{1}, later: 2},
 		"a hand-off and a waiter":  {results: []engine.Result{done, queued}, handOffs: []uint32{1}, later: 2},
 		"only waiters":             {results: []engine.Result{queued, queued}, later: 1},
 		"clients that answer fast": {results: []engine.Result{done, done}, atOnce: 1},
+		"faster than the proposer": {results: []engine.Result{done, done}, pushed: 1, later: 1},
+		"a third client":           {results: []engine.Result{done, done}, before: 1, later: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -44,6 +48,9 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 				l.commit(first, term)
 				second := <-l.entries
 				clock.Advance(time.Millisecond)
+				submit(t, p, c.before)
+				p.Answering()
+				submit(t, p, c.pushed)
 				second.settle(&replica.Applied{Outcome: engine.Outcome{Results: c.results}, HandOffs: c.handOffs}, 2, term, nil)
 				for range c.later {
 					synctest.Wait()
