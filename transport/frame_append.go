@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
 // AppendFrame appends payload to dst. It writes one frame, or several if payload is larger than
@@ -24,9 +26,13 @@ func AppendFrame(dst, payload []byte) []byte {
 // error and dst unchanged.
 func AppendMessage(dst []byte, m proto.Message) ([]byte, error) {
 	before := len(dst)
-	framed, err := proto.MarshalOptions{}.MarshalAppend(append(dst, 0, 0, 0, 0), m)
-	if err != nil {
-		return dst, fmt.Errorf("transport: encode %s: %w", m.ProtoReflect().Descriptor().Name(), err)
+	begun := append(dst, 0, 0, 0, 0) //nolint:gocritic // dst is the result after an error
+	framed, done := lockstepv1.AppendFrequent(begun, m)
+	if !done {
+		var err error
+		if framed, err = (proto.MarshalOptions{}).MarshalAppend(begun, m); err != nil {
+			return dst, fmt.Errorf("transport: encode %s: %w", m.ProtoReflect().Descriptor().Name(), err)
+		}
 	}
 	payload := framed[before+FrameHeader:]
 	if len(payload) > MaxFrame {

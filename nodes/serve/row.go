@@ -105,10 +105,8 @@ var unknown = &row{cost: ordinary, check: func(*lockstepv1.ClientFrame) string {
 
 // rowOf returns the row of a request.
 func rowOf(f *lockstepv1.ClientFrame) *row {
-	if field := f.ProtoReflect().WhichOneof(bodies); field != nil {
-		if r := table[field.Name()]; r != nil {
-			return r
-		}
+	if r := table[f.BodyName()]; r != nil {
+		return r
 	}
 	return unknown
 }

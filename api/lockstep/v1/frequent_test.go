@@ -1,0 +1,96 @@
+package lockstepv1
+
+import (
+	"math"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// fill gives every field outside of lists another value. Of a frame's bodies it fills the one with that name.
+func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Message {
+	for i := range m.Descriptor().Fields().Len() {
+		switch f := m.Descriptor().Fields().Get(i); {
+		case f.IsList(), f.ContainingOneof() != nil && f.Name() != body:
+		case f.Message() != nil:
+			fill(m.Mutable(f).Message(), "", text)
+		default:
+			m.Set(f, protoreflect.ValueOf(map[string]any{
+				"string": text, "bool": true, "enum": protoreflect.EnumNumber(-i), "int64": int64(-i), "uint32": math.MaxUint32 - uint32(i),
+				"uint64": uint64(1) << (5 * i % 64),
+			}[f.Kind().String()]))
+		}
+	}
+	return m.Interface()
+}
+
+func frames(text string) (all []proto.Message) {
+	for _, body := range []protoreflect.Name{"acquire", "release"} {
+		all = append(all, fill(new(ClientFrame).ProtoReflect(), body, text))
+	}
+	for _, body := range []protoreflect.Name{"granted", "queued", "released"} {
+		all = append(all, fill(new(NodeFrame).ProtoReflect(), body, text))
+	}
+	return all
+}
+
+// compare fails if the generated code accepts a payload or its message, and the library has another result.
+func compare(t *testing.T, payload []byte) {
+	t.Helper()
+	for _, got := range []proto.Message{&ClientFrame{Id: 7}, &NodeFrame{Id: 7}} {
+		want := proto.Clone(got)
+		err := proto.Unmarshal(payload, want)
+		if DecodeFrequent(payload, got) {
+			require.NoError(t, err, "%x", payload)
+			require.True(t, proto.Equal(want, got), "%x", payload)
+		}
+		if encoded, ok := AppendFrequent([]byte("before"), want); ok {
+			expected, err := proto.MarshalOptions{}.MarshalAppend([]byte("before"), want)
+			require.NoError(t, err)
+			require.Equal(t, expected, encoded)
+		}
+	}
+}
+
+func TestFramesOfLocksNeedNoReflection(t *testing.T) {
+	for length := range 200 {
+		for _, frame := range frames(strings.Repeat("x", length)) {
+			payload, ok := AppendFrequent(nil, frame)
+			require.True(t, ok)
+			decoded := frame.ProtoReflect().New().Interface()
+			require.True(t, DecodeFrequent(payload, decoded))
+			require.True(t, proto.Equal(frame, decoded))
+			compare(t, payload)
+		}
+	}
+}
+
+func TestUnusualFramesAreLeftToTheLibrary(t *testing.T) {
+	for _, acquire := range []*Acquire{nil, {Path: "\xff"}, {And: []*LockRequest{{}}}} {
+		_, ok := AppendFrequent(nil, &ClientFrame{Body: &ClientFrame_Acquire{acquire}})
+		require.False(t, ok, "%v", acquire)
+	}
+	for i, frame := range frames("/ä") {
+		payload, _ := AppendFrequent(nil, frame)
+		twice, _ := AppendFrequent(slices.Clone(payload), frames("")[i])
+		compare(t, twice)
+		for bit := range 8 * len(payload) {
+			damaged := slices.Clone(payload)
+			damaged[bit/8] ^= 1 << (bit % 8)
+			compare(t, damaged)
+			compare(t, damaged[:bit/8+1])
+		}
+	}
+}
+
+func FuzzFrequent(f *testing.F) {
+	for _, frame := range frames("/a") {
+		payload, _ := AppendFrequent(nil, frame)
+		f.Add(payload)
+	}
+	f.Fuzz(compare)
+}

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// frequent lists the messages that every acquire and release needs. api/lockstep/v1/frequent.go says why they get code of their
+// own. That code leaves a frame to the library if it has another message or a list.
+var frequent = []protoreflect.Name{
+	"ClientFrame", "RequestHeader", "Acquire", "Release", "NodeFrame", "Granted", "Queued", "Released", "Grant", "Position",
+}
+
+func isFrequent(f protoreflect.FieldDescriptor) bool {
+	return !f.IsList() && (f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
+}
+
+// codec returns the code of package lockstepv1.
+func (g *generator) codec() *source {
+	s := new(source)
+	for _, name := range frequent {
+		m := find[protoreflect.MessageDescriptor](string(name))
+		var fields []protoreflect.FieldDescriptor
+		for i := range m.Fields().Len() {
+			fields = append(fields, m.Fields().Get(i))
+		}
+		slices.SortFunc(fields, func(a, b protoreflect.FieldDescriptor) int { return int(a.Number() - b.Number()) })
+		s.encoder(m, fields)
+		s.line("func (x *%s) decode(d *decoder) {\nfor len(d.rest) > 0 {\nswitch d.number() {", name)
+		for _, f := range fields {
+			if isFrequent(f) {
+				s.line("case %d:\n%s", tagOf(f), g.decoding(f))
+			}
+		}
+		s.line("default:\nd.giveUp()\n}\n}\n}\n")
+	}
+	s.line("// BodyName returns the name of the field that is the body, or \"\" if there is none.")
+	s.line("func (x *ClientFrame) BodyName() protoreflect.Name {\nswitch x.GetBody().(type) {")
+	for _, f := range bodiesOf("ClientFrame") {
+		s.line("case *ClientFrame_%s:\nreturn %q", apiName(f), f.Name())
+	}
+	s.line("}\nreturn \"\"\n}")
+	return s
+}
+
+func tagOf(f protoreflect.FieldDescriptor) uint64 {
+	if f.Message() != nil || f.Kind() == protoreflect.StringKind {
+		return protowire.EncodeTag(f.Number(), protowire.BytesType)
+	}
+	return protowire.EncodeTag(f.Number(), protowire.VarintType)
+}
+
+// encoder writes the fields in the order of the library: by their numbers, and the body last.
+func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect.FieldDescriptor) {
+	const nested = "begin := e.begin(%d)\n%s.encode(e)\ne.end(begin)"
+	s.line("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.gaveUp = true\nreturn\n}", m.Name())
+	for _, f := range fields {
+		switch value := "x." + apiName(f); {
+		case f.ContainingOneof() != nil:
+		case !isFrequent(f):
+			s.line("e.gaveUp = e.gaveUp || %s != nil", value)
+		case f.Message() != nil:
+			s.line("if %s != nil {\n"+nested+"\n}", value, tagOf(f), value)
+		case f.Kind() == protoreflect.StringKind:
+			s.line("e.text(%d, %s)", tagOf(f), value)
+		case f.Kind() == protoreflect.BoolKind:
+			s.line("e.number(%d, protowire.EncodeBool(%s))", tagOf(f), value)
+		default:
+			s.line("e.number(%d, uint64(%s))", tagOf(f), value)
+		}
+	}
+	if m.Oneofs().Len() > 0 {
+		s.line("switch body := x.Body.(type) {")
+		for _, f := range fields {
+			if f.ContainingOneof() != nil && isFrequent(f) {
+				s.line("case *%s_%s:\n"+nested, m.Name(), apiName(f), tagOf(f), "body."+apiName(f))
+			}
+		}
+		s.line("default:\ne.gaveUp = true\n}")
+	}
+	s.line("}\n")
+}
+
+// decoding returns the statements that read a field.
+func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
+	switch name, kind, oneof := apiName(f), f.Kind(), f.ContainingOneof(); {
+	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):
+	case oneof != nil:
+		return fmt.Sprintf("rest := d.enter(x.Body != nil)\nboth := new(struct {\nbody %[1]s_%[2]s\nmessage %[3]s\n})\n"+
+			"x.Body, both.body.%[2]s = &both.body, &both.message\nboth.message.decode(d)\nd.leave(rest)",
+			f.Parent().Name(), name, f.Message().Name())
+	case f.Message() != nil:
+		return fmt.Sprintf("rest := d.enter(x.%[1]s != nil)\nx.%[1]s = new(%[2]s)\nx.%[1]s.decode(d)\nd.leave(rest)", name, f.Message().Name())
+	case kind == protoreflect.StringKind:
+		return fmt.Sprintf("x.%s = d.text()", name)
+	case kind == protoreflect.BoolKind:
+		return fmt.Sprintf("x.%s = d.number() != 0", name)
+	case kind == protoreflect.EnumKind:
+		return fmt.Sprintf("x.%s = %s(d.number())", name, f.Enum().Name())
+	case kind == protoreflect.Uint64Kind, kind == protoreflect.Uint32Kind, kind == protoreflect.Int64Kind:
+		return fmt.Sprintf("x.%s = %v(d.number())", name, kind)
+	}
+	g.fail("%s is part of a frequent message, and codec.go has no encoding for its type", fullName(f))
+	return ""
+}
