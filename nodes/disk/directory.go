@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
 	"github.com/jonboulle/clockwork"
@@ -33,7 +32,7 @@ type Directory struct {
 // to this node and that its newest snapshot is intact. Errors wrap ErrLocked, ErrForeign,
 // ErrDamaged or ErrNoSpace, or come from the file system.
 func Open(cfg Config, logger *slog.Logger) (*Directory, error) {
-	return open(cfg, logger, fs.New())
+	return open(cfg, logger, logFiles())
 }
 
 // open is Open with replaceable log files, so that tests can make them fail.

@@ -1,0 +1,30 @@
+package disk
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestZeroesNeitherReplaceDataNorEnlargeASegment(t *testing.T) {
+	const step = len(zeroes)
+	dir, want := t.TempDir(), make([]byte, 4*step)
+	file, err := logFiles().Create(dir, "segment", uint64(len(want)))
+	require.NoError(t, err)
+	defer file.Close()
+	for i, write := range []struct{ at, length int }{{0, 9}, {9, 2 * step}, {1, 1}, {3 * step, 99}, {4*step - 1, 9}, {4 * step, 1}} {
+		data := bytes.Repeat([]byte{byte(i + 1)}, write.length)
+		_, err := file.WriteAt(data, int64(write.at))
+		require.NoError(t, err)
+		require.NoError(t, file.Sync())
+		want = append(want, data[copy(want[write.at:], data):]...)
+		got, err := os.ReadFile(filepath.Join(dir, "segment"))
+		require.NoError(t, err)
+		require.True(t, bytes.Equal(want, got), "after write %d", i)
+	}
+	require.NoError(t, file.Close())
+	require.Error(t, file.Sync())
+}
