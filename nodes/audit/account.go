@@ -55,6 +55,9 @@ func field(line []byte, key string) []byte {
 
 // upToQuote returns the text before the first quotation mark that is not escaped, or nil if there is none.
 func upToQuote(text []byte) []byte {
+	if end := bytes.IndexByte(text, '"'); end > 0 && text[end-1] != '\\' {
+		return text[:end]
+	}
 	for end := 0; end < len(text); end++ {
 		switch text[end] {
 		case '\\':

@@ -6,15 +6,31 @@ import (
 )
 
 // AppendLine appends the record as one line of JSON. The line has no character that could control a terminal.
-//
-// Every node writes two lines for each lock, so this function spells them out. It writes the same bytes as encode.
-func AppendLine(dst []byte, r *Record) []byte {
+func AppendLine(dst []byte, r *Record) []byte { return new(Speller).AppendLine(dst, r) }
+
+// Speller writes one line after the other, and spells only once what they repeat. The zero Speller is ready for use.
+type Speller struct {
+	// when is the spelling of at, and who that of principal, host and client.
+	at                      time.Time
+	principal, host, client string
+	when, who               spelling
+}
+
+// AppendLine is like the function of this name. Every node writes two lines for each lock, so it spells them out. It writes the
+// same bytes as encode.
+func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
 	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
 		return encode(dst, r)
 	}
-	l := spelling(r.Time.AppendFormat(append(dst, `{"time":"`...), time.RFC3339Nano))
-	l = l.text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path).anyText(`,"principal":`, r.Principal)
-	l = l.anyText(`,"host":`, r.Host).anyText(`,"client":`, r.Client)
+	if s.when == nil || r.Time != s.at { //nolint:revive // another zone has another spelling
+		s.at, s.when = r.Time, r.Time.AppendFormat(append(s.when[:0], `{"time":"`...), time.RFC3339Nano)
+	}
+	if r.Principal != s.principal || r.Host != s.host || r.Client != s.client {
+		s.principal, s.host, s.client = r.Principal, r.Host, r.Client
+		s.who = s.who[:0].anyText(`,"principal":`, r.Principal).anyText(`,"host":`, r.Host).anyText(`,"client":`, r.Client)
+	}
+	l := spelling(append(dst, s.when...)).text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path)
+	l = append(l, s.who...)
 	if r.Session != 0 {
 		l = l.number(`,"session":`, r.Session)
 	}

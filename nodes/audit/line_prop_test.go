@@ -13,7 +13,8 @@ import (
 func anyRecord(t *rapid.T) *Record {
 	at := time.UnixMilli(rapid.Int64Range(0, 2000).Draw(t, "time")).UTC()
 	r := &Record{Time: at}
-	texts := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{"/a/b", "gap", "broken", `","by":"x`, `\`, "<\x7f", "\xff"}))
+	texts := rapid.OneOf(rapid.String(),
+		rapid.SampledFrom([]string{"/a/b", "/a/c", "/d/b", "gap", "broken", `","by":"x`, `\`, "<\x7f", "\xff"}))
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[Record]()) {
 		switch v := reflect.ValueOf(r).Elem().FieldByIndex(f.Index); {
 		case f.Anonymous || rapid.IntRange(0, 2).Draw(t, "set") != 1:
@@ -35,12 +36,18 @@ func anyRecord(t *rapid.T) *Record {
 func TestProp_LinesAreWrittenAndSkimmedAsByThePlainWay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s Skim
+		var speller Speller
+		keys := map[string]bool{}
 		for range 10 {
 			r := anyRecord(t)
-			require.Equal(t, string(encode([]byte("before"), r)), string(AppendLine([]byte("before"), r)))
+			require.Equal(t, string(encode([]byte("before"), r)), string(speller.AppendLine([]byte("before"), r)))
 			whole := AppendLine(nil, r)
 			for _, line := range [][]byte{whole[:rapid.IntRange(0, len(whole)).Draw(t, "torn")], whole} {
+				var first Skim
+				first.Read(line)
 				s.Read(line)
+				s.Keys(func(key []byte) { keys[string(key)] = true })
+				first.Keys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
 				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "by": s.by} {
 					require.Equal(t, field(line, `"`+key+`":"`), got, key)
 				}

@@ -14,8 +14,9 @@ var everyday = Record{
 
 func BenchmarkAppendLine(b *testing.B) {
 	var line []byte
+	var s Speller
 	for b.Loop() {
-		line = AppendLine(line[:0], &everyday)
+		line = s.AppendLine(line[:0], &everyday)
 	}
 }
 

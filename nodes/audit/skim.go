@@ -15,6 +15,9 @@ type Skim struct {
 	Time time.Time
 
 	stamp, action, path, principal, by []byte
+	// repeats says that the previous line has the same action, principal and operator. lastParent is the path above its path.
+	repeats    bool
+	lastParent []byte
 }
 
 // Read skims a line, which must not change while the Skim is in use.
@@ -34,24 +37,29 @@ func (s *Skim) Read(line []byte) {
 		s.stamp = stamp
 		s.Time, _ = time.Parse(time.RFC3339Nano, string(stamp))
 	}
-	s.action, s.path, s.principal = next(`"action":"`), next(`"path":"`), next(`"principal":"`)
-	s.by, s.Gap = field(rest, `"by":"`), Action(s.action) == Gap
-	if s.Gap {
-		s.Account = Account{Of: Action(field(line, `"of":"`)), Principal: string(s.principal)}
-	} else if s.Account != accountOf(Action(s.action), string(s.principal), string(s.by)) { // these strings stay on the stack
-		s.Account = accountOf(Action(s.action), string(s.principal), string(s.by))
+	action, path, principal := next(`"action":"`), next(`"path":"`), next(`"principal":"`)
+	by := field(rest, `"by":"`)
+	s.repeats = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.by)
+	s.action, s.principal, s.by, s.path, s.lastParent = action, principal, by, path, parent(s.path)
+	switch s.Gap = Action(action) == Gap; {
+	case s.Gap:
+		s.Account = Account{Of: Action(field(line, `"of":"`)), Principal: string(principal)}
+	case !s.repeats && s.Account != accountOf(Action(action), string(principal), string(by)): // these strings stay on the stack
+		s.Account = accountOf(Action(action), string(principal), string(by))
 	}
 }
 
 // Keys yields what the line is found by, as the line spells it: its action, its path and those above it, its principal and
-// its operator.
+// its operator. It may leave out what the previous line is found by, too.
 func (s *Skim) Keys(yield func([]byte)) {
 	for _, text := range [...][]byte{s.action, s.principal, s.by} {
-		if text != nil {
+		if len(text) > 0 && !s.repeats {
 			yield(text)
 		}
 	}
-	for path := s.path; len(path) > 0; path = path[:max(0, bytes.LastIndexByte(path, '/'))] {
+	for path := s.path; len(path) > 0 && !bytes.Equal(path, s.lastParent); path = parent(path) {
 		yield(path)
 	}
 }
+
+func parent(path []byte) []byte { return path[:max(0, bytes.LastIndexByte(path, '/'))] }

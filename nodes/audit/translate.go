@@ -16,6 +16,8 @@ const maxRevoking = 10_000
 type Translator struct {
 	// revoking holds the pending revocations by token. The grant ends later, in another entry.
 	revoking map[engine.Token]revocation
+	// host is the one in the label of the last record.
+	label, host string
 }
 
 // revocation says who revokes a grant, and which node relayed it.
@@ -49,7 +51,10 @@ func (t *Translator) record(ev *item) Record {
 		r.Mode = ev.mode.String()
 	}
 	if ev.client != nil {
-		r.Principal, r.Client, r.Host = ev.client.Principal, ev.client.Label, hostOf(ev.client.Label)
+		if ev.client.Label != t.label {
+			t.label, t.host = ev.client.Label, hostOf(ev.client.Label)
+		}
+		r.Principal, r.Client, r.Host = ev.client.Principal, t.label, t.host
 	}
 	if ev.reason != 0 && ev.reason != engine.EndReleased {
 		r.Reason = ev.reason.String()

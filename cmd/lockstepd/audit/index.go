@@ -48,8 +48,10 @@ func extentOf(text []byte, each func(line []byte, s *audit.Skim)) extent {
 	e := extent{First: audit.First(text).Position}
 	var s audit.Skim
 	for line := range bytes.Lines(text) {
-		s.Read(line)
-		e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
+		of := s.Account.Of
+		if s.Read(line); e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
+			e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
+		}
 		if each != nil {
 			each(line, &s)
 		}
@@ -161,13 +163,21 @@ func appendField(to []byte, mark string, data []byte) []byte {
 // describe describes the lines of a block, and adds their lengths to their accounts.
 func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 	keys := map[uint64]bool{}
+	var last audit.Account // neighbours mostly have the same, so length is added only at a change
+	length := 0
 	e := extentOf(text, func(line []byte, s *audit.Skim) {
 		if !s.Gap {
-			accounts[s.Account] += len(line)
+			if s.Account != last && length > 0 {
+				accounts[last], length = accounts[last]+length, 0
+			}
+			last, length = s.Account, length+len(line)
 		}
 		s.Keys(func(key []byte) { keys[hash(key)] = true })
 		work.did(line)
 	})
+	if length > 0 {
+		accounts[last] += length
+	}
 	return block{extent: e, Keys: newKeySet(keys), text: text}
 }
 

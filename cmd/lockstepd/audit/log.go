@@ -72,6 +72,7 @@ type Log struct {
 
 	// These belong to the writing goroutine.
 	translator audit.Translator
+	speller    audit.Speller
 	// lines holds waiting records, and next is the position of the latest. last is that of the last record in the
 	// file.
 	lines      []byte
@@ -147,7 +148,7 @@ func (l *Log) run() {
 // records again.
 func (l *Log) write(batch audit.Batch) {
 	l.translator.Records(batch, func(r *audit.Record) {
-		l.lines, l.waiting = audit.AppendLine(l.lines, r), l.waiting+1
+		l.lines, l.waiting = l.speller.AppendLine(l.lines, r), l.waiting+1
 		l.next = r.Position
 		if len(l.lines) >= writeBytes {
 			l.flush()

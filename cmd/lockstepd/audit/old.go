@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"lockstep/nodes/audit"
@@ -180,6 +181,9 @@ func (f *files) tend() {
 	})
 }
 
+// buffers keeps the memory for the lines of a file while the node is busy.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
 // packAll packs the finished files, and deletes those that are too old. Of those that an earlier version has packed it does one
 // at a time, because rotate may wait for this.
 func (f *files) packAll() error {
@@ -187,7 +191,8 @@ func (f *files) packAll() error {
 	if err != nil {
 		return err
 	}
-	again := false
+	again, buffer := false, buffers.Get().(*bytes.Buffer)
+	defer buffers.Put(buffer)
 	for _, o := range slices.Backward(f.summarized(old)) { // the latest are searched first
 		var text []byte
 		if aged := time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep; !aged {
@@ -195,7 +200,7 @@ func (f *files) packAll() error {
 			if o.summary != nil && o.Format >= format || isPacked && again {
 				continue
 			}
-			if text, err = f.read(o); err != nil {
+			if text, err = f.read(o, buffer); err != nil {
 				return err
 			}
 			if len(text) == 0 || o.summary != nil && len(text) < o.Bytes {
@@ -224,17 +229,17 @@ func (f *files) prune(most uint64) {
 	}
 }
 
-// read returns the lines of a finished file. The end of a damaged file is missing. An error means that the file may
+// read returns the lines of a finished file, in text. The end of a damaged file is missing. An error means that the file may
 // still be whole.
-func (f *files) read(o oldFile) ([]byte, error) {
+func (f *files) read(o oldFile, text *bytes.Buffer) ([]byte, error) {
 	file, err := os.Open(join(f.cfg.Directory, o.name))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	var text bytes.Buffer
+	text.Reset()
 	if info, err := file.Stat(); err == nil { // enough for a file that is not packed yet, which then is not copied again
-		text.Grow(int(min(info.Size(), maxFileBytes)) + bytes.MinRead)
+		text.Grow(int(min(info.Size(), maxFileBytes)) + 2*writeBytes)
 	}
 	if _, err := text.ReadFrom(unpacked(o.name, file)); errors.As(err, new(*fs.PathError)) {
 		return nil, err

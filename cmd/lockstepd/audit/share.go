@@ -104,21 +104,21 @@ func (f *files) share() error {
 // ones. A file has the records of a day at most, so that they can be deleted in time.
 func (f *files) condense(old []oldFile, cuts []map[accountID]int) error {
 	for from := 0; from < len(old); {
-		to, bytes, changed := from, 0, false
+		to, length, changed := from, 0, false
 		for ; to < len(old); to++ {
 			rest := old[to].Bytes
 			for id, keep := range cuts[to] {
 				rest -= old[to].Accounts[id] - keep
 			}
-			if to > from && (bytes+rest > int(f.cfg.fileSize()) || old[to].at.Sub(old[from].Begin) > maxFileAge) {
+			if to > from && (length+rest > int(f.cfg.fileSize()) || old[to].at.Sub(old[from].Begin) > maxFileAge) {
 				break
 			}
-			bytes, changed = bytes+rest, changed || cuts[to] != nil
+			length, changed = length+rest, changed || cuts[to] != nil
 		}
 		if to > from+1 || changed {
 			x := excerpt{gaps: map[accountID]*audit.Record{}, work: f.newEffort()}
 			for i, o := range old[from:to] {
-				text, err := f.read(o)
+				text, err := f.read(o, new(bytes.Buffer))
 				if err != nil {
 					return err
 				}
