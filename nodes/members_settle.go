@@ -33,9 +33,10 @@ func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 			level.look()
 		}
 		committed = raft.CommitIndex()
-		if now := n.deps.Clocks.Mono.Now(); now.Sub(saved) >= rememberEvery {
+		now := n.deps.Clocks.Mono.Now()
+		if pace.spent = now.Sub(saved); pace.spent >= rememberEvery {
 			n.identity.Load().Save()
-			saved = now
+			saved, pace.spent = now, 0
 		}
 	}
 }

@@ -29,12 +29,14 @@ type pace struct {
 	hurry <-chan struct{}
 	// news was taken a whole pause before the last look. If it is still open, that look has seen everything.
 	news <-chan struct{}
+	// spent shortens the next sleep of a calm node, which otherwise lasts for rememberEvery.
+	spent time.Duration
 }
 
 // wait returns when the next look is due, or false when ctx ends.
 func (p *pace) wait(ctx context.Context) bool {
 	if p.news == p.raft.News() && p.node.calm(p.raft) {
-		p.sleep(ctx, rememberEvery, p.news)
+		p.sleep(ctx, rememberEvery-p.spent, p.news)
 	} else {
 		p.news = p.raft.News()
 		p.sleep(ctx, p.every, nil /* news */)

@@ -49,12 +49,12 @@ func severalVoters(running *raft.Raft) bool {
 func (s *logStore) writeEarly(entries []*raft.Log) {
 	w := &earlyWrite{entries: entries, first: entries[0].Index, last: entries[len(entries)-1].Index, ended: make(chan struct{})}
 	s.early.Store(w)
-	go func() {
+	s.writer.Go(func() {
 		defer close(w.ended)
 		s.write(entries)
 		w.durable = true
 		s.early.Store(nil)
-	}()
+	})
 }
 
 // sync returns when all entries that StoreLogs has taken so far are durable.
@@ -92,6 +92,7 @@ func (s *logStore) await(w *earlyWrite) {
 
 // drain returns when no write uses the store any more. Raft must have stopped.
 func (s *logStore) drain() {
+	s.writer.Dismiss()
 	if w := s.early.Load(); w != nil {
 		<-w.ended
 	}

@@ -8,6 +8,7 @@ import (
 
 	"lockstep/internal/probe"
 	"lockstep/nodes/tracing"
+	"lockstep/transport"
 )
 
 // Raft discovers these interfaces by type assertion, and silently behaves differently without them
@@ -27,7 +28,8 @@ type logStore struct {
 	tracing *tracing.Recorder
 	changes changes
 	// early is nil while all entries are durable.
-	early atomic.Pointer[earlyWrite]
+	early  atomic.Pointer[earlyWrite]
+	writer transport.Crew
 
 	bytes atomic.Uint64
 	news  news

@@ -62,7 +62,7 @@ var errPipelineClosed = errors.New("raftwire: pipeline closed")
 // error from AppendEntries, Raft would log the member without taking the member's lock
 // (hashicorp/raft v1.8.0, replication.go:521), while a change of the member's disk may write to it.
 func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	f := &appendFuture{start: p.t.clock.Now(), request: request, response: response, done: make(chan struct{})}
+	f := &appendFuture{start: p.t.clock.Now(), request: counted(request), response: response, done: make(chan struct{})}
 	if p.rest(request) {
 		return f, nil
 	}
@@ -79,6 +79,17 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 		p.out.Stream.Reset() // so that receive fails
 	}
 	return f, nil
+}
+
+// counted returns the request for which Raft takes the response. Raft ignores the success of an empty request, although it proves
+// that the follower has the entry before. Until that entry is committed, the success counts for it (rule U15).
+func counted(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if len(request.Entries) > 0 || request.PrevLogEntry <= request.LeaderCommitIndex {
+		return request
+	}
+	again := *request
+	again.PrevLogEntry, again.Entries = request.PrevLogEntry-1, []*raft.Log{{Index: request.PrevLogEntry}}
+	return &again
 }
 
 // receive resolves the futures in order until the first error.

@@ -39,7 +39,7 @@ func (n *news) tell() {
 }
 
 // News returns a channel that is closed when this node next stores entries or installs a snapshot, or when Leading or Leader change.
-// Raft acts on the entries a moment later.
+// Raft acts on the entries a moment later. A follower in a later term is news, too.
 func (r *Raft) News() <-chan struct{} { return r.log.news.next() }
 
 // Pulse returns a channel that receives a value after each heartbeat of a leader, and after each change of Leading or Leader. Unread
@@ -74,6 +74,9 @@ func (p *pipeline) rest(request *raft.AppendEntriesRequest) bool {
 	news := log.news.next() // before LastIndex, so that no entry slips between the two
 	if last, _ := log.LastIndex(); last > request.PrevLogEntry {
 		return false
+	}
+	if running := log.changes.running.Load(); running != nil && running.State() != raft.Leader {
+		return false // its heartbeats would go on during the rest
 	}
 	probe.Reached(probe.RaftPipelineRested)
 	timer := p.t.clock.NewTimer(longestRest)

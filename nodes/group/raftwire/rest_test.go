@@ -4,9 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/nodes/group/raftwire"
+	"lockstep/transport"
 )
 
 // contacts counts the milliseconds in which any follower hears from the leader, during three idle seconds.
@@ -58,5 +60,16 @@ func TestRestEndsWhenTheFollowerStartsAgain(t *testing.T) {
 		follower.start()
 		pass(time.Second)
 		assert.True(t, follower.machine.has("before"))
+	})
+}
+
+func TestRestEndsWhenAFollowerIsInALaterTerm(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, c *cluster) {
+		leader, follower := c.leader(), c.follower()
+		c.contacts()
+		term := leader.raft.Term()
+		leader.speak(follower.name, transport.PurposeRaft, raftwire.EncodeAppend(nil, &raft.AppendEntriesRequest{Term: term + 1}))
+		pass(300 * time.Millisecond)
+		assert.False(t, leader.raft.Leading())
 	})
 }

@@ -84,7 +84,11 @@ func (t *Transport) AppendEntries(
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
 		t.awaitBeat(string(id))
-		return t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
+		err := t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
+		if err == nil && response.Term > request.Term {
+			t.gate.log.news.tell() // Raft learns of a later term only from an append, so the rest must end
+		}
+		return err
 	}
 	ctx, cancel := t.within(connectWait)
 	defer cancel()
