@@ -75,15 +75,18 @@ func (m *Manager) handle(ctx context.Context, in *Inbound, h Handler) {
 		in.Account = m.shares.Enter(principal)
 	}
 	if in.Account != nil {
-		in.Frames.SetMeter(&frameMeter{in: in, manager: m})
+		in.Frames.SetMeter(&frameMeter{in: in, manager: m, direct: in.Hello.GetKind() == lockstepv1.Hello_KIND_CLIENT})
 	}
-	h(ctx, in)
+	if h(ctx, in); in.Next != nil {
+		in.Hello = nil
+	}
 }
 
 // frameMeter bounds what the unfinished requests of a stream take, and for how long.
 type frameMeter struct {
 	in      *Inbound
 	manager *Manager
+	direct  bool
 }
 
 // Keep implements transport.Meter.
@@ -103,7 +106,7 @@ const heartbeatFrame = 20 << 10
 // time in proportion to its length, whatever it turns out to be.
 func (f *frameMeter) Expect(length int) {
 	switch {
-	case f.in.Hello.GetKind() != lockstepv1.Hello_KIND_CLIENT: // what another node relays has waited there
+	case !f.direct: // what another node relays has waited there
 	case f.in.Stream.Purpose() == transport.PurposeHeartbeat && length <= heartbeatFrame:
 	default:
 		f.manager.pause(f.in.Conn.Context(), f.in.Account.Arrive(length, f.manager.deps.Clocks.Mono.Now()))

@@ -1,6 +1,8 @@
 package peers
 
 import (
+	"errors"
+	"io"
 	"time"
 
 	"lockstep/nodes/share"
@@ -58,6 +60,9 @@ func (a *acceptor) next() bool {
 	if err != nil {
 		return false
 	}
+	if len(a.slots) > outsiderStreams {
+		a.dropOutsider(a.conn)
+	}
 	in := &Inbound{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, Writers: &a.writers}
 	if a.account != nil {
 		a.pause(ctx, a.brief.Spend(0, briefAtOnce*perBrief, clock.Now()))
@@ -84,6 +89,9 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 	if now := a.deps.Clocks.Mono.Now(); now.Sub(began) < time.Second {
 		a.brief.Spend(perBrief, briefAtOnce*perBrief, now)
 	}
+	if in.Account != nil {
+		a.finish(in.Stream)
+	}
 	if a.account != nil {
 		a.account.Add(share.Streams, -1)
 	} else if in.Account != nil {
@@ -91,4 +99,26 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 	}
 	a.counts.streams.Add(-1)
 	<-a.slots
+}
+
+// finish returns when the transport has forgotten a client's stream, whatever its handler has done. A stream that counted no longer
+// could still be filled with data. A reset at once would overtake the last answer.
+func (a *acceptor) finish(stream transport.Stream) {
+	clock := a.deps.Clocks.Mono
+	_ = stream.SetReadDeadline(clock.Now().Add(frameTimeout)) // it fails only if the stream is over
+	switch _, err := io.CopyN(io.Discard, stream, refusedDrain); {
+	case errors.Is(err, io.EOF) && stream.CloseWrite() == nil:
+		return
+	case err == nil:
+		a.pause(a.conn.Context(), helloTimeout)
+	}
+	stream.Reset()
+}
+
+// dropOutsider closes a connection with the key of a node that is revoked or no member. Transports trust the keys of nodes, and give
+// them much memory. So such a connection gets just enough streams and time to learn why it is refused.
+func (m *Manager) dropOutsider(conn transport.Conn) {
+	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.Stranger(peer.Node)) {
+		conn.Close("node " + peer.Node + " is no member")
+	}
 }

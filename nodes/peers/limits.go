@@ -24,6 +24,8 @@ const (
 	refusedDrain = 64 << 10
 	// helloTimeout is how long the opener of a stream may take to send its Hello.
 	helloTimeout = 5 * time.Second
+	// outsiderStreams and outsiderTime bound a connection with the key of a node that is revoked or no member.
+	outsiderStreams, outsiderTime = 8, 2 * helloTimeout
 	// dialTimeout bounds one attempt to connect to a node.
 	dialTimeout = 2 * time.Second
 	// minBackoff and maxBackoff bound the pause between attempts. The pause doubles with each

@@ -128,6 +128,9 @@ func (m *Manager) accept(conn transport.Conn) {
 			conn.Close(err.Error())
 			return
 		}
+	} else {
+		timer := m.deps.Clocks.Mono.AfterFunc(outsiderTime, func() { m.dropOutsider(conn) })
+		context.AfterFunc(conn.Context(), func() { timer.Stop() })
 	}
 	m.serve(conn, account)
 }

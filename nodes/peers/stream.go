@@ -10,8 +10,8 @@ import (
 )
 
 // Handler serves one accepted stream on its own goroutine. ctx ends with the connection or the
-// Manager. The handler must end the stream: it calls CloseWrite after it has read to io.EOF, or
-// Reset. The Manager does not use the stream again, unless the handler sets Inbound.Next.
+// Manager. The handler must end the stream before it returns, unless it sets Inbound.Next: it calls CloseWrite or Reset. It must
+// also read the stream of a node to io.EOF or reset it. The Manager does that for the stream of a client.
 type Handler func(ctx context.Context, in *Inbound)
 
 // Inbound is an accepted stream. The Manager has already checked its Hello and sent the Welcome.
@@ -20,7 +20,8 @@ type Inbound struct {
 	Stream transport.Stream
 	// Frames reads the frames after the Hello.
 	Frames *transport.FrameReader
-	Hello  *lockstepv1.Hello
+	// Hello is nil during the calls of Next, so that an idle stream does not keep it.
+	Hello *lockstepv1.Hello
 	// Peer identifies the other end, according to its certificate.
 	Peer transport.Peer
 	// Account counts what the client uses, also if another node relays its requests. It is nil for the nodes'

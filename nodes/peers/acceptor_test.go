@@ -1,0 +1,50 @@
+package peers
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport"
+	"lockstep/transport/simnet"
+)
+
+func TestStreamCountsUntilTheTransportHasForgottenIt(t *testing.T) {
+	for _, more := range []int{0, refusedDrain + 1024} {
+		inWorld(t, func(t *testing.T, w *world) {
+			a := w.node("a")
+			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
+			require.NoError(t, err)
+			_, stream, err := greetRaw(t, w.dialRaw("x", simnet.AsClient("u"), "a"), transport.PurposeOps, hello)
+			require.NoError(t, err)
+			go stream.Write(append([]byte("\xff\xff\xff\xff"), make([]byte, more)...)) // the handler ends its half, and returns
+			w.settle(time.Second)
+			require.EqualValues(t, 1, a.counts.streams.Load())
+			w.settle(frameTimeout)
+			require.Zero(t, a.counts.streams.Load())
+			_, err = stream.Write([]byte("more"))
+			require.ErrorIs(t, err, transport.ErrReset)
+		})
+	}
+}
+
+func TestKeyOfAFormerMemberGetsFewStreamsAndLittleTime(t *testing.T) {
+	for streams, lasts := range map[int]time.Duration{0: outsiderTime, outsiderStreams + 1: 0} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.node("a")
+			former, member := w.dialRaw("x", simnet.AsNode("former"), "a"), w.dialRaw("y", simnet.AsNode("b"), "a")
+			for range streams {
+				for _, conn := range []transport.Conn{former, member} {
+					stream, err := conn.OpenStream(t.Context(), transport.PurposeRaft)
+					require.NoError(t, err)
+					stream.Write([]byte{0})
+				}
+			}
+			w.settle(lasts + time.Second)
+			require.Error(t, former.Context().Err())
+			require.NoError(t, member.Context().Err())
+		})
+	}
+}
