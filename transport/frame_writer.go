@@ -87,7 +87,25 @@ func (w *FrameWriter) TryEnqueueMessage(m proto.Message) error {
 	if err := w.admit(); err != nil {
 		return err
 	}
-	return w.putMessage(m)
+	return w.putMessage(m, nil /* eager */)
+}
+
+// EagerWriter is a Stream that can write without blocking. A transport need not offer this.
+type EagerWriter interface {
+	// TryWrite writes all of p or nothing, and reports which. It leaves errors to the next Write.
+	TryWrite(p []byte) bool
+}
+
+// TrySendMessage is TryEnqueueMessage for a caller who expects no other frames that could share the write. If the writer is idle and
+// dst is an EagerWriter, no other goroutine has to wake up.
+func (w *FrameWriter) TrySendMessage(m proto.Message) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := w.admit(); err != nil {
+		return err
+	}
+	eager, _ := w.dst.(EagerWriter)
+	return w.putMessage(m, eager)
 }
 
 // Close stops accepting frames. It returns when all accepted frames were written, or with the first
@@ -147,10 +165,14 @@ func (w *FrameWriter) put(payload []byte) {
 	w.signal()
 }
 
-func (w *FrameWriter) putMessage(m proto.Message) error {
+func (w *FrameWriter) putMessage(m proto.Message, eager EagerWriter) error {
 	pending, err := AppendMessage(w.pending, m)
 	if err != nil {
 		return err
+	}
+	if eager != nil && !w.running && eager.TryWrite(pending) {
+		w.pending = pending[:0]
+		return nil
 	}
 	before := len(w.pending)
 	w.pending = pending

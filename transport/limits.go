@@ -15,7 +15,7 @@ const (
 
 	// firstReadBuffer is the initial size of a reader's buffer, and thus the cost of an idle
 	// stream.
-	firstReadBuffer = 512
+	firstReadBuffer = 128
 	// readAhead is the size to which a reader's buffer grows on a busy stream of small frames.
 	readAhead = 32 << 10
 	// freeBuffer is the size of a reader's buffer up to which it does not ask its Meter. Most streams

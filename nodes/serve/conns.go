@@ -40,13 +40,15 @@ type conn struct {
 	mu sync.Mutex
 	// leadership is the leadership in which the sessions in bound were bound.
 	leadership *leadership.Leadership
-	bound      map[engine.SessionID]binding
+	bound      map[engine.SessionID]*binding
 	// crowded is the length of bound at which sessions that are gone are dropped from it.
 	crowded  int
 	removed  bool
 	requests rate
 	uses     int // number of streams; guarded by conns.mu
 
+	// watched is done when the end of the connection will make conns forget it.
+	watched sync.Once
 	// known holds the rights of the principal; see rights.
 	known atomic.Pointer[knownRights]
 }
@@ -72,11 +74,11 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 			return // the leadership has ended
 		}
 		c.account.Add(share.Bindings, -int64(len(c.bound)))
-		c.leadership, c.bound = t, map[engine.SessionID]binding{}
+		c.leadership, c.bound = t, map[engine.SessionID]*binding{}
 	}
 	if len(c.bound) >= max(c.crowded, manyBound) { // a connection may last for years
 		before := len(c.bound)
-		maps.DeleteFunc(c.bound, func(id engine.SessionID, _ binding) bool {
+		maps.DeleteFunc(c.bound, func(id engine.SessionID, _ *binding) bool {
 			_, found := e.Session(id)
 			return !found
 		})
@@ -85,6 +87,7 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 	}
 	b, already := c.bound[id]
 	if !already {
+		b = new(binding)
 		c.account.Add(share.Bindings, 1)
 	}
 	b.incarnation = max(incarnation, b.incarnation)
@@ -107,7 +110,6 @@ func (c *conn) count(id engine.SessionID, now time.Time) {
 	defer c.mu.Unlock()
 	if b, bound := c.bound[id]; bound {
 		b.requests.add(once, now)
-		c.bound[id] = b
 	} else if id == 0 {
 		c.requests.add(once, now)
 	}
@@ -117,8 +119,10 @@ func (c *conn) count(id engine.SessionID, now time.Time) {
 func (c *conn) requestsFor(id engine.SessionID, now time.Time) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	b := c.bound[id]
-	return b.requests.now(now)
+	if b := c.bound[id]; b != nil {
+		return b.requests.now(now)
+	}
+	return 0
 }
 
 // conns holds the client connections with open streams.

@@ -67,7 +67,7 @@ func (s *Server) enter(ctx context.Context, in *peers.Inbound) *conn {
 		return s.conns.enter(connKey{node: h.GetFromNode(), number: h.GetRelayedConnection(), principal: client.Principal}, client, in.Account)
 	}
 	c := s.conns.enter(connKey{conn: in.Conn, principal: in.Peer.Principal}, in.Peer, in.Account)
-	context.AfterFunc(ctx, func() { s.conns.forget(c) })
+	c.watched.Do(func() { context.AfterFunc(ctx, func() { s.conns.forget(c) }) })
 	return c
 }
 

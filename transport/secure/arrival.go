@@ -33,8 +33,8 @@ type Arrival struct {
 	accepted, withdrawn bool
 }
 
-// Arrive counts a connection before its handshake. ctx must end with the connection. verified says that the peer has shown that
-// the address is its own. Arrive returns an error if too many handshakes of that host wait already.
+// Arrive counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
+// shown that the address is its own. Arrive returns an error if too many handshakes of that host wait already.
 func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Arrival, error) {
 	h := &g.handshakes
 	a := &Arrival{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
@@ -50,7 +50,7 @@ func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight 
 		h.waiting.Add(a.host, int64(weight))
 		h.queues[a.host], a.turn = append(h.queues[a.host], a), make(chan struct{})
 	}
-	context.AfterFunc(ctx, a.end)
+	context.AfterFunc(ctx, a.End)
 	return a, nil
 }
 
@@ -104,7 +104,7 @@ func (a *Arrival) accept(shown *x509.Certificate) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if a.ctx.Err() != nil {
-		return // end may have run
+		return // End may have run
 	}
 	a.accepted = true
 	h.succeed(a.began, nodeOf(shown))
@@ -122,8 +122,8 @@ func (h *handshakes) advance(host netip.Prefix) {
 	}
 }
 
-// end is called when the connection has ended.
-func (a *Arrival) end() {
+// End must be called once when the connection has ended, if the context of Arrive never ends.
+func (a *Arrival) End() {
 	h := a.all
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
@@ -146,7 +145,8 @@ func (h *handshakes) forget() {
 		h.begun[old].old = true
 		h.drop(h.begun[old])
 	}
-	h.begun = slices.Delete(h.begun, 0, old)
+	clear(h.begun[:old])
+	h.begun = h.begun[old:] // nothing moves: health checks can make the list long
 }
 
 // HostOf returns the address without the port. A host can choose any address of its IPv6 subnet, so the subnet counts

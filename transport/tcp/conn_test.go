@@ -13,6 +13,7 @@ import (
 	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"lockstep/transport"
 )
@@ -250,4 +251,28 @@ func TestConfig_Validate(t *testing.T) {
 		_, err := New(cfg, Deps{})
 		assert.ErrorContains(t, err, "tcp: "+name+" is")
 	}
+}
+
+func TestEagerFramesKeepTheirOrderAndNeverBlock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWire(t)
+		s := w.open(transport.PurposeOps)
+		s.credit.left = 100
+		out, want := transport.NewFrameWriter(s, 1<<20), []byte(nil)
+		defer out.Fail(transport.ErrClosed)
+		for i, length := range []int{1, 200, 2} { // the second one needs more credit
+			synctest.Wait()
+			m := wrapperspb.Bytes(make([]byte, length))
+			require.NoError(t, out.TrySendMessage(m))
+			want, _ = transport.AppendMessage(want, m)
+			if i == 0 {
+				require.Equal(t, 100-len(want), s.credit.left, "no other goroutine writes it")
+				require.Equal(t, []kind{kindOpen, kindData}, []kind{w.next().kind, w.next().kind})
+			}
+		}
+		require.Equal(t, header{kindData, s.id, 93}, w.next())
+		require.Equal(t, kindBlocked, w.next().kind)
+		w.say(header{kindCredit, s.id, 1000})
+		require.EqualValues(t, len(want)-100, w.next().value+w.next().value)
+	})
 }

@@ -86,26 +86,30 @@ func TestNoHostTakesAllSockets(t *testing.T) {
 	})
 }
 
-// hoarder reads so many bytes for each one that it returns, as TLS does with a message of its own.
+// hoarder reads so many bytes more than it returns, as TLS does with its headers and with messages of its own.
 type hoarder struct {
 	io.ReadWriter
-	bytes int64
+	bytes int
 }
 
-func (h *hoarder) Read([]byte) (int, error) {
-	_, err := io.CopyN(io.Discard, h.ReadWriter, h.bytes)
-	return 1, err
+func (h hoarder) Read(p []byte) (int, error) {
+	_, err := io.CopyN(io.Discard, h.ReadWriter, int64(len(p)+h.bytes))
+	return len(p), err
 }
 
 func TestTLSMayNotHoardAfterTheHandshake(t *testing.T) {
-	near, far := net.Pipe()
-	defer near.Close()
-	go far.Write(make([]byte, 1<<20))
-	below := &probation{Conn: near}
-	secured := &hoarder{below, record + 256}
-	_, err := io.ReadFull(renewing{secured, below}, make([]byte, 10))
-	require.NoError(t, err, "full records pass")
-	secured.bytes = maxHandshake + 1
-	_, err = renewing{secured, below}.Read(make([]byte, 1))
-	require.ErrorContains(t, err, "too large")
+	read := func(times, data, own int) (err error) {
+		near, far := net.Pipe()
+		defer near.Close()
+		go far.Write(make([]byte, 1<<20))
+		below := &probation{Conn: near, left: maxHandshake}
+		for ; times > 0 && err == nil; times-- {
+			_, err = renewing{hoarder{below, recordOverhead + own}, below}.Read(make([]byte, data))
+		}
+		return err
+	}
+	require.NoError(t, read(10, record, 0), "full records pass")
+	require.NoError(t, read(2000, 1, 0), "small records pass")
+	require.ErrorContains(t, read(1, 1, maxHandshake), "too large")
+	require.ErrorContains(t, read(2000, 1, 27), "too many", "a key update before each byte")
 }

@@ -26,15 +26,9 @@ func (c *conn) flush(payload []byte) {
 		}
 		buffers.Put(buffer)
 	}
-	c.noted = emptied(c.noted)
-}
-
-// emptied returns an empty buffer. It keeps the memory if that is little.
-func emptied(buffer []byte) []byte {
-	if cap(buffer) > keptBuffer {
-		return nil
+	if c.noted = c.noted[:0]; cap(c.noted) > keptBuffer {
+		c.noted = nil
 	}
-	return buffer[:0]
 }
 
 // hasTurn reports whether a stream may send a frame of data now. If not, the stream is in the queue until passTurn.

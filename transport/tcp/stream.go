@@ -91,6 +91,19 @@ func (s *stream) Write(p []byte) (written int, err error) {
 	}
 }
 
+// TryWrite implements transport.EagerWriter.
+func (s *stream) TryWrite(p []byte) bool {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if s.over || s.ended || s.reset != nil || len(p) > min(s.credit.left, maxPayload) || len(c.turns) > 0 || c.socket.backlog() > 0 {
+		return false
+	}
+	s.credit.left -= len(p)
+	s.send(kindData, p)
+	return true
+}
+
 // writeFrame sends as much of p as fits into a frame and into the window.
 func (s *stream) writeFrame(p []byte) (int, error) {
 	c, clock := s.conn, s.conn.network.deps.Clock

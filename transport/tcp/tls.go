@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 
 	"lockstep/transport"
 	"lockstep/transport/certs"
@@ -23,6 +24,8 @@ const (
 	alertCrowded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
 	// maxHandshake is how many bytes a dialer may send before it is verified. crypto/tls would keep 256 KiB of certificates.
 	maxHandshake = 32 << 10
+	// recordOverhead is what TLS 1.3 adds to the data of a record: a header, a type and a tag.
+	recordOverhead = 5 + 1 + 16
 )
 
 // crowded is the TLS record of that alert (RFC 8446, sections 5.1 and 6).
@@ -32,9 +35,27 @@ var crowded = []byte{21, 3, 3, 0, 2, 2, byte(alertCrowded)}
 //
 // A client completes such a handshake before the server has checked the client's certificate. So the server follows the
 // handshake with its verdict, and the client waits for it. Otherwise a refusal would look like a lost connection.
-func TLS(gate *secure.Gate) Security { return mutualTLS{gate} }
+func TLS(gate *secure.Gate) Security { return mutualTLS{gate, new(atomic.Pointer[serving])} }
 
-type mutualTLS struct{ gate *secure.Gate }
+type mutualTLS struct {
+	gate *secure.Gate
+	last *atomic.Pointer[serving]
+}
+
+// serving is the configuration for accepting with some credentials. Connections keep theirs, so they share one.
+type serving struct {
+	own *certs.Credentials
+	cfg *tls.Config
+}
+
+func (m mutualTLS) serverConfig() *tls.Config {
+	own, last := m.gate.Credentials(), m.last.Load()
+	if last == nil || last.own != own {
+		last = &serving{own, m.heeding(fullRecords(own.UnverifiedServerTLS(Protocol)))}
+		m.last.Store(last)
+	}
+	return last.cfg
+}
 
 // Client implements Security.
 func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error) {
@@ -60,14 +81,13 @@ func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error)
 
 // Server implements Security.
 func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err error) {
-	lasts, end := context.WithCancel(context.Background())
-	defer func() {
-		if err != nil {
-			end()
-		}
-	}()
-	arrival, err := m.gate.Arrive(lasts, socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
+	arrival, err := m.gate.Arrive(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
 	if err == nil {
+		defer func() {
+			if err != nil {
+				arrival.End()
+			}
+		}()
 		err = arrival.Proceed(ctx.Done())
 	}
 	if err != nil {
@@ -79,7 +99,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		return Secured{}, errGone
 	}
 	stranger := &probation{Conn: socket, left: maxHandshake}
-	conn := tls.Server(stranger, m.heeding(fullRecords(m.gate.Credentials().UnverifiedServerTLS(Protocol))))
+	conn := tls.Server(stranger, m.serverConfig())
 	if err := handshake(conn); err != nil {
 		if stranger.left == maxHandshake && ctx.Err() == nil || errors.Is(err, errFollows) {
 			arrival.Withdraw()
@@ -92,10 +112,11 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
 		return Secured{}, err
 	}
+	stranger.left = maxHandshake
 	_, err = conn.Write([]byte{admitted})
 	return Secured{ReadWriter: renewing{conn, stranger}, Peer: peer.Peer, Established: func(c transport.Conn) {
 		m.gate.Track(c, peer)
-		context.AfterFunc(c.Context(), end)
+		context.AfterFunc(c.Context(), arrival.End)
 	}}, err
 }
 
@@ -133,16 +154,17 @@ func handshakeError(own *certs.Credentials, err error) error {
 	return err
 }
 
-// renewing lets TLS read maxHandshake bytes for each piece of data that it returns, which is twice a record. crypto/tls also
-// collects handshake messages after the handshake, before it refuses them.
+// renewing lets TLS read as many bytes as the data takes that it returns, and maxHandshake bytes ahead, which is twice a record.
+// crypto/tls collects handshake messages also after the handshake, and answers any number of key updates.
 type renewing struct {
 	io.ReadWriter
 	below *probation
 }
 
 func (r renewing) Read(b []byte) (int, error) {
-	r.below.left = maxHandshake
-	return r.ReadWriter.Read(b)
+	n, err := r.ReadWriter.Read(b)
+	r.below.left = min(r.below.left+n+recordOverhead, maxHandshake)
+	return n, err
 }
 
 // probation bounds what TLS reads from a socket.
@@ -153,7 +175,7 @@ type probation struct {
 
 func (p *probation) Read(b []byte) (int, error) {
 	if p.left == 0 {
-		return 0, errors.New("the handshake is too large")
+		return 0, errors.New("the messages of TLS itself are too large, or too many")
 	}
 	n, err := p.Conn.Read(b[:min(len(b), p.left)])
 	p.left -= n

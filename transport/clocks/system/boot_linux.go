@@ -2,6 +2,7 @@ package system
 
 import (
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,7 +17,8 @@ func bootReader(fallback func() time.Duration) func() time.Duration {
 	}
 	return func() time.Duration {
 		var now unix.Timespec
-		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &now); err != nil {
+		// The call cannot block. unix.ClockGettime would tell the Go scheduler of it, which then wakes its monitor thread.
+		if _, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&now)), 0); err != 0 {
 			panic("clocks: CLOCK_BOOTTIME worked and works no more: " + err.Error())
 		}
 		return time.Duration(now.Nano())
