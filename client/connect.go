@@ -59,14 +59,16 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 			}
 		}
 	}
+	l.client.failed.Store(true)
 	return nil, &roundError{errs: errs}
 }
 
 // attempts returns an attempt for each candidate. A client that has not met any node asks for the leader, which saves it the
 // handshake with a follower. Later it is told who leads, and during an election any node serves it best.
+// It asks only in its first round: a dead address of a name can hide that a follower at another one has refused.
 func (c *Client) attempts(avoid string) []*attempt {
 	candidates := c.candidates(avoid)
-	asks := c.Epoch() == 0 && len(candidates) > 1 && !c.cfg.PreferEndpoints
+	asks := c.Epoch() == 0 && !c.failed.Load() && len(candidates) > 1 && !c.cfg.PreferEndpoints
 	if last := c.deps.lastLeader; asks && last != nil && last.Load() != nil {
 		i := max(slices.Index(candidates, *last.Load()), 0)
 		candidates[0], candidates[i] = candidates[i], candidates[0]

@@ -96,11 +96,30 @@ type goal struct {
 	leader string
 	// informed selects any node that knows a leader other than the current node.
 	informed bool
-	// alive selects any other node, unless the current one answers in the meantime.
-	alive bool
+	// silent selects any other node, unless the current one answers in the meantime. heard is when it last did. With pinged, the
+	// answer to a ping is enough.
+	silent, pinged bool
+	heard          time.Time
 	// why is logged for the operator. It may be nil. Without leader and informed, any other node
 	// will do.
 	why error
+}
+
+// answeredLocked reports whether the search is for a node in the place of a silent one that has answered since.
+func (g goal) answeredLocked(n *conn) bool {
+	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.ping.open())
+}
+
+// takeTurn waits until a link that has been connected may dial again. done must be called once.
+func (l *link) takeTurn() (done func()) {
+	select {
+	case <-l.ready:
+		if take := l.client.deps.takeTurn; take != nil {
+			return take(l.ctx, l.client.mono())
+		}
+	default:
+	}
+	return func() {}
 }
 
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
@@ -139,7 +158,7 @@ func (l *link) seek(n *conn, g goal) {
 	if l.closed || l.seeking || l.conn != n || now.Before(l.seekAfter) {
 		return
 	}
-	l.seeking = true
+	l.seeking, g.heard = true, n.heard
 	if g.why != nil {
 		l.client.log.Warn("looking for another node", "link", l.index, "why", g.why)
 	}
@@ -148,6 +167,13 @@ func (l *link) seek(n *conn, g goal) {
 
 // reach opens a connection that meets the goal, or returns nil.
 func (l *link) reach(n *conn, g goal) *conn {
+	defer l.takeTurn()()
+	l.mu.Lock()
+	needless := l.conn != n || g.answeredLocked(n)
+	l.mu.Unlock()
+	if needless {
+		return nil
+	}
 	var better *conn
 	var err error
 	if g.leader != "" {
@@ -196,7 +222,7 @@ func (l *link) search(n *conn, g goal) {
 		l.drain(n)
 	}
 	l.mu.Lock()
-	if better != nil && g.alive && !n.ping.open() {
+	if better != nil && g.answeredLocked(n) {
 		probe.Reached(probe.ClientNodeWasOnlySlow)
 		n.ping.delay = max(n.ping.delay, pingWait)
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))

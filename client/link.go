@@ -74,7 +74,9 @@ func (l *link) start() {
 // run maintains a connection until the client is closed.
 func (l *link) run() {
 	for tries := 0; l.ctx.Err() == nil; {
+		done := l.takeTurn()
 		c, err := l.connect(l.ctx, "")
+		done()
 		switch {
 		case err != nil:
 			l.unreachable(err)
@@ -233,7 +235,11 @@ func (l *link) sendLocked(c *call) bool {
 	n.lastID++
 	c.frame.Id = n.lastID
 	l.observeRequestLocked(c, n)
-	if err := n.ops.out.TryEnqueueMessage(&c.frame); err != nil {
+	send := (*transport.FrameWriter).TryEnqueueMessage
+	if len(l.sessions) == 1 && len(n.pending) == 0 {
+		send = (*transport.FrameWriter).TrySendMessage
+	}
+	if err := send(n.ops.out, &c.frame); err != nil {
 		// The queue is full, or the connection is broken, which will soon be noticed. The next
 		// flush tries again.
 		c.problem = err

@@ -75,7 +75,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.config(found), Deps{
 		Network: network, Clocks: clocks, Rand: system.Rand(), Logger: o.logger, Closed: release,
-		Endpoints: func() []string { return o.findAgain(found) }, lastLeader: &lastLeader,
+		Endpoints: func() []string { return o.findAgain(found) }, lastLeader: &lastLeader, takeTurn: laterTurns.takeBriefly,
 	})
 	if err != nil {
 		release()

@@ -4,6 +4,7 @@ package client
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/jonboulle/clockwork"
@@ -15,12 +16,15 @@ const (
 	openAtOnce = 32
 	// turnPatience is how long a client waits for its turn at most, because the others may be dialing a cluster that is down.
 	turnPatience = 5 * time.Second
+	// briefTurn is how long a client that dials again keeps others waiting at most. Their sessions cannot wait for a dead node.
+	briefTurn = 50 * time.Millisecond
 )
 
-// turns holds a value for each call of Open that is connecting.
+// turns holds a value for each client that is connecting.
 type turns chan struct{}
 
-var openTurns = make(turns, openAtOnce)
+// openTurns are for Open, and laterTurns for clients that have lost their node, or look for a better one.
+var openTurns, laterTurns = make(turns, openAtOnce), make(turns, openAtOnce)
 
 // take waits for a turn, but leaves the caller at least half of the time that ctx allows. done must be called once.
 func (t turns) take(ctx context.Context, clock clockwork.Clock) (done func()) {
@@ -37,4 +41,16 @@ func (t turns) take(ctx context.Context, clock clockwork.Clock) (done func()) {
 	case <-ctx.Done():
 	}
 	return func() {}
+}
+
+// takeBriefly waits for a turn that ends by itself after briefTurn.
+func (t turns) takeBriefly(ctx context.Context, clock clockwork.Clock) (done func()) {
+	select {
+	case t <- struct{}{}:
+		done = sync.OnceFunc(func() { <-t })
+		clock.AfterFunc(briefTurn, done)
+		return done
+	case <-ctx.Done():
+		return func() {}
+	}
 }

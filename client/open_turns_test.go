@@ -51,3 +51,21 @@ func TestOpenWaitsForItsTurnButNotForEver(t *testing.T) {
 		assert.Equal(t, time.Millisecond, waits(t.Context()))
 	})
 }
+
+func TestDialOfADeadNodeKeepsOthersWaitingBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, began := make(turns, 1), mono.Now()
+		late := one.takeBriefly(t.Context(), mono)
+		one.takeBriefly(t.Context(), mono)
+		assert.Equal(t, briefTurn, mono.Since(began))
+		late()
+		assert.Len(t, one, 1, "a turn ends only once")
+	})
+}
+
+func TestClientAsksForTheLeaderOnlyInItsFirstRound(t *testing.T) {
+	c := &Client{endpoints: []string{"n1:1", "n2:1"}, rng: &rng{rng: rand.New(rand.NewPCG(1, 1))}}
+	assert.NotNil(t, c.attempts("")[0].request)
+	c.failed.Store(true)
+	assert.Nil(t, c.attempts("")[0].request)
+}

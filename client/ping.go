@@ -17,6 +17,8 @@ const (
 	holdingPingAfter = time.Second
 	// pingWait is how long the node may take to answer a ping, in addition to its usual delay.
 	pingWait = 300 * time.Millisecond
+	// mostLag bounds how much patience a busy node earns.
+	mostLag = 300 * time.Millisecond
 )
 
 // errNoPong is why the client looks for another node.
@@ -37,6 +39,9 @@ type ping struct {
 	// delay is how long the node took for its Welcome. It is at least pingWait once the node has wrongly been
 	// considered dead, because the network may have become slower.
 	delay time.Duration
+	// owed is for how long the node has been silent although it owes an answer. lag is the longest such time after which it has
+	// answered lately. Pings and searches add to the work of a busy node, so both wait longer by it.
+	owed, lag time.Duration
 }
 
 // dead pings the node if it is silent while this client waits for it, and reports whether the ping has stayed
@@ -50,21 +55,23 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 	}
 	p := &n.ping
 	if p.open() {
-		p.unanswered += passed
+		p.unanswered, p.owed = p.unanswered+passed, p.owed+passed
 		return p.overdue(), true
 	}
 	_, owes = n.beats.oldest()
 	owes = owes || len(n.pending) > 0
 	if !owes && quiet == 0 {
-		p.waiting, p.silence = false, 0
+		p.waiting, p.silence, p.owed = false, 0, 0
 		return false, false
 	}
 	if !p.waiting { // the time counts from now, because the request may have just been sent
 		p.waiting = true
 		return false, owes
 	}
-	p.silence += passed
-	if owes && p.silence >= pingAfter || quiet > 0 && p.silence >= quiet {
+	if p.silence += passed; owes && passed == busySweepInterval { // it owed at the last sweep, too
+		p.owed += passed
+	}
+	if owes && p.silence >= pingAfter+2*p.lag || quiet > 0 && p.silence >= quiet {
 		p.due, p.unanswered = true, 0
 		n.kickLocked()
 		owes = true
@@ -76,10 +83,12 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 func (p *ping) open() bool { return p.due || p.id != 0 }
 
 // overdue reports whether a ping has stayed unanswered for so long that the node counts as dead.
-func (p *ping) overdue() bool { return p.open() && p.unanswered >= pingWait+2*p.delay }
+func (p *ping) overdue() bool { return p.open() && p.unanswered >= pingWait+2*max(p.delay, p.lag) }
 
-// heard records that a frame has arrived.
-func (p *ping) heard() { *p = ping{delay: p.delay} }
+// heard records that a frame has arrived. After a dozen prompt answers, no lag is left.
+func (p *ping) heard() {
+	*p = ping{delay: p.delay, lag: min(max(p.owed, p.lag-mostLag/12), mostLag)}
+}
 
 // sendPing sends the ping that is due, if any.
 func (c *conn) sendPing() error {

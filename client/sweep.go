@@ -80,12 +80,12 @@ func (l *link) sweep(passed time.Duration) (next time.Duration) {
 	}
 	if l.silent(n) {
 		probe.Reached(probe.ClientNodeFellSilent)
-		l.seek(n, goal{why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
+		l.seek(n, goal{silent: true, why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
 	}
 	dead, owes := l.dead(n, quiet, passed)
 	if dead {
 		probe.Reached(probe.ClientNodeDied)
-		l.seek(n, goal{alive: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
+		l.seek(n, goal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
 	}
 	if ask {
 		l.askWhoLeads(n)

@@ -1,0 +1,49 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+// Pings and searches of thousands of clients once made an overloaded leader so slow that all sessions expired.
+func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
+	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: nil}}
+	// answerAfter returns when the client has pinged the node, and when it has taken it for dead. 0 is never.
+	answerAfter := func(d time.Duration) (pinged, died time.Duration) {
+		defer n.ping.heard()
+		for at := time.Duration(0); at < d; at += busySweepInterval {
+			if dead, _ := l.dead(n, 0, busySweepInterval); dead && died == 0 {
+				died = at
+			}
+			if n.ping.open() && pinged == 0 {
+				pinged = at
+			}
+		}
+		return pinged, died
+	}
+	for range 2 {
+		pinged, died := answerAfter(time.Minute)
+		assert.Equal(t, []time.Duration{pingAfter, pingAfter + pingWait}, []time.Duration{pinged, died})
+		pinged, _ = answerAfter(600 * time.Millisecond)
+		assert.Zero(t, pinged)
+		_, died = answerAfter(time.Minute)
+		assert.Equal(t, pingAfter+pingWait+4*mostLag, died)
+		for range 12 {
+			answerAfter(0)
+		}
+	}
+}
+
+func TestSearchDialsNobodyIfTheNodeHasAnsweredBeforeItsTurn(t *testing.T) {
+	run(t, func(t *testing.T) {
+		c := newService(t, "n1", "n2").connect(t, "c")
+		pass(time.Second)
+		l, n := searching(c)
+		began := mono.Now()
+		pass(time.Millisecond)
+		c.session(t)
+		assert.Nil(t, l.reach(n, goal{silent: true, heard: began}))
+	})
+}
