@@ -45,6 +45,8 @@ func BenchmarkMemory(b *testing.B) {
 			c := harness.StartCluster(b, harness.Options{})
 			leader := c.WaitLeader(b)
 			nodes := append([]*harness.Node{leader}, c.Followers(leader)...)
+			idleClients(b, c, 1) // the first client and the first profile load parts of the program
+			footprints(b, nodes, of.name)
 			time.Sleep(atRest / 2) // the garbage of the start would hide some of the growth
 			before := footprints(b, nodes, of.name)
 			of.add(b, c, of.n)

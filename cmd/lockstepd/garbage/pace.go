@@ -27,7 +27,7 @@ func Pace(ctx context.Context) {
 		return
 	}
 	first := read()
-	p := policy{room: mostRoom, last: first, began: first, collected: first} // a node begins with work: it reads its data
+	p := policy{room: mostRoom, steady: mostSteady, last: first, began: first, collected: first} // a node begins with work: it reads its data
 	collected, percent := nextCollection(), 0
 	for {
 		if next := int(100 * p.allowed() / max(p.last.live, smallestHeap)); next != percent {

@@ -14,6 +14,8 @@ const (
 	survivingParts = 10
 	growingRoom    = 4 << 20
 	growingParts   = 4
+	// mostSteady collections without growth lead from growingRoom to mostRoom.
+	mostSteady = 6
 	// window is the shortest time between two collections that the policy aims at, and how long a node must have had less work
 	// before it loses room.
 	window = 5 * time.Second
@@ -47,15 +49,18 @@ type policy struct {
 	room uint64
 	// last is the previous reading, began the one with which the window began, and shrunk the one at which the room last shrank.
 	last, began, shrunk reading
-	// collected is the first reading after the last collection, and growing says whether the data had grown by then.
+	// collected is the first reading after the last collection. steady counts the collections in a row by which the data had not grown.
 	collected reading
-	growing   bool
+	steady    int
 }
 
 // note sets the room after a reading. It reports whether the room has shrunk, so that there is memory to give back.
 func (p *policy) note(r reading) (shrunk bool) {
 	if before := p.collected; r.live != before.live {
-		p.collected, p.growing = r, r.live > before.live+(r.allocated-before.allocated)/survivingParts
+		p.collected, p.steady = r, min(p.steady+1, mostSteady)
+		if r.live > before.live+(r.allocated-before.allocated)/survivingParts {
+			p.steady = 0
+		}
 	}
 	p.room, p.last = max(p.room, r.need(p.last)), r
 	if r.at.Sub(p.began.at) < window {
@@ -66,17 +71,15 @@ func (p *policy) note(r reading) (shrunk bool) {
 	if 2*need > p.room || r.at.Sub(p.shrunk.at) < p.shrunk.interval() {
 		return false
 	}
-	p.room, p.shrunk = need, r
+	p.room, p.shrunk, p.steady = need, r, 0
 	return true
 }
 
 // allowed returns the room until the next collection. Go never moves an object, so data that arises among much garbage keeps many
-// pages nearly empty for ever. With earlier collections, the next data fills the gaps.
+// pages nearly empty for ever. With earlier collections, the next data fills the gaps. One collection may miss that the data grows, so
+// the room only doubles, from the second on.
 func (p *policy) allowed() uint64 {
-	if p.growing {
-		return min(p.room, max(growingRoom, p.last.live/growingParts))
-	}
-	return p.room
+	return min(p.room, max(growingRoom, p.last.live/growingParts)<<max(p.steady-1, 0))
 }
 
 // settled reports whether the room cannot shrink, so that no reading is needed before the next collection.

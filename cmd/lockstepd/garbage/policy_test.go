@@ -38,8 +38,10 @@ func TestGrowingDataGetsLittleRoom(t *testing.T) {
 	p := policy{room: mostRoom}
 	p.note(reading{live: 40 << 20, allocated: 100 << 20})
 	require.EqualValues(t, 10<<20, p.allowed())
-	p.note(reading{live: 40<<20 + 1, allocated: 110 << 20})
-	require.EqualValues(t, mostRoom, p.allowed())
+	for _, room := range []uint64{10, 20, 40, 80, 128, 128} {
+		p.note(reading{live: p.last.live + 1, allocated: p.last.allocated + p.allowed()})
+		require.Equal(t, room, p.allowed()>>20)
+	}
 }
 
 func TestCollectionsAreNoticed(t *testing.T) {
