@@ -47,7 +47,7 @@ type Config struct {
 	// SilenceTimeout is how long a node that still runs may leave requests unanswered before the
 	// client tries another node. It must be positive. Nodes report a missing quorum within 750 ms,
 	// so one second of silence means that a node is stuck. A dead node is noticed earlier, within
-	// about half a second. The heartbeat interval, SilenceTimeout and an election together
+	// about half a second, or later if it has been slow. The heartbeat interval, SilenceTimeout and an election together
 	// must take much less time than a new session is valid. Otherwise every failure of a leader
 	// costs its clients their locks.
 	SilenceTimeout time.Duration
