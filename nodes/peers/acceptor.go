@@ -102,10 +102,9 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 }
 
 // finish returns when the transport has forgotten a client's stream, whatever its handler has done. A stream that counted no longer
-// could still be filled with data. A reset at once would overtake the last answer.
+// could still be filled with data. A reset would overtake the last answer, which the client may take long to read.
 func (a *acceptor) finish(stream transport.Stream) {
-	clock := a.deps.Clocks.Mono
-	_ = stream.SetReadDeadline(clock.Now().Add(frameTimeout)) // it fails only if the stream is over
+	_ = stream.SetReadDeadline(time.Time{}) // it fails only if the stream is over
 	switch _, err := io.CopyN(io.Discard, stream, refusedDrain); {
 	case errors.Is(err, io.EOF) && stream.CloseWrite() == nil:
 		return

@@ -22,10 +22,14 @@ func TestStreamCountsUntilTheTransportHasForgottenIt(t *testing.T) {
 			go stream.Write(append([]byte("\xff\xff\xff\xff"), make([]byte, more)...)) // the handler ends its half, and returns
 			w.settle(time.Second)
 			require.EqualValues(t, 1, a.counts.streams.Load())
-			w.settle(frameTimeout)
+			w.settle(time.Minute)
+			if err = stream.CloseWrite(); more == 0 {
+				require.NoError(t, err, "a slow reader gets no reset")
+			} else {
+				require.ErrorIs(t, err, transport.ErrReset)
+			}
+			w.settle(time.Second)
 			require.Zero(t, a.counts.streams.Load())
-			_, err = stream.Write([]byte("more"))
-			require.ErrorIs(t, err, transport.ErrReset)
 		})
 	}
 }
