@@ -229,6 +229,9 @@ func (l *link) search(n *conn, g goal) {
 		better = nil
 	}
 	l.seeking, l.missed = false, better == nil && g.leader != "" && l.conn == n
+	if l.conn != n || g.answeredLocked(n) {
+		l.seekTries = 0 // false alarms must not delay the search after a true one
+	}
 	l.seekAfter = l.client.mono().Now().Add(seekFirst/2 + pause(l.seekTries, seekFirst, seekLast, l.client.rng.draw))
 	l.seekTries++
 	if better != nil {

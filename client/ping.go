@@ -60,6 +60,9 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 	}
 	_, owes = n.beats.oldest()
 	owes = owes || len(n.pending) > 0
+	if !owes {
+		p.lag = max(p.lag-passed/4, 0) // a quiet client gets few answers
+	}
 	if !owes && quiet == 0 {
 		p.waiting, p.silence, p.owed = false, 0, 0
 		return false, false

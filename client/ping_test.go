@@ -34,6 +34,10 @@ func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
 			answerAfter(0)
 		}
 	}
+	answerAfter(time.Minute)
+	clear(n.pending)
+	l.dead(n, 0, 4*mostLag)
+	assert.Zero(t, n.ping.lag)
 }
 
 func TestSearchDialsNobodyIfTheNodeHasAnsweredBeforeItsTurn(t *testing.T) {
@@ -45,5 +49,9 @@ func TestSearchDialsNobodyIfTheNodeHasAnsweredBeforeItsTurn(t *testing.T) {
 		pass(time.Millisecond)
 		c.session(t)
 		assert.Nil(t, l.reach(n, goal{silent: true, heard: began}))
+		for range 10 {
+			l.search(n, goal{silent: true, heard: began})
+		}
+		assert.Equal(t, 1, l.seekTries, "false alarms do not add up")
 	})
 }
