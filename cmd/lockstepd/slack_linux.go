@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"runtime"
 	"time"
 
@@ -25,10 +26,16 @@ func init() { //nolint:gochecknoinits // see above
 	if len(os.Args) < 2 || os.Args[1] != "serve" || runtime.GOMAXPROCS(0) == 1 || slack() != usualSlack {
 		return
 	}
-	program, err := os.Executable()
-	if err == nil && unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(nodeSlack), 0, 0, 0) == nil && slack() == nodeSlack {
+	program, err := exec.LookPath(os.Args[0]) // a link gives the process its name
+	if err == nil && isThisProgram(program) && unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(nodeSlack), 0, 0, 0) == nil && slack() == nodeSlack {
 		_ = unix.Exec(program, os.Args, os.Environ()) // the node also works without
 	}
+}
+
+func isThisProgram(path string) bool {
+	named, err := os.Stat(path)
+	running, _ := os.Stat("/proc/self/exe")
+	return err == nil && os.SameFile(named, running)
 }
 
 // slack returns the timer slack of this thread, or 0 if the kernel does not tell.
