@@ -22,7 +22,7 @@ func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
 	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
 		return encode(dst, r)
 	}
-	if s.when == nil || r.Time != s.at { //nolint:revive // another zone has another spelling
+	if s.when == nil || r.Time != s.at { // not Equal: another zone has another spelling
 		s.at, s.when = r.Time, r.Time.AppendFormat(append(s.when[:0], `{"time":"`...), time.RFC3339Nano)
 	}
 	if r.Principal != s.principal || r.Host != s.host || r.Client != s.client {
