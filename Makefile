@@ -133,6 +133,9 @@ probes: ## the tests of test builds: coverage marks count, and unit tests catch 
 # the lock. Nothing depends on the value that is read: a member's name never changes.
 RACE_RAFT := $(BIN)/race/raft
 #
+# The detector itself crashes if two processors run timers of one synctest bubble at once (go.dev/issue/78156). So each package gets
+# one processor. The detector finds a race by the missing order of two accesses, which need not overlap.
+#
 # The detector finds races between goroutines. `make unit` has made the long random searches of a single goroutine, and has run
 # other programs, into which the detector does not see: -short does less of the former, and leaves out the latter.
 # These packages start no goroutine, and their tests take long under the detector.
@@ -147,7 +150,7 @@ race: ## the unit tests under the race detector
 	@grep -q 'id := s.peer.ID' $(RACE_RAFT)/replication.go
 	@cp go.mod $(BIN)/race/go.mod && cp go.sum $(BIN)/race/go.sum
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod
-	@$(GO_TEST) -short -race -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) \
+	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) \
 	  $(filter-out $(patsubst %/.,%,$(SEQUENTIAL:%=lockstep/%)),$(UNIT_PACKAGES)) | $(REPORT)
 
 # The last released version. Each release moves this to its own commit, as its last step: the next
