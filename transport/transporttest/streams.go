@@ -259,24 +259,43 @@ func testFrames(t *testing.T, p *pair) {
 	require.Equal(t, io.EOF, err)
 }
 
+// testSlowReaders fills streams that nobody reads, in both directions. The side that has accepted bears fewer of them, because it
+// keeps little memory for each peer.
 func testSlowReaders(t *testing.T, p *pair) {
-	const slow = 100
+	const slowDialers, slowAcceptors = 100, 12
 	var stuck []transport.Stream
-	for range slow {
-		client, _ := p.stream(t)
-		require.NoError(t, client.SetWriteDeadline(p.Clock.Now().Add(300*time.Millisecond)))
-		stuck = append(stuck, client)
+	for i := range slowDialers {
+		client, server := p.stream(t)
+		stuck = append(stuck, server)
+		if i < slowAcceptors {
+			stuck = append(stuck, client)
+		}
 	}
-	for _, s := range stuck {
-		require.ErrorIs(t, p.in(t, func() error { return fill(s) }), os.ErrDeadlineExceeded)
-	}
+	require.NoError(t, p.in(t, func() error {
+		var filling sync.WaitGroup
+		for _, s := range stuck {
+			filling.Go(func() {
+				assert.NoError(t, s.SetWriteDeadline(p.Clock.Now().Add(time.Second)))
+				assert.ErrorIs(t, fill(s), os.ErrDeadlineExceeded)
+			})
+		}
+		filling.Wait()
+		return nil
+	}))
 	client, server := p.stream(t)
+	p.sendMuch(t, client, server)
+	p.sendMuch(t, server, client)
+}
+
+// sendMuch sends more than a window from one end of a stream to the other.
+func (p *pair) sendMuch(t *testing.T, from, to transport.Stream) {
 	go func() {
-		_, err := client.Write(make([]byte, 1<<20))
+		_, err := from.Write(make([]byte, 1<<20))
 		assert.NoError(t, err)
-		assert.NoError(t, client.CloseWrite())
+		assert.NoError(t, from.CloseWrite())
 	}()
-	n, err := io.Copy(io.Discard, server)
+	require.NoError(t, to.SetReadDeadline(p.Clock.Now().Add(time.Minute)))
+	n, err := io.Copy(io.Discard, to)
 	require.NoError(t, err)
 	require.EqualValues(t, 1<<20, n)
 }
