@@ -20,7 +20,7 @@ import (
 // A packed file consists of blocks, which are gzip members, so zcat reads all of them. The header of each says what the
 // block has. So a search unpacks only a few, however large the log is, and no index has to be kept beside the files.
 const (
-	// blockBytes is the length of the lines in a block.
+	// blockBytes bounds the length of the lines in a block.
 	blockBytes = 512 << 10
 	// blockMark marks the description of a block in its header: its length, and a block in JSON.
 	blockMark = "LB"
@@ -181,13 +181,13 @@ func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 	return block{extent: e, Keys: newKeySet(keys), text: text}
 }
 
-// pack replaces the contents of a buffer with the packed block. fields begin the header.
+// pack appends the packed block to a buffer. fields begin the header.
 func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work *effort) error {
 	about, err := json.Marshal(b)
 	if err != nil {
 		return err
 	}
-	to.Reset()
+	begin := to.Len()
 	packer.Reset(to)
 	packer.Extra = appendField(slices.Clip(fields), blockMark, append(make([]byte, 4), about...))
 	for part := range slices.Chunk(b.text, stintBytes) {
@@ -200,7 +200,7 @@ func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work 
 		return err
 	}
 	// The length is known only now. The checksum does not cover the header.
-	binary.LittleEndian.PutUint32(to.Bytes()[12+len(fields)+4:], uint32(to.Len()))
+	binary.LittleEndian.PutUint32(to.Bytes()[begin+12+len(fields)+4:], uint32(to.Len()-begin))
 	return work.err
 }
 

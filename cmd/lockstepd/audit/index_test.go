@@ -3,6 +3,7 @@
 package audit
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -44,7 +45,7 @@ func manyFiles(tb testing.TB, cfg Config, records, perFile int, change func(i in
 		text = audit.AppendLine(text, &r)
 		if (i+1)%perFile == 0 || i == records-1 {
 			name := join(cfg.Directory, fmt.Sprintf("audit.%06d.log.gz", (i+perFile)/perFile))
-			require.NoError(tb, f.pack(name, text))
+			require.NoError(tb, f.pack(name, bytes.NewReader(text)))
 			require.NoError(tb, os.Chtimes(name, r.Time, r.Time))
 			text = text[:0]
 		}

@@ -7,13 +7,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"lockstep/nodes/audit"
@@ -181,9 +181,6 @@ func (f *files) tend() {
 	})
 }
 
-// buffers keeps the memory for the lines of a file while the node is busy.
-var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
-
 // packAll packs the finished files, and deletes those that are too old. Of those that an earlier version has packed it does one
 // at a time, because rotate may wait for this.
 func (f *files) packAll() error {
@@ -191,28 +188,40 @@ func (f *files) packAll() error {
 	if err != nil {
 		return err
 	}
-	again, buffer := false, buffers.Get().(*bytes.Buffer)
-	defer buffers.Put(buffer)
+	again := false
 	for _, o := range slices.Backward(f.summarized(old)) { // the latest are searched first
-		var text []byte
-		if aged := time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep; !aged {
-			isPacked := strings.HasSuffix(o.name, packed)
-			if o.summary != nil && o.Format >= format || isPacked && again {
-				continue
-			}
-			if text, err = f.read(o, buffer); err != nil {
-				return err
-			}
-			if len(text) == 0 || o.summary != nil && len(text) < o.Bytes {
-				continue // it is damaged: perhaps somebody can repair it
-			}
-			again = again || isPacked
+		switch {
+		case time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep:
+			err = f.replace([]oldFile{o}, nil)
+		case o.size == 0:
+		case !strings.HasSuffix(o.name, packed):
+			err = f.packNew(o)
+		case !again && (o.summary == nil || o.Format < format):
+			again, err = f.packAgain(o)
 		}
-		if err := f.replace([]oldFile{o}, text); err != nil {
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (f *files) packNew(o oldFile) error {
+	file, err := os.Open(join(f.cfg.Directory, o.name))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return f.replace([]oldFile{o}, file)
+}
+
+// packAgain packs a file of an earlier version. It leaves a damaged one alone: perhaps somebody can repair it.
+func (f *files) packAgain(o oldFile) (whole bool, err error) {
+	text, err := f.read(o)
+	if err != nil || len(text) == 0 || o.summary != nil && len(text) < o.Bytes {
+		return false, err
+	}
+	return true, f.replace([]oldFile{o}, bytes.NewReader(text))
 }
 
 // prune deletes the oldest files until the rest is small enough.
@@ -229,26 +238,23 @@ func (f *files) prune(most uint64) {
 	}
 }
 
-// read returns the lines of a finished file, in text. The end of a damaged file is missing. An error means that the file may
+// read returns the lines of a finished file. The end of a damaged file is missing. An error means that the file may
 // still be whole.
-func (f *files) read(o oldFile, text *bytes.Buffer) ([]byte, error) {
+func (f *files) read(o oldFile) ([]byte, error) {
 	file, err := os.Open(join(f.cfg.Directory, o.name))
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close()
-	text.Reset()
-	if info, err := file.Stat(); err == nil { // enough for a file that is not packed yet, which then is not copied again
-		text.Grow(int(min(info.Size(), maxFileBytes)) + 2*writeBytes)
-	}
-	if _, err := text.ReadFrom(unpacked(o.name, file)); errors.As(err, new(*fs.PathError)) {
+	text, err := io.ReadAll(unpacked(o.name, file))
+	if errors.As(err, new(*fs.PathError)) {
 		return nil, err
 	}
-	return text.Bytes(), nil
+	return text, nil
 }
 
-// replace puts one packed file with these lines in the place of adjacent files. Without lines, it deletes the files.
-func (f *files) replace(old []oldFile, text []byte) error {
+// replace puts one packed file with these lines in the place of adjacent files. If lines is nil, it deletes the files.
+func (f *files) replace(old []oldFile, lines io.Reader) error {
 	from, to := old[0], old[len(old)-1]
 	name := fmt.Sprintf("audit.%06d.log", to.last)
 	if from.first < to.last {
@@ -257,21 +263,21 @@ func (f *files) replace(old []oldFile, text []byte) error {
 	name += packed
 	half := join(f.cfg.Directory, name+".tmp")
 	defer os.Remove(half) // unless it has its final name
-	if len(text) > 0 {
-		if err := f.pack(half, text); err != nil {
+	if lines != nil {
+		if err := f.pack(half, lines); err != nil {
 			return err
 		}
 		_ = os.Chtimes(half, to.at, to.at) // its age counts from its last record
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(text) > 0 {
+	if lines != nil {
 		if err := os.Rename(half, join(f.cfg.Directory, name)); err != nil {
 			return err
 		}
 	}
 	for _, o := range old {
-		if o.name == name && len(text) > 0 {
+		if o.name == name && lines != nil {
 			continue
 		}
 		if err := os.Remove(join(f.cfg.Directory, o.name)); err != nil {

@@ -3,10 +3,13 @@
 package audit
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/gzip"
@@ -50,57 +53,103 @@ func hash[T string | []byte](text T) uint64 {
 	return h
 }
 
-// summarize divides lines into blocks, and describes these and the whole. It reads each line once.
-func summarize(text []byte, work *effort) (s *summary, blocks []block) {
-	first, all := audit.First(text), map[audit.Account]int{}
-	s = &summary{Format: format, extent: extent{First: first.Position}, Begin: first.Time, Bytes: len(text), Accounts: map[accountID]int{}}
-	for rest := text; len(rest) > 0; {
-		n := len(rest)
-		if end := bytes.IndexByte(rest[min(blockBytes, n):], '\n'); end >= 0 {
-			n = blockBytes + end + 1
-		}
-		b := describe(rest[:n], all, work)
-		s.add(b.extent)
-		blocks, rest = append(blocks, b), rest[n:]
+// count adds a block to the summary.
+func (s *summary) count(b *block) {
+	if s.Bytes == 0 {
+		s.First, s.Begin = b.First, audit.First(b.text).Time
 	}
+	s.add(b.extent)
+	s.Bytes += len(b.text)
+}
+
+// field returns the complete summary as the field of a header. all has the length of each account's lines.
+func (s *summary) field(all map[audit.Account]int) ([]byte, error) {
+	s.Format, s.Accounts = format, map[accountID]int{}
 	for a, n := range all {
-		if n < len(text)/little {
+		if n < s.Bytes/little {
 			a.Principal = ""
 		}
 		s.Accounts[idOf(a)] += n
 	}
-	return s, blocks
+	about, err := json.Marshal(s)
+	return appendField(nil, summaryMark, about), err
 }
 
 // summaryMark marks the summary in the header of a packed file.
 const summaryMark = "LS"
 
+// packer has the memory for packing a file. It takes one block at a time, which fits into the cache of a processor.
+type packer struct {
+	lines *bufio.Reader
+	gzip  *gzip.Writer
+	// first has the lines of the first block, which has to wait for the summary. head has that block packed, and tail the others.
+	first      []byte
+	head, tail bytes.Buffer
+}
+
+// packers keeps that memory while the node is busy.
+var packers = sync.Pool{New: func() any {
+	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	return &packer{lines: bufio.NewReaderSize(nil, blockBytes), gzip: w}
+}}
+
+// next returns the lines of the next block, or nothing at the end. They are valid until the next call.
+func (p *packer) next() ([]byte, error) {
+	text, err := p.lines.Peek(blockBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	if end := bytes.LastIndexByte(text, '\n'); err == nil && end >= 0 {
+		text = text[:end+1]
+	}
+	_, err = p.lines.Discard(len(text))
+	return text, err
+}
+
+// pack fills head and tail.
+func (p *packer) pack(lines io.Reader, work *effort) error {
+	p.lines.Reset(lines)
+	p.head.Reset()
+	p.tail.Reset()
+	var s summary
+	var first block
+	accounts := map[audit.Account]int{}
+	for {
+		text, err := p.next()
+		if err != nil {
+			return err
+		}
+		if len(text) == 0 {
+			break
+		}
+		b := describe(text, accounts, work)
+		if s.count(&b); first.text == nil {
+			p.first = append(p.first[:0], text...)
+			first, first.text = b, p.first
+		} else if err := b.pack(&p.tail, p.gzip, nil /* fields */, work); err != nil {
+			return err
+		}
+	}
+	about, err := s.field(accounts)
+	if err != nil {
+		return err
+	}
+	return first.pack(&p.head, p.gzip, about, work)
+}
+
 // pack writes a packed file. It takes a small part of one processor.
-func (f *files) pack(path string, text []byte) (err error) {
+func (f *files) pack(path string, lines io.Reader) error {
+	p := packers.Get().(*packer)
+	defer packers.Put(p)
+	if err := p.pack(lines, f.newEffort()); err != nil {
+		return err
+	}
 	to, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, to.Close()) }()
-	work := f.newEffort()
-	s, blocks := summarize(text, work)
-	about, err := json.Marshal(s)
-	if err != nil {
-		return err
-	}
-	var member bytes.Buffer
-	packer, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
-	fields := appendField(nil, summaryMark, about)
-	for _, b := range blocks {
-		if err := b.pack(&member, packer, fields, work); err != nil {
-			return err
-		}
-		if _, err := to.Write(member.Bytes()); err != nil {
-			return err
-		}
-		fields = nil
-	}
-	return to.Sync()
+	_, err = io.Copy(to, io.MultiReader(&p.head, &p.tail))
+	return errors.Join(err, to.Sync(), to.Close())
 }
 
 // summaryOf returns the summary of a packed file, or nil if it has none.

@@ -4,6 +4,7 @@ package audit
 
 import (
 	"bytes"
+	"io"
 	"maps"
 	"slices"
 
@@ -118,13 +119,17 @@ func (f *files) condense(old []oldFile, cuts []map[accountID]int) error {
 		if to > from+1 || changed {
 			x := excerpt{gaps: map[accountID]*audit.Record{}, work: f.newEffort()}
 			for i, o := range old[from:to] {
-				text, err := f.read(o, new(bytes.Buffer))
+				text, err := f.read(o)
 				if err != nil {
 					return err
 				}
 				x.add(text, o.summary, cuts[from+i])
 			}
-			if err := f.replace(old[from:to], x.lines()); err != nil {
+			var lines io.Reader
+			if text := x.lines(); len(text) > 0 {
+				lines = bytes.NewReader(text)
+			}
+			if err := f.replace(old[from:to], lines); err != nil {
 				return err
 			}
 		}
