@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"crypto/x509"
 	"log/slog"
 	"sync"
 	"time"
@@ -14,7 +15,10 @@ import (
 // credentials have changed since the connections began. The caller closes them.
 func (g *Gate) Distrusted() []transport.Conn {
 	own := g.deps.Credentials()
-	return g.which(func(c *Verified) bool { return !own.Trusts(c.shown) })
+	return g.which(func(c *Verified) bool {
+		cert, err := x509.ParseCertificate(c.shown)
+		return err != nil || !own.Trusts(cert)
+	})
 }
 
 // Outdated returns the connections that this process has dialed with a certificate of another authority
