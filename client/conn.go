@@ -215,17 +215,34 @@ func (c *conn) close(why error) {
 func (c *conn) readOps() {
 	defer close(c.read)
 	for c.ctx.Err() == nil {
-		f := new(lockstepv1.NodeFrame)
-		if err := transport.ReadMessage(c.ops.frames, f); err != nil {
+		payload, err := c.ops.frames.Read()
+		if err == nil {
+			err = c.deliver(payload)
+		}
+		if err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
-			return
-		}
-		if c.link.feed(c, f) {
-			continue
-		}
-		// An unknown ID belongs to a request that was dropped.
-		if asked := c.link.take(c, f.GetId()); asked != nil {
-			c.link.dispatch(asked, c, f)
 		}
 	}
+}
+
+// deliver handles one frame. An asker may keep it. A session must not keep Granted, Queued or Released.
+func (c *conn) deliver(payload []byte) error {
+	scratch := lockstepv1.BorrowScratch()
+	defer scratch.Return()
+	lent := scratch.Answer(payload)
+	if lent != nil && c.link.feed(c, lent) {
+		return nil
+	}
+	f := new(lockstepv1.NodeFrame)
+	if err := transport.DecodeMessage(payload, f); err != nil {
+		return err
+	}
+	if lent == nil && c.link.feed(c, f) {
+		return nil
+	}
+	// An unknown ID belongs to a request that was dropped.
+	if asked := c.link.take(c, f.GetId()); asked != nil {
+		c.link.dispatch(asked, c, f)
+	}
+	return nil
 }

@@ -47,7 +47,7 @@ func (s *Server) level() (level engine.Level) {
 // propose submits the command to the leadership. It has reported the error to the caller.
 func (q *request) propose() error {
 	from := propose.Caller{Principal: q.Principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
-	from.Exhausted = q.server.meters.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
+	from.Exhausted = from.Quota > 0 && q.server.meters.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
 	err := q.leadership.Submit(q.ctx, from, q.command, q)
 	if err != nil {

@@ -133,6 +133,9 @@ type patient struct {
 }
 
 func (p patient) Write(data []byte) (written int, err error) {
+	if eager, is := p.Stream.(transport.EagerWriter); is && eager.TryWrite(data) {
+		return len(data), nil
+	}
 	for err == nil && written < len(data) {
 		next := data[written:min(len(data), written+patientBytes)]
 		n := 0

@@ -63,9 +63,9 @@ func (m *meters) take(principal string, quota uint32, weight int, least float64,
 	return 0
 }
 
-// exhausted reports whether a principal has left less than a tenth of its quota.
+// exhausted reports whether a principal has left less than a tenth of its quota, which must not be 0.
 func (m *meters) exhausted(principal string, quota uint32, now time.Time) bool {
-	return quota > 0 && m.take(principal, quota, 0, float64(quota)/10, now) > 0
+	return m.take(principal, quota, 0, float64(quota)/10, now) > 0
 }
 
 // dropIdle makes room for another meter. A full bucket is as good as none.

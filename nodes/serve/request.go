@@ -43,18 +43,19 @@ type request struct {
 	expected bool
 }
 
-// submit follows the row of f, for Handle. It keeps f, but no reference to payload, which is the encoding of f. submit returns
+// submit follows the row of f, for Handle. It keeps f unless f is a command, and never payload, which is the encoding of f. It returns
 // when the request is answered or has its place in the order of the caller's requests. The answer goes to the caller's outlet.
 // One goroutine at a time may call submit.
 func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
+	now := c.server.clocks.Mono.Now()
 	if q.row.cost != beats {
-		c.conn.count(0, c.server.clocks.Mono.Now())
+		c.conn.count(0, now)
 		if !c.conn.relay {
 			c.server.requests.Add(1)
 		}
 	}
-	if q.examine() && q.route(payload) && !q.endIfRevoked() && q.admit() {
+	if q.examine() && q.route(payload) && !q.endIfRevoked() && q.admit(now) {
 		q.start()
 	}
 	c.rest(ctx)
@@ -159,7 +160,7 @@ func (q *request) route(payload []byte) (here bool) {
 }
 
 // admit refuses a request that its caller may not make, or whose command is invalid in every state.
-func (q *request) admit() (fine bool) {
+func (q *request) admit(arrived time.Time) (fine bool) {
 	defer q.survive()
 	if refused := q.barred(); refused != nil {
 		q.refuse(refused)
@@ -171,7 +172,7 @@ func (q *request) admit() (fine bool) {
 			q.fail(notBound(uint64(q.session)))
 			return false
 		}
-		q.conn.count(q.session, q.server.clocks.Mono.Now())
+		q.conn.count(q.session, arrived)
 	}
 	if q.command != nil {
 		q.frame = nil

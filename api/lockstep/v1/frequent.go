@@ -4,6 +4,7 @@ package lockstepv1
 import (
 	"encoding/binary"
 	"slices"
+	"sync"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -27,20 +28,44 @@ func AppendFrequent(dst []byte, m proto.Message) ([]byte, bool) {
 	return e.bytes, !e.gaveUp
 }
 
-// DecodeFrequent has the effect of proto.Unmarshal, or returns false. m may then have a part of the fields.
-func DecodeFrequent(payload []byte, m proto.Message) bool {
-	d := decoder{rest: payload}
-	switch m := m.(type) {
-	case *ClientFrame:
-		m.Reset()
-		m.decode(&d)
-	case *NodeFrame:
-		m.Reset()
-		m.decode(&d)
-	default:
-		return false
+// Scratch is memory for decoding the frequent frames, so that they cause no garbage. A frame and its messages are valid until
+// the next call of any method. Its strings stay valid. A Scratch is not safe for concurrent use.
+type Scratch struct {
+	client ClientFrame
+	node   NodeFrame
+	places places
+}
+
+var scratches = sync.Pool{New: func() any { return new(Scratch) }}
+
+// BorrowScratch returns a Scratch. Return should follow.
+func BorrowScratch() *Scratch { return scratches.Get().(*Scratch) }
+
+// Return ends the use of s.
+func (s *Scratch) Return() { scratches.Put(s) }
+
+// Request returns what proto.Unmarshal makes of an ordinary Acquire or Release. It returns nil for any other payload.
+func (s *Scratch) Request(payload []byte) *ClientFrame {
+	d := decoder{places: &s.places, rest: payload}
+	if emptied(&s.client).decode(&d); d.gaveUp || s.client.Body == nil {
+		return nil
 	}
-	return !d.gaveUp
+	return &s.client
+}
+
+// Answer returns what proto.Unmarshal makes of an ordinary Granted, Queued or Released. It returns nil for any other payload.
+func (s *Scratch) Answer(payload []byte) *NodeFrame {
+	d := decoder{places: &s.places, rest: payload}
+	if emptied(&s.node).decode(&d); d.gaveUp || s.node.Body == nil {
+		return nil
+	}
+	return &s.node
+}
+
+func emptied[M any](message *M) *M {
+	var empty M
+	*message = empty
+	return message
 }
 
 type encoder struct {
@@ -74,6 +99,7 @@ func (e *encoder) end(begin int) {
 }
 
 type decoder struct {
+	*places
 	// rest is what remains of the innermost message. It is empty once the decoder has given up.
 	rest   []byte
 	gaveUp bool

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,13 +39,30 @@ func frames(text string) (all []proto.Message) {
 	return all
 }
 
+var earlier = sync.OnceValue(func() []proto.Message { return frames("earlier") })
+
+// decodeLike decodes a frame of the type of m, in a Scratch in which every field has been used.
+func decodeLike(m proto.Message, payload []byte) proto.Message {
+	var s Scratch
+	decode := func(like proto.Message, payload []byte) proto.Message {
+		if _, is := like.(*ClientFrame); is {
+			return s.Request(payload)
+		}
+		return s.Answer(payload)
+	}
+	for _, frame := range earlier() {
+		encoded, _ := AppendFrequent(nil, frame)
+		decode(frame, encoded)
+	}
+	return decode(m, payload)
+}
+
 // compare fails if the generated code accepts a payload or its message, and the library has another result.
 func compare(t *testing.T, payload []byte) {
 	t.Helper()
-	for _, got := range []proto.Message{&ClientFrame{Id: 7}, &NodeFrame{Id: 7}} {
-		want := proto.Clone(got)
+	for _, want := range []proto.Message{new(ClientFrame), new(NodeFrame)} {
 		err := proto.Unmarshal(payload, want)
-		if DecodeFrequent(payload, got) {
+		if got := decodeLike(want, payload); got.ProtoReflect().IsValid() {
 			require.NoError(t, err, "%x", payload)
 			require.True(t, proto.Equal(want, got), "%x", payload)
 		}
@@ -61,9 +79,7 @@ func TestFramesOfLocksNeedNoReflection(t *testing.T) {
 		for _, frame := range frames(strings.Repeat("x", length)) {
 			payload, ok := AppendFrequent(nil, frame)
 			require.True(t, ok)
-			decoded := frame.ProtoReflect().New().Interface()
-			require.True(t, DecodeFrequent(payload, decoded))
-			require.True(t, proto.Equal(frame, decoded))
+			require.True(t, proto.Equal(frame, decodeLike(frame, payload)))
 			compare(t, payload)
 		}
 	}

@@ -33,22 +33,14 @@ func (x *ClientFrame) decode(d *decoder) {
 		case 8:
 			x.Id = uint64(d.number())
 		case 58:
-			rest := d.enter(x.Body != nil)
-			both := new(struct {
-				body    ClientFrame_Acquire
-				message Acquire
-			})
-			x.Body, both.body.Acquire = &both.body, &both.message
-			both.message.decode(d)
+			rest, body := d.enter(x.Body != nil), &d.ClientFrame_Acquire
+			x.Body, body.Acquire = body, emptied(&d.ClientFrameAcquire)
+			body.Acquire.decode(d)
 			d.leave(rest)
 		case 66:
-			rest := d.enter(x.Body != nil)
-			both := new(struct {
-				body    ClientFrame_Release
-				message Release
-			})
-			x.Body, both.body.Release = &both.body, &both.message
-			both.message.decode(d)
+			rest, body := d.enter(x.Body != nil), &d.ClientFrame_Release
+			x.Body, body.Release = body, emptied(&d.ClientFrameRelease)
+			body.Release.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -85,7 +77,7 @@ func (x *RequestHeader) decode(d *decoder) {
 			x.AcknowledgedThrough = uint64(d.number())
 		case 42:
 			rest := d.enter(x.SeenThrough != nil)
-			x.SeenThrough = new(Position)
+			x.SeenThrough = emptied(&d.RequestHeaderSeenThrough)
 			x.SeenThrough.decode(d)
 			d.leave(rest)
 		default:
@@ -123,7 +115,7 @@ func (x *Acquire) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Header != nil)
-			x.Header = new(RequestHeader)
+			x.Header = emptied(&d.AcquireHeader)
 			x.Header.decode(d)
 			d.leave(rest)
 		case 16:
@@ -174,7 +166,7 @@ func (x *Release) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Header != nil)
-			x.Header = new(RequestHeader)
+			x.Header = emptied(&d.ReleaseHeader)
 			x.Header.decode(d)
 			d.leave(rest)
 		case 16:
@@ -221,31 +213,19 @@ func (x *NodeFrame) decode(d *decoder) {
 		case 8:
 			x.Id = uint64(d.number())
 		case 66:
-			rest := d.enter(x.Body != nil)
-			both := new(struct {
-				body    NodeFrame_Granted
-				message Granted
-			})
-			x.Body, both.body.Granted = &both.body, &both.message
-			both.message.decode(d)
+			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Granted
+			x.Body, body.Granted = body, emptied(&d.NodeFrameGranted)
+			body.Granted.decode(d)
 			d.leave(rest)
 		case 74:
-			rest := d.enter(x.Body != nil)
-			both := new(struct {
-				body    NodeFrame_Queued
-				message Queued
-			})
-			x.Body, both.body.Queued = &both.body, &both.message
-			both.message.decode(d)
+			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Queued
+			x.Body, body.Queued = body, emptied(&d.NodeFrameQueued)
+			body.Queued.decode(d)
 			d.leave(rest)
 		case 82:
-			rest := d.enter(x.Body != nil)
-			both := new(struct {
-				body    NodeFrame_Released
-				message Released
-			})
-			x.Body, both.body.Released = &both.body, &both.message
-			both.message.decode(d)
+			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Released
+			x.Body, body.Released = body, emptied(&d.NodeFrameReleased)
+			body.Released.decode(d)
 			d.leave(rest)
 		case 152:
 			x.Session = uint64(d.number())
@@ -281,14 +261,14 @@ func (x *Granted) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Grant != nil)
-			x.Grant = new(Grant)
+			x.Grant = emptied(&d.GrantedGrant)
 			x.Grant.decode(d)
 			d.leave(rest)
 		case 16:
 			x.HoldRemainingNs = int64(d.number())
 		case 26:
 			rest := d.enter(x.Position != nil)
-			x.Position = new(Position)
+			x.Position = emptied(&d.GrantedPosition)
 			x.Position.decode(d)
 			d.leave(rest)
 		default:
@@ -318,7 +298,7 @@ func (x *Queued) decode(d *decoder) {
 			x.Waiter = uint64(d.number())
 		case 18:
 			rest := d.enter(x.Position != nil)
-			x.Position = new(Position)
+			x.Position = emptied(&d.QueuedPosition)
 			x.Position.decode(d)
 			d.leave(rest)
 		case 24:
@@ -349,7 +329,7 @@ func (x *Released) decode(d *decoder) {
 			x.Remaining = uint32(d.number())
 		case 18:
 			rest := d.enter(x.Position != nil)
-			x.Position = new(Position)
+			x.Position = emptied(&d.ReleasedPosition)
 			x.Position.decode(d)
 			d.leave(rest)
 		default:
@@ -403,7 +383,7 @@ func (x *Grant) decode(d *decoder) {
 			x.Count = uint32(d.number())
 		case 66:
 			rest := d.enter(x.Since != nil)
-			x.Since = new(Position)
+			x.Since = emptied(&d.GrantSince)
 			x.Since.decode(d)
 			d.leave(rest)
 		case 72:
@@ -446,6 +426,28 @@ func (x *Position) decode(d *decoder) {
 			d.giveUp()
 		}
 	}
+}
+
+// places has room for the message of each field.
+type places struct {
+	ClientFrameAcquire Acquire
+	ClientFrame_Acquire
+	ClientFrameRelease Release
+	ClientFrame_Release
+	RequestHeaderSeenThrough Position
+	AcquireHeader            RequestHeader
+	ReleaseHeader            RequestHeader
+	NodeFrameGranted         Granted
+	NodeFrame_Granted
+	NodeFrameQueued Queued
+	NodeFrame_Queued
+	NodeFrameReleased Released
+	NodeFrame_Released
+	GrantedGrant     Grant
+	GrantedPosition  Position
+	QueuedPosition   Position
+	ReleasedPosition Position
+	GrantSince       Position
 }
 
 // BodyName returns the name of the field that is the body, or "" if there is none.
