@@ -342,9 +342,9 @@ bench: build ## acquire-release pairs a second of a cluster with syncs on, as a 
 
 # A module of its own: nothing of etcd or Redis gets into the product's.
 .PHONY: bench-peers
-bench-peers: service ## measure in turns with etcd and one Redis, for 8 minutes (needs redis-server; PEERS_ARGS=--help)
+bench-peers: release ## measure in turns with etcd and one Redis, for 8 minutes (needs redis-server; PEERS_ARGS=--help)
 	cd internal/tools/peers && $(GO) build -o $(abspath $(BIN))/peers .
-	$(BIN)/peers --lockstepd $(BIN)/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
+	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
 .PHONY: bench-go
 bench-go: ## Go benchmarks of engine, codec, framing and proposer (RUN=regexp chooses)
@@ -352,11 +352,24 @@ bench-go: ## Go benchmarks of engine, codec, framing and proposer (RUN=regexp ch
 
 ##@ Package it
 
+# The compiler optimizes the released server for this profile (go.dev/doc/pgo). An old profile only gains less. It is not called
+# default.pgo, because every build and test would then compile all packages once more.
+PROFILE := cmd/lockstepd/release.pgo
+.PHONY: profile
+profile: release ## record the profile for `make release` anew, from a cluster under load; needs curl
+	@dir=$$(mktemp -d); cp $(BIN)/release/lockstepd $$dir; export LOCKSTEP_DATA=$$dir/data; \
+	$$dir/lockstepd dev > $$dir/log 2>&1 & trap "kill $$!; wait; rm -r $$dir" EXIT; sleep 5; \
+	for admin in $$(sed -n 's/.*"admin": "\(.*\)".*/\1/p' $$dir/data/dev.json); do \
+	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=30" & \
+	done; \
+	$(BIN)/release/lockstep bench --clients 1,256 --each --runs 1 --duration 10s --breakdown=false; \
+	$(GO) tool pprof -proto -output $(PROFILE) $$dir/*.prof
+
 # Static, so that a container needs no other file; without paths of this machine.
 .PHONY: release
 release: ## compile static lockstepd and lockstep into bin/release (GOARCH=arm64 for another processor)
 	@mkdir -p $(BIN)/release
-	CGO_ENABLED=0 $(GO_BUILD) -trimpath -o $(BIN)/release/ ./cmd/lockstepd ./cmd/lockstep
+	CGO_ENABLED=0 $(GO_BUILD) -trimpath -pgo $(PROFILE) -o $(BIN)/release/ ./cmd/lockstepd ./cmd/lockstep
 
 .PHONY: image
 image: ## build the container image lockstep:VERSION with docker (DOCKER=podman, GO_DIGEST=sha256:... of golang)
