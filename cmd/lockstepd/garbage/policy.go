@@ -52,15 +52,19 @@ type policy struct {
 	// collected is the first reading after the last collection. steady counts the collections in a row by which the data had not grown.
 	collected reading
 	steady    int
+	// peak is the most live bytes since the room last shrank. Only more than that is growth. Buffers come and go, and pools drop
+	// theirs the sooner, the smaller the room is.
+	peak uint64
 }
 
 // note sets the room after a reading. It reports whether the room has shrunk, so that there is memory to give back.
 func (p *policy) note(r reading) (shrunk bool) {
 	if before := p.collected; r.live != before.live {
 		p.collected, p.steady = r, min(p.steady+1, mostSteady)
-		if r.live > before.live+(r.allocated-before.allocated)/survivingParts {
+		if r.live > p.peak+(r.allocated-before.allocated)/survivingParts {
 			p.steady = 0
 		}
+		p.peak = max(p.peak, r.live)
 	}
 	p.room, p.last = max(p.room, r.need(p.last)), r
 	if r.at.Sub(p.began.at) < window {
@@ -71,7 +75,7 @@ func (p *policy) note(r reading) (shrunk bool) {
 	if 2*need > p.room || r.at.Sub(p.shrunk.at) < p.shrunk.interval() {
 		return false
 	}
-	p.room, p.shrunk, p.steady = need, r, 0
+	p.room, p.shrunk, p.steady, p.peak = need, r, 0, 0
 	return true
 }
 

@@ -44,6 +44,14 @@ func TestGrowingDataGetsLittleRoom(t *testing.T) {
 	}
 }
 
+func TestBuffersThatComeAndGoAreNoGrowth(t *testing.T) {
+	p := policy{room: mostRoom}
+	for i := range uint64(10) {
+		p.note(reading{live: (25 + i%2*4) << 20, allocated: p.last.allocated + p.allowed()})
+	}
+	require.EqualValues(t, mostRoom, p.allowed())
+}
+
 func TestCollectionsAreNoticed(t *testing.T) {
 	collected := nextCollection()
 	runtime.GC()
