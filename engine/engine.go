@@ -64,8 +64,8 @@ type Engine struct {
 	graph  graph
 	// blanks holds empty lock records for reuse.
 	blanks []*lock
-	// lastFound caches the last lookup in the tree of locks; see findLock.
-	lastFound found
+	// lastFound caches the last lookups in the tree of locks; see findLock.
+	lastFound lookups
 }
 
 // portions holds the number of looks and moves that an entry may spend.

@@ -105,26 +105,42 @@ func (l *lock) clone(generation uint64) *lock {
 	return &c
 }
 
-// found is the result of the last lookup of a path. Most commands look up the same path several
-// times.
+// found is the result of a lookup of a path. lock is nil if there is no record.
 type found struct {
 	path string
 	lock *lock
 }
 
+// lookups has the results for the last two paths, the latest first. Most commands look up their path, and the one above it,
+// several times.
+type lookups [2]found
+
+// note records what the tree of locks has for a path now.
+func (f *lookups) note(path string, l *lock) {
+	if path != f[0].path {
+		f[1] = f[0]
+	}
+	f[0] = found{path, l}
+}
+
 // findLock returns the record of a path.
 func (e *Engine) findLock(path string) (*lock, bool) {
-	if path != e.lastFound.path {
+	last := &e.lastFound
+	switch path {
+	case last[0].path:
+	case last[1].path:
+		last[0], last[1] = last[1], last[0]
+	default:
 		l, _ := e.locks.Get(path)
-		e.lastFound = found{path, l}
+		last.note(path, l)
 	}
-	return e.lastFound.lock, e.lastFound.lock != nil
+	return last[0].lock, last[0].lock != nil
 }
 
 // insertLock adds a record.
 func (e *Engine) insertLock(l *lock) {
 	e.locks.Insert(e.generation, l.path, l)
-	e.lastFound = found{l.path, l}
+	e.lastFound.note(l.path, l)
 }
 
 // touchLock returns a record that may be changed until the next View. The record passed in must not
@@ -133,7 +149,7 @@ func (e *Engine) touchLock(l *lock) *lock {
 	if l.generation != e.generation {
 		l = l.clone(e.generation)
 		e.locks.Replace(e.generation, l.path, l)
-		e.lastFound = found{l.path, l}
+		e.lastFound.note(l.path, l)
 	}
 	e.digest.lock(l)
 	return l
@@ -174,7 +190,7 @@ func (e *Engine) collect(l *lock) {
 	case l.idle():
 		l = e.touchLock(l)
 		e.locks.Delete(e.generation, l.path)
-		e.lastFound = found{}
+		e.lastFound.note(l.path, nil)
 		e.digest.dropLock(l)
 		e.blankLater(l)
 	case l.line != nil && l.line.waiters.Len() == 0 && l.line.lockDelays.Len() == 0:

@@ -58,6 +58,7 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	}
 	for _, path := range idle {
 		e.locks.Delete(e.generation, path)
+		e.lastFound.note(path, nil)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
 	e.doubts, e.doubted, e.requeued = cow.New[doubt, round](doubt.compare), round{}, round{}
