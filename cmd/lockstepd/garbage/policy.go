@@ -12,12 +12,15 @@ const (
 	// The data grows if more than one of survivingParts of the new bytes survive a collection. The room is then at most growingRoom
 	// bytes, or one of growingParts of the live heap if that is more.
 	survivingParts = 10
-	growingRoom    = 4 << 20
-	growingParts   = 4
+	growingRoom    = 2 << 20
+	growingParts   = 8
 	// mostSteady collections without growth lead from growingRoom to mostRoom.
-	mostSteady = 6
-	// window is the shortest time between two collections that the policy aims at, and how long a node must have had less work
-	// before it loses room.
+	mostSteady = 4
+	// workingSet is how many live bytes the same work may bring back after a rest, without counting as growth.
+	workingSet = 32 << 20
+	// leastInterval is the shortest time between two collections that the policy aims at.
+	leastInterval = 2500 * time.Millisecond
+	// window is how long a node must have had less work before it loses room.
 	window = 5 * time.Second
 	// markedPerSecond is how many live bytes the collector visits with a few hundredths of a core.
 	markedPerSecond = 16 << 20
@@ -32,7 +35,7 @@ type reading struct {
 
 // interval returns the time between two collections at which they cost little.
 func (r reading) interval() time.Duration {
-	return max(window, time.Duration(r.live/markedPerSecond)*time.Second)
+	return max(leastInterval, time.Duration(r.live/markedPerSecond)*time.Second)
 }
 
 func (r reading) least() uint64 { return max(leastRoom, r.live/leastParts) }
@@ -52,7 +55,7 @@ type policy struct {
 	// collected is the first reading after the last collection. steady counts the collections in a row by which the data had not grown.
 	collected reading
 	steady    int
-	// peak is the most live bytes since the room last shrank. Only more than that is growth. Buffers come and go, and pools drop
+	// peak is the most live bytes of late. Only more than that is growth. Buffers come and go, and pools drop
 	// theirs the sooner, the smaller the room is.
 	peak uint64
 }
@@ -75,15 +78,15 @@ func (p *policy) note(r reading) (shrunk bool) {
 	if 2*need > p.room || r.at.Sub(p.shrunk.at) < p.shrunk.interval() {
 		return false
 	}
-	p.room, p.shrunk, p.steady, p.peak = need, r, 0, 0
+	p.room, p.shrunk, p.steady, p.peak = need, r, 0, min(p.peak, r.live+workingSet)
 	return true
 }
 
 // allowed returns the room until the next collection. Go never moves an object, so data that arises among much garbage keeps many
 // pages nearly empty for ever. With earlier collections, the next data fills the gaps. One collection may miss that the data grows, so
-// the room only doubles, from the second on.
+// the room only quadruples, from the second on.
 func (p *policy) allowed() uint64 {
-	return min(p.room, max(growingRoom, p.last.live/growingParts)<<max(p.steady-1, 0))
+	return min(p.room, max(growingRoom, p.last.live/growingParts)<<(2*max(p.steady-1, 0)))
 }
 
 // settled reports whether the room cannot shrink, so that no reading is needed before the next collection.

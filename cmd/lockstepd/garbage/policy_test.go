@@ -18,7 +18,7 @@ func TestRoomFollowsTheWork(t *testing.T) {
 		shrunk, settled       bool
 	}{
 		{"an idle node has the least", 100, 8, 1, 2, false, true},
-		{"light work gets room for a window", 1, 8, 2, 10, false, false},
+		{"light work gets room for an interval", 1, 8, 2, 5, false, false},
 		{"heavy work gets the most at once", 1, 8, 100, 128, false, false},
 		{"a short pause changes nothing", 1, 8, 0, 128, false, false},
 		{"a large heap may grow by half", 2, 800, 900, 400, false, false},
@@ -37,8 +37,8 @@ func TestRoomFollowsTheWork(t *testing.T) {
 func TestGrowingDataGetsLittleRoom(t *testing.T) {
 	p := policy{room: mostRoom}
 	p.note(reading{live: 40 << 20, allocated: 100 << 20})
-	require.EqualValues(t, 10<<20, p.allowed())
-	for _, room := range []uint64{10, 20, 40, 80, 128, 128} {
+	require.EqualValues(t, 5<<20, p.allowed())
+	for _, room := range []uint64{5, 20, 80, 128, 128} {
 		p.note(reading{live: p.last.live + 1, allocated: p.last.allocated + p.allowed()})
 		require.Equal(t, room, p.allowed()>>20)
 	}
