@@ -214,9 +214,10 @@ func (c *conn) close(why error) {
 // readOps delivers answers to their askers and events to their sessions.
 func (c *conn) readOps() {
 	defer close(c.read)
+	c.ops.frames.Tap(c.deliverFrequent)
 	for c.ctx.Err() == nil {
 		payload, err := c.ops.frames.Read()
-		if err == nil {
+		if err == nil && !c.deliverFrequent(payload) {
 			err = c.deliver(payload)
 		}
 		if err != nil {
@@ -225,20 +226,20 @@ func (c *conn) readOps() {
 	}
 }
 
-// deliver handles one frame. An asker may keep it. A session must not keep Granted, Queued or Released.
-func (c *conn) deliver(payload []byte) error {
+// deliverFrequent reports whether the frame is an ordinary Granted, Queued or Released that its session has applied. It causes no
+// garbage, and does not block.
+func (c *conn) deliverFrequent(payload []byte) bool {
 	scratch := lockstepv1.BorrowScratch()
 	defer scratch.Return()
-	lent := scratch.Answer(payload)
-	if lent != nil && c.link.feed(c, lent) {
-		return nil
-	}
+	f := scratch.Answer(payload)
+	return f != nil && c.link.feed(c, f)
+}
+
+// deliver handles any frame.
+func (c *conn) deliver(payload []byte) error {
 	f := new(lockstepv1.NodeFrame)
-	if err := transport.DecodeMessage(payload, f); err != nil {
+	if err := transport.DecodeMessage(payload, f); err != nil || c.link.feed(c, f) {
 		return err
-	}
-	if lent == nil && c.link.feed(c, f) {
-		return nil
 	}
 	// An unknown ID belongs to a request that was dropped.
 	if asked := c.link.take(c, f.GetId()); asked != nil {

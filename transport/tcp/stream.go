@@ -27,6 +27,7 @@ type stream struct {
 
 	reader, writer waiter
 	parked         parked
+	tap            tap
 	// credit is how many bytes this side may send, and allowed how many the peer may.
 	credit  credit
 	allowed int
@@ -72,7 +73,7 @@ func (s *stream) Read(p []byte) (n int, err error) {
 		default:
 			s.shrink()
 			s.into = p
-			s.reader.wait(clock)
+			s.awaitBytes()
 			n, s.into = len(p)-len(s.into), nil
 		}
 	}
