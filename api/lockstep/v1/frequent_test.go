@@ -85,6 +85,14 @@ func TestFramesOfLocksNeedNoReflection(t *testing.T) {
 	}
 }
 
+func TestScratchAllocatesOnlyStrings(t *testing.T) {
+	var s Scratch
+	for _, frame := range frames("") {
+		payload, _ := AppendFrequent(nil, frame)
+		require.Zero(t, testing.AllocsPerRun(10, func() { _, _ = s.Request(payload), s.Answer(payload) }), "%v", frame)
+	}
+}
+
 func TestUnusualFramesAreLeftToTheLibrary(t *testing.T) {
 	for _, acquire := range []*Acquire{nil, {Path: "\xff"}, {And: []*LockRequest{{}}}} {
 		_, ok := AppendFrequent(nil, &ClientFrame{Body: &ClientFrame_Acquire{acquire}})
