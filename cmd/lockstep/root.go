@@ -145,7 +145,8 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	flags.StringVar(&a.key, "key", "", "PEM file of this client's private key")
 	flags.StringVar(&a.cluster, "cluster", "", "name of the cluster to use, as in the configuration file; nodes of any other are refused")
 	flags.StringVar(&a.config, "config", "", "configuration `file` to read instead of the usual ones (default $LOCKSTEP_CONFIG)")
-	flags.StringVar(&a.transport, "transport", "", "tcp, quic, or auto for the one that works (default $LOCKSTEP_TRANSPORT, else auto)")
+	flags.StringVar(&a.transport, "transport", "",
+		"tcp, quic, or auto for the one that works (default $LOCKSTEP_TRANSPORT, the configuration file, auto)")
 	flags.DurationVar(&a.timeout, "timeout", defaultTimeout, "how long to retry while the service does not answer")
 	flags.BoolVarP(&a.verbose, "verbose", "v", false, "log connections and retries to standard error")
 	_ = root.RegisterFlagCompletionFunc("cluster", a.completeCluster)

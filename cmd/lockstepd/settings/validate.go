@@ -55,7 +55,7 @@ func CheckAddress(address string) error {
 		return fmt.Errorf("%q is not an address: write host:port", address)
 	}
 	if n, err := net.LookupPort("udp", port); err != nil || n == 0 {
-		return fmt.Errorf("%q has no valid UDP port", address)
+		return fmt.Errorf("%q has no valid port", address)
 	}
 	return nil
 }
