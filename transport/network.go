@@ -32,8 +32,8 @@ type Listener interface {
 }
 
 // Conn is an authenticated connection that carries many independent streams. A slow reader on one
-// stream never delays another stream. A lost packet may: only QUIC keeps streams apart then.
-// The side that has accepted keeps little memory for a peer, so more than a dozen full streams there may stall the others.
+// stream does not delay another stream. A lost packet may: only QUIC keeps streams apart then.
+// Several slow readers may, too, on the side that has accepted a QUIC connection: its streams share little memory.
 type Conn interface {
 	// OpenStream opens a stream for a purpose. The peer sees the stream only after the first Write
 	// or CloseWrite. OpenStream blocks while the number of streams is at the peer's limit.

@@ -22,7 +22,7 @@ type Config struct {
 	// HandshakeTimeout bounds the attempts of Dial, one for each address of a name. It must be positive.
 	HandshakeTimeout time.Duration
 	// StreamWindow is the initial limit for unread data of a stream, in bytes. It grows up to
-	// MaxStreamWindow if the reader keeps up.
+	// MaxStreamWindow if the reader keeps up. On an accepted connection it begins lower; see streamsInWindow.
 	StreamWindow, MaxStreamWindow int
 	// ConnectionWindow is the limit for unread data of all streams of a connection, in bytes. It
 	// does not grow. When slow readers use it up, the other streams of the connection stall too. It

@@ -206,7 +206,7 @@ func (n *Network) serverConfig() *quicgo.Config {
 	cfg.GetConfigForClient = func(*quicgo.ClientInfo) (*quicgo.Config, error) {
 		own, window := cfg.Clone(), n.windows.first(n.cfg.AcceptedWindow)
 		own.InitialConnectionReceiveWindow = uint64(window)
-		own.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, window/streamsInWindow))
+		own.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, max(window/streamsInWindow, leastWindow/2)))
 		return own, nil
 	}
 	return cfg

@@ -14,7 +14,8 @@ const (
 	firstWindows = 16 << 20
 	// leastWindow is the smallest of these windows.
 	leastWindow = 16 << 10
-	// streamsInWindow is how many new streams that nobody reads use up the window of an accepted connection.
+	// streamsInWindow is how many new streams that nobody reads use up the window of an accepted connection. A small window
+	// has room for fewer, because a request should not need several round trips.
 	streamsInWindow = 16
 	// maxGrowth is by how many bytes the windows of one principal's connections may grow while no other principal's
 	// have grown. Those of all principals together may grow by twice as much.
