@@ -227,7 +227,7 @@ func (c *conn) readOps() {
 }
 
 // deliverFrequent reports whether the frame is an ordinary Granted, Queued or Released that its session has applied. It causes no
-// garbage, and does not block.
+// garbage, and waits only for mutexes.
 func (c *conn) deliverFrequent(payload []byte) bool {
 	scratch := lockstepv1.BorrowScratch()
 	defer scratch.Return()

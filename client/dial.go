@@ -159,10 +159,12 @@ func (l *link) seek(n *conn, g goal) {
 		return
 	}
 	l.seeking, g.heard = true, n.heard
-	if g.why != nil {
-		l.client.log.Warn("looking for another node", "link", l.index, "why", g.why)
-	}
-	l.client.running.Go(func() { l.search(n, g) })
+	l.client.running.Go(func() {
+		if g.why != nil { // not under mu: the program's logger may block
+			l.client.log.Warn("looking for another node", "link", l.index, "why", g.why)
+		}
+		l.search(n, g)
+	})
 }
 
 // reach opens a connection that meets the goal, or returns nil.
