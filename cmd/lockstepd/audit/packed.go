@@ -55,7 +55,7 @@ func hash[T string | []byte](text T) uint64 {
 
 // count adds a block to the summary.
 func (s *summary) count(b *block) {
-	if s.Bytes == 0 {
+	if s.Begin.IsZero() {
 		s.First, s.Begin = b.First, audit.First(b.text).Time
 	}
 	s.add(b.extent)
