@@ -360,9 +360,10 @@ profile: release ## record the profile for `make release` anew, from a cluster u
 	@dir=$$(mktemp -d); cp $(BIN)/release/lockstepd $$dir; export LOCKSTEP_DATA=$$dir/data; \
 	$$dir/lockstepd dev > $$dir/log 2>&1 & trap "kill $$!; wait; rm -r $$dir" EXIT; sleep 5; \
 	for admin in $$(sed -n 's/.*"admin": "\(.*\)".*/\1/p' $$dir/data/dev.json); do \
-	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=30" & \
+	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=30" & recording+=($$!); \
 	done; \
 	$(BIN)/release/lockstep bench --clients 1,256 --each --runs 1 --duration 10s --breakdown=false; \
+	for curl in "$${recording[@]}"; do wait $$curl; done; \
 	$(GO) tool pprof -proto -output $(PROFILE) $$dir/*.prof
 
 # Static, so that a container needs no other file; without paths of this machine.
