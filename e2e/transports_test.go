@@ -45,8 +45,18 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 			blocked := map[relay.Protocol]string{relay.UDP: "quic", relay.TCP: "tcp"}[then]
 			code, out = c.Run(t, "locks", "--transport", blocked, "--timeout", "500ms")
 			require.Equal(t, 69, code, "the firewall lets %s pass: %s", blocked, out)
+			require.Contains(t, out, "only "+blocked+" was tried")
 		})
 	}
+}
+
+// The client reaches one follower, at another address than the cluster knows, and no other node.
+func TestStatusThroughATunnel(t *testing.T) {
+	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(relay.TCP) }})
+	follower := c.Followers(c.WaitLeader(t))[0]
+	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Behind)
+	require.Contains(t, out, follower.Name+" answers at the endpoint")
+	require.Contains(t, out, "leads and a quorum answers")
 }
 
 // TestStrangersCannotTakeTheFileDescriptorsOfTheLog opens more sockets than a node may have files, while its log needs new ones.

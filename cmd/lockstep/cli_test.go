@@ -217,6 +217,7 @@ func TestNamesOfPackagesAreLeftOut(t *testing.T) {
 
 		"list locks /: the service is not available: no answer from 10.0.0.1:7411: context deadline exceeded": "no answer from 10.0.0.1:7411",
 
+		"clusters.a.transport: wrong":                                      "clusters.a.transport: wrong",
 		"the member runs on its own disk: n2 needs no replacement":         "the member runs on its own disk: n2 needs no replacement",
 		"nobody knows the current epoch: look at the log of one (disk: x)": "nobody knows the current epoch: look at the log of one (x)",
 	} {

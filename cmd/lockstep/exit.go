@@ -203,8 +203,8 @@ var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "locks
 // unavailable finds what the client says before the reason: "list locks /: the service is not available: ".
 var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )?the service is not available: `)
 
-// packages finds names of packages where a message begins, and not the same words at the end of a sentence or a path.
-var packages = regexp.MustCompile(`(?m)(^|[^\w\s/]\s?)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)
+// packages finds names of packages where a message begins, and not the same words at the end of a sentence, a path or a key.
+var packages = regexp.MustCompile(`(?m)(^|[^\w\s/.]\s?|\.\s)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)
 
 // say prints one line for people to w, usually standard error.
 func say(w io.Writer, format string, args ...any) {

@@ -246,5 +246,11 @@ func (a *app) openWith(ctx context.Context, connections int) (*client.Client, er
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	return client.Open(ctx, append(options, client.WithEndpoints(a.endpoints...))...)
+	c, err := client.Open(ctx, append(options, client.WithEndpoints(a.endpoints...))...)
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) {
+		if only := a.located().Transport.Value; only != "" && only != "auto" {
+			err = fmt.Errorf("%w; only %s was tried, and --transport auto tries both TCP and UDP", err, only)
+		}
+	}
+	return c, err
 }

@@ -63,7 +63,7 @@ too far apart for their timeouts.`,
 			if cause := context.Cause(ctx); errors.As(cause, new(signalError)) {
 				return cause // the nodes had no time to answer
 			}
-			explainMoves(ctx, c, cluster)
+			explainMoves(ctx, c, &cluster)
 			a.explainSilence(cluster.Nodes)
 			cluster.Warnings = append(cluster.Troubles(), cluster.Expiries(time.Now())...)
 			if own, _ := inspect(a.located(), time.Now()); own.Warning != "" {
@@ -89,16 +89,41 @@ too far apart for their timeouts.`,
 }
 
 // explainMoves says which silent nodes run nevertheless. A node that has moved connects to the leader from its new address.
-func explainMoves(ctx context.Context, c *client.Client, cluster render.Cluster) {
-	if !cluster.Quorum || !slices.ContainsFunc(cluster.Nodes, func(n render.Node) bool { return n.Silent }) {
+// The leader itself may be silent here, and answer through another node.
+func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster) {
+	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
+	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, silent) {
 		return
 	}
-	members, _ := listed(ctx, c) // the status is right without this hint
+	members, _ := listed(ctx, c) // only a leader with a quorum answers this
 	for i, n := range cluster.Nodes {
-		if m, _ := memberOf(members, n.Node); n.Silent && m.Connected {
-			cluster.Nodes[i].Problem += fmt.Sprintf("; but it is connected to the leader: "+
-				"if it has moved, run `lockstep members set-address %s ADDRESS`, "+
-				"and otherwise check the network between here and %s", n.Node, n.Address)
+		m, _ := memberOf(members, n.Node)
+		if !n.Silent || !m.Connected {
+			continue
+		}
+		but := "it is connected to the leader"
+		if m.Leader {
+			but, cluster.Quorum, cluster.Leader = "it leads", true, n.Node
+		}
+		cluster.Nodes[i].Problem += fmt.Sprintf("; but %s: if it has moved, run `lockstep members set-address %s ADDRESS`, "+
+			"and otherwise check the network between here and %s", but, n.Node, n.Address)
+	}
+}
+
+func silent(n render.Node) bool { return n.Silent }
+
+// askEndpoint adds the status of the node that the client is connected to, if that node is silent at its own address. The endpoint
+// may be a tunnel.
+func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, patience time.Duration) {
+	if !slices.ContainsFunc(nodes, silent) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	status, err := c.Status(ctx, "")
+	for i, n := range nodes {
+		if err == nil && n.Silent && n.Node == status.Node {
+			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, and not at its own address"
 		}
 	}
 }
@@ -127,6 +152,7 @@ func askWithin(ctx context.Context, c *client.Client, patience time.Duration) []
 		}
 	}
 	nodes := askAll(ctx, c, members, patience)
+	askEndpoint(ctx, c, nodes, patience/8)
 	// The members may be the initial list of a node that has lost its disk. The node with the
 	// highest position has the current list.
 	newest := new(client.Status)
@@ -167,7 +193,7 @@ func askAll(ctx context.Context, c *client.Client, members []client.Member, pati
 			case ctx.Err() != nil:
 				nodes[i].Problem = fmt.Sprintf("no answer within %v", patience)
 			default:
-				nodes[i].Problem = plain(err)
+				nodes[i].Problem = strings.TrimPrefix(plain(err), m.Address+": ")
 			}
 		})
 	}

@@ -63,6 +63,8 @@ type Node struct {
 	Name string
 	// Address is the address at which others reach the node: that of the relay, if there is one.
 	Address string
+	// Behind is where the node itself listens, if there is a relay.
+	Behind string
 	// Admin is the address of the node's admin HTTP server.
 	Admin string
 	// Process is the running node process, or the last one.
@@ -89,9 +91,9 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	for _, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, args: c.layout().Serve(m.Node, o.Serve...)}
 		if o.Relayed {
-			behind := FreeAddress(t)
-			require.NoError(t, c.Relay.Serve(n.Name, m.Address, behind))
-			n.args = c.layout().Serve(m.Node, append([]string{"--listen", behind, "--advertise", m.Address}, o.Serve...)...)
+			n.Behind = FreeAddress(t)
+			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Behind))
+			n.args = c.layout().Serve(m.Node, append([]string{"--listen", n.Behind, "--advertise", m.Address}, o.Serve...)...)
 		}
 		c.Nodes = append(c.Nodes, n)
 	}

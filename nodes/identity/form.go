@@ -46,7 +46,7 @@ func (k *Keeper) form() *lockstepv1.Problem {
 		charter[i].Disk = said.GetDisk()
 	}
 	if len(missing) > 0 {
-		return notYet("%s waits for %s, to form the new cluster %q with them: all members have to run",
+		return notYet("%s waits for %s, to form the new cluster %q with them: all members have to run, and reach each other",
 			k.cfg.Node, strings.Join(missing, ", "), k.cfg.Cluster)
 	}
 	if k.record.Cluster == "" && k.deps.Clock.Since(k.opened) < k.cfg.FormAfter {

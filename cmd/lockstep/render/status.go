@@ -12,6 +12,9 @@ import (
 	"lockstep/internal/point"
 )
 
+// checkPorts is the advice for nodes that answer this client, but not each other. Clients prefer TCP, and nodes UDP.
+const checkPorts = "check UDP and TCP between them, and their setting `transport`"
+
 // Node is the status of one node in `lockstep status`.
 type Node struct {
 	Node    string         `json:"node"`
@@ -153,6 +156,9 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
 			counted(leader.Waiters, "waiter"), leader.LastToken)
+	case c.Quorum:
+		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
+			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
 		p.say("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
 			"and start them all with the newer version. See \"Upgrading\" in docs/operations.md before you go back instead.\n")
@@ -169,7 +175,8 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		p.say("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
 	case 2*answering > voters:
 		p.say("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\n"+
-			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n",
+			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n"+
+			"If this lasts, the nodes do not reach each other: "+checkPorts+".\n",
 			answering, voters)
 	default:
 		p.say("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+

@@ -31,6 +31,9 @@ func (c *Cluster) Troubles() []string {
 			}
 			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; "+then, n.Node, Size(int64(free)), Size(minFree)))
 		}
+		if c.Quorum && n.Status.Role == "candidate" && n.Problem == "" {
+			all = append(all, fmt.Sprintf("%s runs, but does not hear the leader %s; if this lasts, %s", n.Node, c.Leader, checkPorts))
+		}
 		if lost := n.Status.AuditLost; lost > 0 {
 			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or its disk did not take them; "+
 				"its own log says which", n.Node, counted(lost, "record")))

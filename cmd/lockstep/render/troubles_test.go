@@ -49,6 +49,13 @@ func TestStatusWarnsInTime(t *testing.T) {
 	}
 }
 
+func TestNodeThatDoesNotHearTheLeaderIsATrouble(t *testing.T) {
+	c := Cluster{Nodes: []Node{{Node: "n2", Status: &client.Status{Role: "candidate"}}}}
+	assert.Empty(t, c.Troubles(), "it is an election")
+	c.Quorum, c.Leader = true, "n1"
+	assert.Contains(t, strings.Join(c.Troubles(), ""), "n2 runs, but does not hear the leader n1")
+}
+
 func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
 	var out strings.Builder
 	assert.NoError(t, Say(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
