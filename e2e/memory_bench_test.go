@@ -35,7 +35,7 @@ func BenchmarkMemory(b *testing.B) {
 		add  func(*testing.B, *harness.Cluster, int)
 	}{
 		{"locks", 1_000_000, hold},
-		{"sessions", 100_000, idleSessions},
+		{"sessions", 99_999, idleSessions}, // the limit is 100,000, and the first client has one
 		{"clients", 1000, idleClients},
 	} {
 		if testing.Short() {
@@ -119,9 +119,9 @@ func adminPage(b *testing.B, n *harness.Node, path string) []byte {
 func idleSessions(b *testing.B, c *harness.Cluster, n int) {
 	b.Helper()
 	const together = 1000
-	for range n / together {
+	for ; n > 0; n -= together {
 		cl := c.Client(b)
-		sideBySide(b, together, 250, func() error {
+		sideBySide(b, min(n, together), 250, func() error {
 			_, err := cl.NewSession(b.Context(), client.WithTTL(time.Minute))
 			return err
 		})
