@@ -162,7 +162,7 @@ func appendField(to []byte, mark string, data []byte) []byte {
 
 // describe describes the lines of a block, and adds their lengths to their accounts.
 func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
-	keys := map[uint64]bool{}
+	keys := make(map[uint64]bool, len(text)>>10)
 	var last audit.Account // neighbours mostly have the same, so length is added only at a change
 	length := 0
 	e := extentOf(text, func(line []byte, s *audit.Skim) {
