@@ -7,6 +7,10 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
+// The answers to a crowd of clients and their next requests take longer than a commit. So the proposer lingers for up to crowdFactor
+// times as long.
+const crowd, crowdFactor = 128, 3
+
 // Answering tells the proposer that the entry in flight is applied, and that no client has its answer yet. The commands that
 // arrive from now on may be those that it lingers for.
 func (p *Proposer) Answering() {
@@ -26,7 +30,7 @@ func (p *Proposer) worthwhile(n int) int {
 }
 
 // linger delays the next batch until the queue has the wanted length. It waits for at most the duration of the previous
-// commit, capped at Config.Linger.
+// commit, capped at Config.Linger, unless it waits for a crowd.
 //
 // Clients in a closed loop send their next request when they have the last reply. Without linger
 // they split into two halves, and each half waits while the other's entry is in flight. Every entry
@@ -44,7 +48,11 @@ func (p *Proposer) linger(wanted int, took time.Duration) {
 	}
 	p.mu.Unlock()
 
-	timer := p.clock.NewTimer(min(took, p.cfg.Linger))
+	most := min(took, p.cfg.Linger)
+	if wanted >= crowd {
+		most *= crowdFactor
+	}
+	timer := p.clock.NewTimer(most)
 	defer timer.Stop()
 	select {
 	case <-p.enough:

@@ -64,3 +64,28 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 		})
 	}
 }
+
+func TestEntryWaitsLongerForACrowd(t *testing.T) {
+	for clients, wait := range map[int]time.Duration{127: time.Millisecond, 128: 3 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			clock := clockwork.NewFakeClock()
+			p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
+			submit(t, p, 1)
+			first := <-l.entries
+			submit(t, p, clients)
+			l.commit(first, term)
+			second := <-l.entries
+			clock.Advance(time.Millisecond)
+			l.commit(second, term)
+			submit(t, p, 1)
+			for _, step := range []time.Duration{wait - 1, 1} {
+				synctest.Wait()
+				require.Empty(t, l.entries)
+				clock.Advance(step)
+			}
+			synctest.Wait()
+			require.Len(t, l.entries, 1)
+			l.commit(<-l.entries, term)
+		})
+	}
+}
