@@ -383,7 +383,7 @@ func TestAcquireOvertakesTheReleaseBeforeIt(t *testing.T) {
 		g := acquired(t, lock)
 		// This release has ended the validity, but its request is overtaken.
 		session.mu.Lock()
-		late := newRelease(g.held, nil)
+		late := newRelease(g, nil)
 		g.release = late
 		g.detachLocked()
 		g.held.lowerLocked(errReleased)

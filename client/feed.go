@@ -77,9 +77,11 @@ func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
 		}
 	}
 	if r := s.window.open[frame.GetSequence()]; r != nil && !r.queued {
-		s.link.discard(&r.call)
+		plain := s.link.conclude(&r.call)
 		s.link.observeAnswer(&r.call, from, frame)
-		r.answerLocked(frame)
+		if r.answerLocked(frame); plain {
+			r.retireLocked()
+		}
 	}
 }
 

@@ -58,8 +58,12 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 		l.loan.settle(owner, nil, err)
 		return nil, err
 	}
-	l.loan.settle(owner, a.parts[0].grant, nil)
-	return a.parts[0].grant, nil
+	grant := a.parts[0].grant
+	if a.plain { // run has held Session.mu since this was set
+		l.session.spares.acquire.keep(a)
+	}
+	l.loan.settle(owner, grant, nil)
+	return grant, nil
 }
 
 // TryAcquire acquires the lock if it is available at once. Otherwise it returns ErrHeld.

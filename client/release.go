@@ -13,9 +13,9 @@ import (
 // session is over, whether or not its caller still waits.
 type release struct {
 	request
-	body lockstepv1.ClientFrame_Release
-	msg  lockstepv1.Release
-	held *held
+	body  lockstepv1.ClientFrame_Release
+	msg   lockstepv1.Release
+	grant *Grant
 	// disposes is the abandoned acquire that was granted the lock nevertheless, if any.
 	disposes *acquire
 
@@ -98,18 +98,18 @@ func (g *Grant) detachLocked() {
 // releaseLocked releases the acquisition. If it is the last one, the grant becomes invalid before the request is sent.
 // disposes is the acquire that gives it back, or nil.
 func (g *Grant) releaseLocked(disposes *acquire) *release {
-	h := g.held
-	g.release = newRelease(h, disposes)
+	g.release = newRelease(g, disposes)
 	g.detachLocked()
-	if len(h.handles) == 0 {
+	if h := g.held; len(h.handles) == 0 {
 		h.lowerLocked(errReleased)
 	}
 	g.release.issueLocked()
 	return g.release
 }
 
-func newRelease(h *held, disposes *acquire) *release {
-	r := &release{held: h, disposes: disposes}
+func newRelease(g *Grant, disposes *acquire) *release {
+	h, r := g.held, g.session.spares.release.take()
+	r.grant, r.disposes = g, disposes
 	r.init(h.session, "release", h.path, r)
 	r.asker = r
 	r.msg.Header = &r.header
@@ -123,7 +123,7 @@ func newRelease(h *held, disposes *acquire) *release {
 func (r *release) decidedLocked(d decision) {
 	released := d.answer.GetReleased()
 	if released != nil && released.GetRemaining() == 0 || errors.Is(d.err, ReasonNotHeld) {
-		r.held.loseLocked(errReleased)
+		r.grant.held.loseLocked(errReleased)
 	}
 	if d.err == nil && released == nil {
 		d.err = unexpected(r.op, r.path, d.answer)
