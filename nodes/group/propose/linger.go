@@ -7,9 +7,9 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// The answers to a crowd of clients and their next requests take longer than a commit. So the proposer lingers for up to crowdFactor
+// The answers to a burst of clients and their next requests take longer than a commit. So the proposer lingers for up to burstFactor
 // times as long.
-const crowd, crowdFactor = 128, 3
+const burst, burstFactor = 128, 3
 
 // Answering tells the proposer that the entry in flight is applied, and that no client has its answer yet. The commands that
 // arrive from now on may be those that it lingers for.
@@ -30,7 +30,7 @@ func (p *Proposer) worthwhile(n int) int {
 }
 
 // linger delays the next batch until the queue has the wanted length. It waits for at most the duration of the previous
-// commit, capped at Config.Linger, unless it waits for a crowd.
+// commit, capped at Config.Linger, unless it waits for a burst.
 //
 // Clients in a closed loop send their next request when they have the last reply. Without linger
 // they split into two halves, and each half waits while the other's entry is in flight. Every entry
@@ -49,8 +49,8 @@ func (p *Proposer) linger(wanted int, took time.Duration) {
 	p.mu.Unlock()
 
 	most := min(took, p.cfg.Linger)
-	if wanted >= crowd {
-		most *= crowdFactor
+	if wanted >= burst {
+		most *= burstFactor
 	}
 	timer := p.clock.NewTimer(most)
 	defer timer.Stop()

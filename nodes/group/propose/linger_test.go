@@ -65,7 +65,7 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 	}
 }
 
-func TestEntryWaitsLongerForACrowd(t *testing.T) {
+func TestEntryWaitsLongerForABurst(t *testing.T) {
 	for clients, wait := range map[int]time.Duration{127: time.Millisecond, 128: 3 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			clock := clockwork.NewFakeClock()
