@@ -72,7 +72,7 @@ var rules = []rule{
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/tracing", []string{}, "every part of a node measures with it"},
 	{"nodes/share", []string{}, "it counts what clients use, whatever that is"},
-	{"nodes/group/lease", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
+	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
 	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
 	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are handed in"},
 	{
@@ -129,11 +129,11 @@ var rules = []rule{
 		"it says what the audit log records, and touches no file",
 	},
 	{"nodes/group/leadership", []string{
-		"nodes/group/lease", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
+		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
 	}, "it holds everything that ends with a term"},
 	{"nodes/serve", []string{
-		"nodes/audit", "nodes/group/leadership", "nodes/group/lease", "nodes/group/quorum",
+		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum",
 		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
 		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe",
 	}, "it serves clients and reaches no disk"},
@@ -205,7 +205,7 @@ func TestPackagesImportWhatTheRulesAllow(t *testing.T) {
 		t.Errorf("%s imports %s: %s", file, imported, home.why)
 	})
 	for _, r := range rules {
-		if r.folder != "nodes/tracing" && r.folder != "internal/probe" && r.folder != "nodes/group/lease" {
+		if r.folder != "nodes/tracing" && r.folder != "internal/probe" && r.folder != "nodes/group/expiry" {
 			require.Positive(t, seen[r.folder], "no import seen in %s: the test looks at the wrong place", r.folder)
 		}
 	}

@@ -157,7 +157,7 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 		if valid || a.failure != nil {
 			return valid
 		}
-		if s.lease.tooSlowAt.Sub(granted) >= s.lease.ttl {
+		if s.lifetime.tooSlowAt.Sub(granted) >= s.lifetime.ttl {
 			// Such grants never become valid, and only keep the locks from everybody else.
 			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "it was granted, but the service is too far away " +
 				"for the TTL: heartbeats take longer than they keep the session valid; ask for a longer TTL"}

@@ -41,7 +41,7 @@ func (h *held) leftLocked(now validity.Reading) time.Duration {
 	if s.cause != nil || s.resigned || h.lowered != nil || !h.holdKnown {
 		return 0
 	}
-	left := s.lease.grantSpan.Remaining(now)
+	left := s.lifetime.grantSpan.Remaining(now)
 	if !h.capped {
 		return left
 	}

@@ -286,6 +286,8 @@ const (
 	EndWounded EndReason = 10
 	// EndForbidden: the waiting session's principal has lost the right to acquire the lock.
 	EndForbidden EndReason = 12
+	// EndAbandoned means that a lease had to wait, and its caller stopped asking.
+	EndAbandoned EndReason = 13
 )
 
 // String returns the reason in words.

@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/engine"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/nodestest"
 )
 
@@ -22,7 +22,7 @@ func TestTTLIsLongerWhileTheLeaderIsBehind(t *testing.T) {
 		s := session(t, cl, client.WithTTL(asked))
 		g, err := s.Lock("/a").Acquire(t.Context())
 		require.NoError(t, err)
-		mono.Sleep(2 * lease.LoadPeriod)
+		mono.Sleep(2 * expiry.LoadPeriod)
 		require.Equal(t, asked, s.TTL())
 
 		leader := c.Leader()
@@ -43,9 +43,9 @@ func TestTTLIsLongerWhileTheLeaderIsBehind(t *testing.T) {
 		})
 
 		slow(0)
-		mono.Sleep(lease.LoadPeriod - 5*time.Second)
+		mono.Sleep(expiry.LoadPeriod - 5*time.Second)
 		assert.Equal(t, 4*asked, s.TTL(), "the load may come back")
-		mono.Sleep(lease.LoadPeriod + 10*time.Second)
+		mono.Sleep(expiry.LoadPeriod + 10*time.Second)
 		assert.Equal(t, asked, s.TTL())
 		assert.True(t, g.Held())
 	})

@@ -111,6 +111,7 @@ var endReasonNames = []string{
 	EndBroken:         "broken",
 	EndWounded:        "wounded",
 	EndForbidden:      "forbidden",
+	EndAbandoned:      "abandoned",
 }
 
 // grantInfo translates *lockstepv1.Grant to GrantInfo.

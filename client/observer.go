@@ -39,7 +39,7 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 	if o := s.client.deps.Observer; o != nil {
 		o.Acknowledged(traffic.Acknowledgement{
 			Session: uint64(s.id), Incarnation: s.incarnation, What: what, Sent: sent,
-			TTL: s.lease.ttl, Grace: s.lease.grace, Behind: behind,
+			TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Behind: behind,
 		})
 	}
 }
@@ -48,7 +48,7 @@ func (s *Session) observeAcknowledged(what traffic.Acknowledged, sent time.Durat
 func (s *Session) observeChangeLocked() {
 	if o := s.client.deps.Observer; o != nil {
 		o.SessionChanged(traffic.SessionChange{
-			Session: uint64(s.id), Incarnation: s.incarnation, State: uint8(s.state), TTL: s.lease.ttl, Grace: s.lease.grace, Cause: s.cause,
+			Session: uint64(s.id), Incarnation: s.incarnation, State: uint8(s.state), TTL: s.lifetime.ttl, Grace: s.lifetime.grace, Cause: s.cause,
 		})
 	}
 }

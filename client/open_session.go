@@ -66,13 +66,13 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 		}
 		s := o.opens
 		s.id, s.incarnation = SessionID(opened.GetSession()), opened.GetIncarnation()
-		s.lease.ttlVersion = opened.GetTtlVersion()
+		s.lifetime.ttlVersion = opened.GetTtlVersion()
 		s.begins(time.Duration(opened.GetTtlNs()), time.Duration(opened.GetGraceNs()), position(opened.GetPosition()))
 		s.observeAcknowledged(traffic.AcknowledgedOpening, o.stamp, false /* behind */)
 		// The service's deadline counts from the commit, which came after the first sending. The
 		// answer is therefore as good as an acknowledged heartbeat.
-		s.lease.span = validity.Since(o.first, validity.SessionLength(s.lease.ttl, s.lease.grace))
-		s.lease.grantSpan = s.lease.span
+		s.lifetime.span = validity.Since(o.first, validity.SessionLength(s.lifetime.ttl, s.lifetime.grace))
+		s.lifetime.grantSpan = s.lifetime.span
 		s.nextBeat = o.first.Mono.Add(s.interval)
 		s.window = newWindow(0)
 		return nil
@@ -130,7 +130,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 		}
 		s := o.opens
 		s.id, s.incarnation = credential.Session, taken.GetIncarnation()
-		s.lease.ttlVersion = taken.GetTtlVersion()
+		s.lifetime.ttlVersion = taken.GetTtlVersion()
 		s.begins(time.Duration(taken.GetTtlNs()), time.Duration(taken.GetGraceNs()), position(taken.GetPosition()))
 		s.observeAcknowledged(traffic.AcknowledgedTakeOver, o.stamp, true /* behind */)
 		s.window = newWindow(taken.GetLastSequence())
@@ -175,7 +175,7 @@ func (c *Client) newOpening(op string, secret []byte) *opening {
 // begins stores what the service has decided about the session.
 func (s *Session) begins(ttl, grace time.Duration, at Position) {
 	s.epoch = s.client.servingEpoch()
-	s.lease.ttl, s.lease.grace = ttl, grace
+	s.lifetime.ttl, s.lifetime.grace = ttl, grace
 	s.interval = heartbeatInterval(ttl, grace)
 	s.feed.seen = at
 }

@@ -47,10 +47,10 @@ type Session struct {
 	// resigned is set by End and Leave. Nothing is valid from then on.
 	resigned bool
 
-	lease  lease
-	feed   feed
-	window window
-	grants grantSet
+	lifetime lifetime
+	feed     feed
+	window   window
+	grants   grantSet
 
 	alarm     clockwork.Timer
 	alarmAt   time.Time
@@ -84,7 +84,7 @@ func (s *Session) ID() SessionID { return s.id }
 func (s *Session) TTL() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.lease.ttl
+	return s.lifetime.ttl
 }
 
 // Grace returns the grace period: the last part of the TTL, in which the session is no longer valid
@@ -92,7 +92,7 @@ func (s *Session) TTL() time.Duration {
 func (s *Session) Grace() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.lease.grace
+	return s.lifetime.grace
 }
 
 // State returns StateAlive while the session is valid, StateJeopardy while it is not valid but may
@@ -114,7 +114,7 @@ func (s *Session) ValidUntil() time.Time {
 	if s.cause != nil || s.resigned {
 		return time.Time{}
 	}
-	return until(now, s.lease.span.Remaining(now))
+	return until(now, s.lifetime.span.Remaining(now))
 }
 
 func until(now validity.Reading, left time.Duration) time.Time {
@@ -194,7 +194,7 @@ func (s *Session) lookLocked(now validity.Reading) {
 	if s.cause != nil {
 		return
 	}
-	if s.lease.span.Remaining(now) > 0 && !s.resigned {
+	if s.lifetime.span.Remaining(now) > 0 && !s.resigned {
 		s.enterLocked(StateAlive, now.Mono)
 	} else {
 		s.enterLocked(StateJeopardy, now.Mono)
@@ -238,13 +238,13 @@ func (s *Session) Refusal() error { return s.link.refusal() }
 
 // armLocked sets the alarm to the next end of a validity.
 func (s *Session) armLocked(now validity.Reading) {
-	next := s.lease.span.Remaining(now)
+	next := s.lifetime.span.Remaining(now)
 	consider := func(left time.Duration) {
 		if left > 0 && (next <= 0 || left < next) {
 			next = left
 		}
 	}
-	consider(s.lease.grantSpan.Remaining(now))
+	consider(s.lifetime.grantSpan.Remaining(now))
 	for h := range s.grants.watched {
 		consider(h.leftLocked(now))
 	}

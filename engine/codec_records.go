@@ -145,9 +145,16 @@ func (x codec) links(links *[]Link) codec {
 }
 
 func (x codec) sessionRecord(s *session) codec {
-	x = x.session(&s.id).uint32(&s.incarnation).byte((*byte)(&s.state)).bool(&s.ended).bool(&s.left)
+	incarnation := s.incarnation
+	if s.lease != nil {
+		incarnation = 0 // which no session has
+	}
+	if x = x.session(&s.id).uint32(&incarnation); incarnation == 0 {
+		return x.leaseRecord(s)
+	}
+	x = x.byte((*byte)(&s.state)).bool(&s.ended).bool(&s.left)
 	if !x.writes() {
-		s.client = new(Client)
+		s.incarnation, s.client = incarnation, new(Client)
 	}
 	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label)
 	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).uint(&s.ttlVersion)
@@ -164,12 +171,26 @@ func (x codec) sessionRecord(s *session) codec {
 		r := &s.replies[i]
 		x = x.uint(&r.sequence).uint(&r.fingerprint).answer(&r.result)
 	}
+	return x.outcomes(s).ages(s)
+}
+
+func (x codec) leaseRecord(s *session) codec {
+	if !x.writes() {
+		s.incarnation, s.state, s.client, s.lease = 1, SessionAlive, &Client{Lease: true}, new(lease)
+	}
+	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxHold)
+	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
+	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).byte((*byte)(&s.lease.lost))
+	return x.outcomes(s).ages(s)
+}
+
+func (x codec) outcomes(s *session) codec {
 	x = elements(x, &s.endedWaits, minOutcomeBytes)
 	for i := range s.endedWaits {
 		o := &s.endedWaits[i]
 		x = x.waiter(&o.Waiter).uint(&o.Sequence).token(&o.Token).byte((*byte)(&o.Reason)).position(&o.Position).uint(&o.Age)
 	}
-	return x.ages(s)
+	return x
 }
 
 // ages encodes the ages that a session keeps, and its outer owners. Most sessions have neither, and those of earlier

@@ -27,6 +27,7 @@ func (c Config) Validate() error {
 // Counts holds the sizes of a state.
 type Counts struct {
 	Sessions uint64
+	Leases   uint64
 	// Locks counts locks that are held, waited for, under a lock delay, or have a value.
 	Locks   uint64
 	Grants  uint64

@@ -11,6 +11,7 @@ const (
 	seedACL     = 5
 	seedLeft    = 6
 	seedDoubt   = 7
+	seedReceipt = 8
 )
 
 // unsettled is the number of changed records at which Apply updates the sum. It bounds the cost of

@@ -30,6 +30,8 @@ const (
 	dueHold dueKind = 2
 	// dueLockDelay ends a lock delay. It uses path and token.
 	dueLockDelay dueKind = 3
+	// dueClaim ends a lease that nobody has claimed. Its key names the lease.
+	dueClaim dueKind = 4
 )
 
 type dueItem struct {
@@ -58,6 +60,8 @@ func (e *Engine) fireDue() {
 		case dueLockDelay:
 			e.spend(depth(item.path))
 			e.reopen(item.path, key.since)
+		case dueClaim:
+			e.abandon(SessionID(key.since.Index - claimsFollow))
 		}
 	}
 	probe.Reached(probe.EngineFiredAllItMay)

@@ -17,8 +17,11 @@ type Engine struct {
 
 	// Indexes. They follow from the state and are rebuilt by Restore. Only the engine uses them,
 	// never a view.
-	bySecret map[[32]byte]SessionID
-	users    map[string]*user
+	bySecret      map[[32]byte]SessionID
+	leaseBySecret map[[32]byte]SessionID
+	// receiptTimes finds the receipts by their hashes.
+	receiptTimes map[[32]byte]LogTime
+	users        map[string]*user
 	// memory is what all users take of Limits.Memory.
 	memory int
 	due    cow.Tree[dueKey, dueItem]
@@ -62,6 +65,8 @@ type Engine struct {
 	// visits with this number, which saves a map.
 	visits uint64
 	graph  graph
+	// shrunk holds the leases that have lost a grant or their wait since the last call of endEmptyLeases.
+	shrunk []SessionID
 	// blanks holds empty lock records for reuse.
 	blanks []*lock
 	// lastFound caches the last lookups in the tree of locks; see findLock.
@@ -82,18 +87,20 @@ func New(cfg Config) *Engine {
 
 func newEngine(st state) *Engine {
 	return &Engine{
-		state:      st,
-		portions:   portions{looks: LooksPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
-		generation: 1,
-		bySecret:   make(map[[32]byte]SessionID),
-		users:      make(map[string]*user),
-		looked:     make(map[string]int),
-		due:        cow.New[dueKey, dueItem](dueKey.compare),
-		ending:     cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
-		ready:      cow.New[queue.Key, *waiter](queue.Key.Compare),
-		carriers:   cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-		inner:      cow.New[innerKey, *waiter](innerKey.compare),
-		turns:      cow.New[turnKey, struct{}](turnKey.compare),
+		state:         st,
+		portions:      portions{looks: LooksPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
+		generation:    1,
+		bySecret:      make(map[[32]byte]SessionID),
+		leaseBySecret: make(map[[32]byte]SessionID),
+		receiptTimes:  make(map[[32]byte]LogTime),
+		users:         make(map[string]*user),
+		looked:        make(map[string]int),
+		due:           cow.New[dueKey, dueItem](dueKey.compare),
+		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
+		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
+		carriers:      cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
+		inner:         cow.New[innerKey, *waiter](innerKey.compare),
+		turns:         cow.New[turnKey, struct{}](turnKey.compare),
 	}
 }
 
@@ -141,6 +148,8 @@ func (e *Engine) catchUp(before LogTime) {
 		e.step(e.review)
 	}
 	e.searchMore(before) // it has portions of looks of its own
+	e.endEmptyLeases()
+	e.forgetReceipts()
 }
 
 // step runs one step of an entry. The step has the moves that the steps before it have left, and at least an eighth of the
@@ -155,6 +164,7 @@ func (e *Engine) executeAll(commands []Command) []Result {
 	for i, c := range commands {
 		e.command = uint32(i + 1)
 		results[i] = e.execute(c)
+		e.endEmptyLeases()
 	}
 	e.command = 0
 	return results

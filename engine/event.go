@@ -73,6 +73,8 @@ type Event struct {
 type Client struct {
 	// Principal comes from the client's certificate. Label is what the client says about itself.
 	Principal, Label string
+	// Lease is set if the client has a lease in the place of a session.
+	Lease bool
 }
 
 // Revoker is the operator who revoked a grant. It is immutable.

@@ -37,7 +37,12 @@ func (e *Engine) extend(s *session, c *Extend) Result {
 	if refusal != nil {
 		return refusal
 	}
-	if until := logtime.Add(e.time, c.Hold); g.terms().until != 0 && until > g.terms().until {
+	return e.present(e.prolong(s, l, g, c.Hold))
+}
+
+// prolong lets a grant with a hold last for at least so long from now on. It returns the records that replace l and g.
+func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
+	if until := logtime.Add(e.time, hold); g.terms().until != 0 && until > g.terms().until {
 		l = e.touchLock(l)
 		g = l.holders.change(e.generation, g.token)
 		e.due.Delete(0, dueKey{g.terms().until, g.since()})
@@ -47,5 +52,5 @@ func (e *Engine) extend(s *session, c *Extend) Result {
 			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.terms().until,
 		})
 	}
-	return e.present(l, g)
+	return l, g
 }

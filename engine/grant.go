@@ -175,6 +175,7 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 	at := e.emit(ev)
 	if s != nil {
 		s.grantsChanged = at
+		e.noteLoss(s, reason)
 		if reason == EndHoldEnded && s.state == SessionJeopardy {
 			probe.Reached(probe.EngineHoldEndedInJeopardy)
 		}

@@ -101,7 +101,9 @@ type SessionInfo struct {
 	Ended bool
 	// Left is set if the incarnation's process has left the session. Its requests are refused until
 	// another process takes over.
-	Left       bool
+	Left bool
+	// Lease is set if this is no session, but a lease. TTL is its hold then, or 0.
+	Lease      bool
 	Principal  string
 	Label      string
 	SecretHash [32]byte

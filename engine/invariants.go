@@ -36,6 +36,8 @@ var invariants = []invariant{
 	{name: "RepliesInWindow", session: repliesInWindow},
 	{name: "OutcomesInOrder", session: outcomesInOrder},
 	{name: "SessionsWellFormed", session: sessionsWellFormed},
+	{name: "LeasesWellFormed", session: leasesWellFormed},
+	{name: "ReceiptsWellFormed", whole: receiptsWellFormed},
 	{name: "NothingFromTheFuture", lock: lockNotFromTheFuture},
 	{name: "NothingFromTheFuture", waiter: waiterNotFromTheFuture},
 	{name: "NothingFromTheFuture", session: sessionNotFromTheFuture},
@@ -93,7 +95,7 @@ func (inv *invariant) check(e *Engine) error {
 func violated(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
 func wholeWithinLimits(e *Engine) error {
-	if e.sessions.Len() > int(e.limits.Sessions) || e.locks.Len() > int(e.limits.Locks) {
+	if e.sessions.Len()-e.leases > int(e.limits.Sessions) || e.locks.Len() > int(e.limits.Locks) {
 		return violated("%d sessions, %d locks", e.sessions.Len(), e.locks.Len())
 	}
 	return nil

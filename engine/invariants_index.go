@@ -115,12 +115,15 @@ func indexesMatchTheState(e *Engine) error {
 		if s.state == SessionExpired {
 			ending++
 		}
-		if e.bySecret[s.secretHash] != s.id {
+		if s.lease != nil && s.lease.claimBy != 0 {
+			deadlines++
+		}
+		if e.secretsOf(s)[s.secretHash] != s.id {
 			return violated("session %d is not found by its secret", s.id)
 		}
 	}
 	if grants != e.grants || waiters != e.waiters || deadlines != e.due.Len() ||
-		ending != e.ending.Len() || len(e.bySecret) != e.sessions.Len() {
+		ending != e.ending.Len() || len(e.bySecret)+e.leases != e.sessions.Len() || len(e.leaseBySecret) != e.leases {
 		return violated("grants %d/%d, waiters %d/%d, deadlines %d/%d, ending sessions %d/%d, secrets %d/%d",
 			grants, e.grants, waiters, e.waiters, deadlines, e.due.Len(),
 			ending, e.ending.Len(), e.sessions.Len(), len(e.bySecret))
@@ -150,6 +153,9 @@ func digestIsTheSum(e *Engine) error {
 	}
 	for d, r := range e.doubts.All() {
 		sum += fingerprint.Of(seedDoubt, appendDoubt(buf[:0], d, r))
+	}
+	for k, r := range e.receipts.All() {
+		sum += fingerprint.Of(seedReceipt, appendReceipt(buf[:0], k, r))
 	}
 	if e.acl != nil {
 		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))

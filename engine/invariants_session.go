@@ -80,6 +80,9 @@ func sessionsWellFormed(e *Engine, s *session) error {
 	if s.id == 0 || s.id > e.lastSession || s.incarnation == 0 {
 		return violated("incarnation %d, the last session is %d", s.incarnation, e.lastSession)
 	}
+	if s.lease != nil {
+		return nil
+	}
 	if s.ttl < MinTTL || s.ttl > MaxTTL || s.grace < logtime.MinGrace(s.ttl) || s.grace >= s.ttl || s.silence > s.ttl {
 		return violated("TTL %v, grace %v, silence %v", s.ttl, s.grace, s.silence)
 	}

@@ -17,6 +17,10 @@ func usersAreCharged(e *Engine) error {
 	for _, l := range e.locks.All() {
 		c.lock(l)
 	}
+	for _, r := range e.receipts.All() {
+		c.of(r.principal).receipts++
+		c.charge(c.of(r.principal), 0, memoryOfReceipt)
+	}
 	for path := range e.rules.All() {
 		c.maker(Left{Path: path, Kind: LeftRules})
 	}
@@ -27,7 +31,8 @@ func usersAreCharged(e *Engine) error {
 		return violated("%d users, counted %d", len(c.users), len(e.users))
 	}
 	for principal, u := range e.users {
-		if has := c.of(principal); u.Usage != has.Usage || u.share != has.share {
+		has := c.of(principal)
+		if u.Usage != has.Usage || u.share != has.share || u.receipts != has.receipts || u.unclaimed != has.unclaimed {
 			return violated("%q is charged for %+v, share %d; it has %+v, share %d", principal, u.Usage, u.share, has.Usage, has.share)
 		}
 	}
@@ -70,7 +75,15 @@ func (c *census) maker(l Left) *user {
 
 func (c *census) session(s *session) {
 	u := c.of(s.client.Principal)
-	u.Sessions++
+	if s.lease == nil {
+		u.Sessions++
+	} else {
+		u.Leases++
+		c.charge(u, 0, memoryOfLease)
+		if s.lease.claimBy != 0 {
+			u.unclaimed++
+		}
+	}
 	u.Grants += s.grants
 	u.Waiters += s.waiters
 	u.Wanted += s.wanted

@@ -41,7 +41,7 @@ func (e *Engine) late() Result {
 func (e *Engine) living(id SessionID) (*session, Result) {
 	s, found := e.sessions.Get(id)
 	switch {
-	case !found:
+	case !found, s.lease != nil:
 		return nil, e.refuse(ReasonSessionUnknown)
 	case s.state == SessionExpired:
 		return nil, e.refuse(ReasonSessionExpired)

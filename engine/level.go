@@ -12,8 +12,10 @@ const (
 	LevelShares Level = 1
 	// LevelExtend is the level from which on all members know Extend.
 	LevelExtend Level = 2
+	// LevelLeases is the level from which on all members know leases and passwords.
+	LevelLeases Level = 3
 	// LastLevel is the highest level that this program knows.
-	LastLevel = LevelExtend
+	LastLevel = LevelLeases
 )
 
 // RaiseLevel raises the level, unless it is as high already.

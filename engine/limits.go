@@ -82,6 +82,10 @@ const (
 	LooksPerEntry = 16_384
 	// LeadershipsKept is the number of leaderships whose start times the state remembers.
 	LeadershipsKept = 8
+	// ClaimWithin is how long a lease that had to wait lasts after the last repetition of its request, until it is claimed.
+	ClaimWithin = 10 * time.Second
+	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was refused.
+	ReceiptsKept = 30 * time.Second
 )
 
 // Limits bound the size of a partition and the work of one entry. They are part of the replicated
@@ -121,6 +125,9 @@ func (l *Limits) all() [8]*uint32 {
 		&l.WaitsPerSession, &l.DuePerEntry, &l.FreedPerEntry, &l.ValueBytes,
 	}
 }
+
+// WaitingLeases bounds the leases of one principal that wait or are not claimed yet. Each costs a command every few seconds.
+func (l Limits) WaitingLeases() uint32 { return (l.WaitsPerSession + 1) / 2 }
 
 // DefaultLimits suits a partition on a machine with a few GB of memory.
 func DefaultLimits() Limits {

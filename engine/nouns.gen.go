@@ -88,6 +88,21 @@ func (*RaiseLevel) header() *Request { return nil }
 // Kind returns KindExtend.
 func (*Extend) Kind() CommandKind { return KindExtend }
 
+// Kind returns KindAcquireLease.
+func (*AcquireLease) Kind() CommandKind { return KindAcquireLease }
+
+func (*AcquireLease) header() *Request { return nil }
+
+// Kind returns KindExtendLease.
+func (*ExtendLease) Kind() CommandKind { return KindExtendLease }
+
+func (*ExtendLease) header() *Request { return nil }
+
+// Kind returns KindReleaseLease.
+func (*ReleaseLease) Kind() CommandKind { return KindReleaseLease }
+
+func (*ReleaseLease) header() *Request { return nil }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader   CommandKind = 1
@@ -112,6 +127,9 @@ const (
 	KindSetACL         CommandKind = 21
 	KindRaiseLevel     CommandKind = 22
 	KindExtend         CommandKind = 23
+	KindAcquireLease   CommandKind = 24
+	KindExtendLease    CommandKind = 25
+	KindReleaseLease   CommandKind = 26
 )
 
 var commandKindNames = []string{
@@ -137,6 +155,9 @@ var commandKindNames = []string{
 	KindSetACL:         "set acl",
 	KindRaiseLevel:     "raise level",
 	KindExtend:         "extend",
+	KindAcquireLease:   "acquire lease",
+	KindExtendLease:    "extend lease",
+	KindReleaseLease:   "release lease",
 }
 
 var newCommand = [...]func() Command{
@@ -162,6 +183,9 @@ var newCommand = [...]func() Command{
 	KindSetACL:         func() Command { return new(SetACL) },
 	KindRaiseLevel:     func() Command { return new(RaiseLevel) },
 	KindExtend:         func() Command { return new(Extend) },
+	KindAcquireLease:   func() Command { return new(AcquireLease) },
+	KindExtendLease:    func() Command { return new(ExtendLease) },
+	KindReleaseLease:   func() Command { return new(ReleaseLease) },
 }
 
 // body encodes a command without its request header.
@@ -211,6 +235,12 @@ func (x codec) body(v Command) codec {
 		return x.uint(&v.Term).uint32((*uint32)(&v.Level))
 	case *Extend:
 		return x.owner(&v.Owner).string(&v.Path).token(&v.Token).duration(&v.Hold)
+	case *AcquireLease:
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).string(&v.Path).byte((*uint8)(&v.Mode)).uint32(&v.Permits).uint32(&v.Of).requested(&v.And).int((*int64)(&v.Wait)).uint32(&v.Priority).duration(&v.Hold).duration(&v.Delay).string(&v.Data).bool(&v.Checked).version(&v.Version)
+	case *ExtendLease:
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).duration(&v.Hold).uint(&v.Nonce)
+	case *ReleaseLease:
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
 	default:
 		bug("%T is not of the closed set", v)
 		return x
@@ -238,6 +268,12 @@ func (e *Engine) decide(v Command) Result {
 		return e.lengthen(v)
 	case *RaiseLevel:
 		return e.raiseLevel(v)
+	case *AcquireLease:
+		return e.acquireLease(v)
+	case *ExtendLease:
+		return e.extendLease(v)
+	case *ReleaseLease:
+		return e.releaseLease(v)
 	default:
 		bug("%T is not of the closed set", v)
 		return nil
@@ -278,6 +314,8 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return nil
 	}
 }
+
+func (*Leased) kept() keptKind { return 0 }
 
 func (*BecameLeader) kept() keptKind { return 0 }
 
@@ -463,6 +501,8 @@ const (
 	EndWounded EndReason = 10
 	// EndForbidden: A wait ended because the session's principal has lost the right to acquire the lock.
 	EndForbidden EndReason = 12
+	// EndAbandoned: A lease had to wait, and its caller stopped asking before it learned of a grant.
+	EndAbandoned EndReason = 13
 )
 
 var endReasonNames = []string{
@@ -478,6 +518,7 @@ var endReasonNames = []string{
 	EndBroken:         "broken",
 	EndWounded:        "wounded",
 	EndForbidden:      "forbidden",
+	EndAbandoned:      "abandoned",
 }
 
 const (
@@ -545,6 +586,14 @@ const (
 	ReasonLockout Reason = 31
 	// ReasonQuota: The session's principal has reached its quota. limit says which.
 	ReasonQuota Reason = 32
+	// ReasonLeaseUnknown: No lease has the secret, and none had it lately.
+	ReasonLeaseUnknown Reason = 33
+	// ReasonLeaseEnded: The lease has ended, or has lost one of its locks. limit says how.
+	ReasonLeaseEnded Reason = 34
+	// ReasonTimedOut: The lease has waited as long as it asked for.
+	ReasonTimedOut Reason = 35
+	// ReasonSecretReused: The secret was used for a different request.
+	ReasonSecretReused Reason = 36
 )
 
 var reasonNames = []string{
@@ -579,4 +628,8 @@ var reasonNames = []string{
 	ReasonForbidden:            "forbidden",
 	ReasonLockout:              "lockout",
 	ReasonQuota:                "quota",
+	ReasonLeaseUnknown:         "lease unknown",
+	ReasonLeaseEnded:           "lease ended",
+	ReasonTimedOut:             "timed out",
+	ReasonSecretReused:         "secret reused",
 }

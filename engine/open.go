@@ -23,7 +23,7 @@ func (e *Engine) openSession(c *OpenSession) Result {
 			return e.quotaReached(quota, "sessions of this principal")
 		}
 	}
-	if refusal := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), e.sessions.Len()+1, own); refusal != nil {
+	if refusal := e.exceeded(of, limitSessions, uint64(e.limits.Sessions), e.sessions.Len()-e.leases+1, own); refusal != nil {
 		return refusal
 	}
 	e.lastSession++

@@ -20,7 +20,8 @@ func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
 		return nil
 	}
 	for _, o := range c.Outers {
-		if s, lives := e.sessions.Get(o.Session); lives && s.client.Principal == c.Principal && !slices.Contains(outers, o) {
+		s, lives := e.sessions.Get(o.Session)
+		if lives && s.lease == nil && s.client.Principal == c.Principal && !slices.Contains(outers, o) {
 			outers = append(outers, o)
 		}
 	}

@@ -26,7 +26,8 @@ func (st *state) Leadership() Leadership { return st.leadership }
 // Counts returns the sizes of the state.
 func (st *state) Counts() Counts {
 	return Counts{
-		Sessions: uint64(st.sessions.Len()),
+		Sessions: uint64(st.sessions.Len() - st.leases),
+		Leases:   uint64(st.leases),
 		Locks:    uint64(st.locks.Len()),
 		Grants:   st.grants,
 		Waiters:  st.waiters,
@@ -46,7 +47,7 @@ func (st *state) Session(id SessionID) (SessionInfo, bool) {
 	return s.info(), true
 }
 
-// Sessions yields the sessions with IDs larger than after.
+// Sessions yields the sessions and leases with IDs larger than after.
 func (st *state) Sessions(after SessionID) iter.Seq[SessionInfo] {
 	return func(yield func(SessionInfo) bool) {
 		if after == ^SessionID(0) {

@@ -15,6 +15,8 @@ const (
 	limitRequests = "requests per lock"
 	limitHoldings = "holdings per session"
 	limitWaits    = "waits per session"
+	limitLeases   = "waiting leases of one principal"
+	limitAtOnce   = "locks that one principal extends or frees at the same moment"
 	limitCount    = "acquisitions per grant"
 	limitValues   = "bytes of values"
 	limitLooks    = "requests looked at for a deadlock"
@@ -121,6 +123,14 @@ func detail(reason Reason, limit string) string {
 		return limit
 	case ReasonTTLChanged:
 		return "the session's TTL has changed in the meantime: use the new one"
+	case ReasonLeaseUnknown:
+		return "no lease has this secret; it has ended some time ago or never existed: acquire the lock again"
+	case ReasonLeaseEnded:
+		return "the lease is over (" + limit + "): stop the work, and acquire the lock again with a new secret"
+	case ReasonTimedOut:
+		return "others held the lock for as long as the request could wait: try again with a new secret"
+	case ReasonSecretReused:
+		return "the secret was used for a different request: draw a new one for each"
 	default:
 		return "refused"
 	}

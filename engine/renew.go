@@ -68,7 +68,13 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 
 // outdate leaves a session to its expiry. The client may have sent heartbeats after the state was
 // saved, so the recorded silence does not count.
+//
+// A lease may have ended after the state was saved. So it can still be released, but not extended.
 func (s *session) outdate(epoch uint64) {
+	if s.lease != nil {
+		s.lease.lost = cmp.Or(s.lease.lost, EndBroken)
+		return
+	}
 	if s.state == SessionJeopardy {
 		s.becomeAlive()
 	}

@@ -32,7 +32,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if s.err != nil || string(head[:len(snapshotMagic)]) != snapshotMagic {
 		return nil, fmt.Errorf("%w: not a snapshot", ErrCorrupt)
 	}
-	version, newest := head[len(snapshotMagic)], byte(snapshotVersion+withACL+withLevel+withDoubts)
+	version, newest := head[len(snapshotMagic)], byte(snapshotVersion+withACL+withLevel+withDoubts+withReceipts)
 	if version < snapshotVersion || version > newest {
 		return nil, fmt.Errorf("%w: snapshot of version %d, this program knows %d to %d", ErrVersion, version, snapshotVersion, newest)
 	}
@@ -88,6 +88,9 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	}
 	if has&withDoubts != 0 && !e.restoreDoubts(s) {
 		return nil, fmt.Errorf("%w: doubts", ErrCorrupt)
+	}
+	if has&withReceipts != 0 && !e.restoreReceipts(s) {
+		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
 	}
 	e.restoreStuck()
 	if err := s.end(); err != nil {
@@ -147,11 +150,10 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	if last, _, some := e.sessions.Max(); some && last >= s.id {
 		return fmt.Errorf("%w: sessions %d and %d out of order", ErrCorrupt, last, s.id)
 	}
-	if _, taken := e.bySecret[s.secretHash]; taken {
+	if _, taken := e.secretsOf(s)[s.secretHash]; taken {
 		return fmt.Errorf("%w: two sessions of one secret", ErrCorrupt)
 	}
 	s.generation, s.sum, s.user = e.generation, share, e.userOf(s.client.Principal)
-	s.user.Sessions++
 	memory := len(s.endedWaits) * memoryOfOutcome
 	for i := range s.replies {
 		memory += memoryOf(s.replies[i].result)
@@ -159,6 +161,11 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 	e.keeps(s, memory)
 	s.client = e.sharedClient(s.client)
 	e.sessions.Insert(e.generation, s.id, s)
+	if s.lease != nil {
+		e.indexLease(s)
+		return nil
+	}
+	s.user.Sessions++
 	e.bySecret[s.secretHash] = s.id
 	if s.state == SessionExpired {
 		e.ending.Insert(0, s.id, struct{}{})

@@ -37,6 +37,8 @@ func (e *Engine) roomFor(s *session, w *waiter, waits bool) Result {
 		return e.exhausted(limitHoldings)
 	case waits && int(s.waiters)+len(s.endedWaits) >= int(e.limits.WaitsPerSession):
 		return e.exhausted(limitWaits)
+	case waits && s.lease != nil && s.user.unclaimed >= e.limits.WaitingLeases():
+		return e.exhausted(limitLeases)
 	}
 	if refusal := e.overMemory(s, w.takes(waits)); refusal != nil {
 		return refusal

@@ -10,7 +10,7 @@ import (
 	"lockstep/engine/mode"
 )
 
-// session is the record of a session.
+// session is the record of a session, or of a lease.
 type session struct {
 	record
 	id          SessionID
@@ -61,6 +61,8 @@ type session struct {
 	// ages holds the ages of owners that had to yield and have been granted nothing since, by the time at
 	// which they yielded.
 	ages []ownerAge
+	// lease is nil in the record of a session.
+	lease *lease
 
 	// The following fields follow from the locks and are not encoded.
 	grants uint32
@@ -228,6 +230,9 @@ func (s *session) clone(generation uint64) *session {
 		own := *s.own
 		c.own = &own
 	}
+	if s.lease != nil {
+		c.lease = new(*s.lease)
+	}
 	c.takeOvers = slices.Clone(s.takeOvers)
 	c.replies = slices.Clone(s.replies)
 	c.endedWaits = slices.Clone(s.endedWaits)
@@ -277,6 +282,7 @@ func (s *session) info() SessionInfo {
 		State:         s.state,
 		Ended:         s.ended,
 		Left:          s.left,
+		Lease:         s.lease != nil,
 		Principal:     s.client.Principal,
 		Label:         s.client.Label,
 		SecretHash:    s.secretHash,

@@ -58,6 +58,9 @@ const (
 	memoryOfOutcome = 128
 	// memoryOfDeadlock is for an answer that describes a deadlock.
 	memoryOfDeadlock = 8192
+	// memoryOfLease is for the record of a lease. It covers the receipt that follows the record.
+	memoryOfLease   = 1536
+	memoryOfReceipt = 256
 )
 
 // Memory returns how many bytes all grants and waiting requests may take, with the outcomes and the long answers that

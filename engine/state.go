@@ -43,6 +43,8 @@ type state struct {
 	waiters    uint64
 	values     uint64
 	valueBytes uint64
+	// leases counts the records in sessions that are leases.
+	leases int
 
 	sessions cow.Tree[SessionID, *session]
 	locks    cow.Tree[string, *lock]
@@ -53,6 +55,8 @@ type state struct {
 	rules cow.Tree[string, *rules]
 	// left holds the principals that made what outlives its session.
 	left cow.Tree[Left, string]
+	// receipts holds what became of the secrets that were used lately, the oldest first.
+	receipts cow.Tree[receiptKey, receipt]
 	// acl is nil if no access control list was ever set.
 	acl *acl
 }
@@ -67,6 +71,7 @@ func newState(epoch uint64, limits Limits) state {
 		rules:    cow.New[string, *rules](strings.Compare),
 		doubts:   cow.New[doubt, round](doubt.compare),
 		left:     cow.New[Left, string](Left.compare),
+		receipts: cow.New[receiptKey, receipt](receiptKey.compare),
 	}
 }
 

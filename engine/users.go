@@ -4,9 +4,9 @@ import "lockstep/engine/rights"
 
 // Usage is what a principal uses, with what it has left behind.
 type Usage struct {
-	Principal string
-	Sessions  uint32
-	// Grants counts the grants of its sessions, and Wanted the locks that their Waiters ask for.
+	Principal        string
+	Sessions, Leases uint32
+	// Grants counts the grants of its sessions and leases, and Wanted the locks that their Waiters ask for.
 	Grants, Wanted, Waiters uint32
 	// Left counts the persistent grants and lock delays that outlived their sessions. Values, ValueBytes
 	// and Rules are those that it has written.
@@ -22,6 +22,8 @@ type user struct {
 	Usage
 	// share is what counts towards its share of the locks; see shareOf.
 	share int
+	// unclaimed counts its leases that wait or are not claimed yet.
+	unclaimed, receipts uint32
 	// rights and quota are those of the access control list with this version.
 	rights  *rights.Of
 	quota   rights.Quota
@@ -57,7 +59,7 @@ func (e *Engine) userOf(principal string) *user {
 
 // forgetUser deletes a user that has neither sessions nor left anything behind.
 func (e *Engine) forgetUser(u *user) {
-	if u.Sessions+u.Left+u.Values+u.Rules == 0 {
+	if u.Sessions+u.Leases+u.receipts+u.Left+u.Values+u.Rules == 0 {
 		delete(e.users, u.Principal)
 	}
 }

@@ -121,7 +121,13 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	if refusal := e.roomForValue(s, l, c); refusal != nil {
 		return refusal
 	}
-	l = e.lockAt(c.Path)
+	version := e.writeValue(s, c)
+	return &ValueSet{Version: version, Position: e.position()}
+}
+
+// writeValue writes a value that is not empty, after all checks.
+func (e *Engine) writeValue(s *session, c *SetValue) Version {
+	l := e.lockAt(c.Path)
 	e.lastToken++
 	v := &Value{Data: c.Data, Version: Version(e.lastToken)}
 	if c.GoesWithGrant {
@@ -129,7 +135,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 	}
 	e.putValue(l, v, s.user)
 	e.emit(Event{Kind: EventValueSet, Path: l.path, Session: s.id, Token: c.Token, Value: v, Client: s.client})
-	return &ValueSet{Version: v.Version, Position: e.position()}
+	return v.Version
 }
 
 // roomForValue refuses a write that would exceed a limit. l is nil if the lock has no record.

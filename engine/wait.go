@@ -58,6 +58,7 @@ func (e *Engine) loseWait(w *waiter, reason EndReason) {
 		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Reason: reason,
 		Age: reason.ageAfter(w.age), Since: w.sinceTime,
 	})
+	e.noteLoss(s, reason)
 	if s.state != SessionExpired {
 		e.conclude(s, WaitOutcome{Waiter: w.id, Sequence: w.sequence, Reason: reason, Position: at, Age: reason.ageAfter(w.age)})
 		if reason.keepsAge() {

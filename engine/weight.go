@@ -35,6 +35,8 @@ func Weight(c Command) int {
 			previous = path
 		}
 		return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
+	case *AcquireLease:
+		return Weight(c.acquire()) + len(c.Data)/bytesPerWeight
 	case *SetValue:
 		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/nodes/group/detector"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
@@ -44,7 +44,7 @@ type Config struct {
 	Batches propose.Config
 	Rounds  quorum.Config
 	// Lengthening is the factor by which this node may lengthen the TTLs that clients asked for
-	// while it leads and falls behind with heartbeats. It is at most lease.MaxLengthening. 1 leaves
+	// while it leads and falls behind with heartbeats. It is at most expiry.MaxLengthening. 1 leaves
 	// TTLs unchanged.
 	Lengthening int
 
@@ -95,8 +95,8 @@ func (c Config) Validate() error {
 	refuse(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
 	refuse(c.Rounds.Again <= 0, "Rounds.Again %v is not positive", c.Rounds.Again)
 	refuse(c.Rounds.Timeout < c.Rounds.Again, "Rounds.Timeout %v is below Rounds.Again %v", c.Rounds.Timeout, c.Rounds.Again)
-	refuse(c.Lengthening < 1 || c.Lengthening > lease.MaxLengthening,
-		"Lengthening %d is not within 1 to %d", c.Lengthening, lease.MaxLengthening)
+	refuse(c.Lengthening < 1 || c.Lengthening > expiry.MaxLengthening,
+		"Lengthening %d is not within 1 to %d", c.Lengthening, expiry.MaxLengthening)
 	return errors.Join(append(problems,
 		c.peers().Validate(), c.Config.Validate(), c.Batches.Validate(), c.Watches.Validate(), c.engine().Validate())...)
 }

@@ -2,7 +2,7 @@
 (***************************************************************************)
 (* The part of SessionLease that can be observed from outside.             *)
 (*                                                                         *)
-(* The rounds, queues and lease tables of leaders are in their memory.  A  *)
+(* The rounds, queues and expiry tables of leaders are in their memory.  A  *)
 (* recorded run contains only the log's entries, the times at which they   *)
 (* were first applied, and the heartbeats whose acknowledgement the client *)
 (* received.  This module states what SessionLease guarantees about these. *)
@@ -22,7 +22,7 @@
 (* TIME detects it).                                                       *)
 (*                                                                         *)
 (* STANDS FOR.  engine: leadership.go, open.go, state.go;                  *)
-(* nodes/group/lease, nodes/group/leadership; client/validity.             *)
+(* nodes/group/expiry, nodes/group/leadership; client/validity.             *)
 (***************************************************************************)
 EXTENDS Integers, FiniteSets
 

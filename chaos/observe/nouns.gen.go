@@ -187,6 +187,36 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Version:      b.SetAcl.GetVersion(),
 			Sure:         b.SetAcl.GetSure(),
 		}
+	case *lockstepv1.ClientFrame_AcquireLease:
+		return history.Command{
+			Kind:     history.CommandAcquireLease,
+			Label:    b.AcquireLease.GetLabel(),
+			Path:     b.AcquireLease.GetPath(),
+			Mode:     history.Mode(b.AcquireLease.GetMode()),
+			Wait:     time.Duration(b.AcquireLease.GetWaitNs()),
+			Hold:     time.Duration(b.AcquireLease.GetHoldNs()),
+			Delay:    time.Duration(b.AcquireLease.GetDelayNs()),
+			Permits:  b.AcquireLease.GetPermits(),
+			Of:       b.AcquireLease.GetOf(),
+			Priority: b.AcquireLease.GetPriority(),
+			And:      history.ListOf(each(b.AcquireLease.GetAnd(), lockRequestOf)...),
+			Data:     string(b.AcquireLease.GetData()),
+			Version:  b.AcquireLease.GetIfVersion(),
+		}
+	case *lockstepv1.ClientFrame_ExtendLease:
+		return history.Command{
+			Kind:  history.CommandExtendLease,
+			Path:  b.ExtendLease.GetPath(),
+			Token: b.ExtendLease.GetToken(),
+			Hold:  time.Duration(b.ExtendLease.GetHoldNs()),
+			Nonce: b.ExtendLease.GetNonce(),
+		}
+	case *lockstepv1.ClientFrame_ReleaseLease:
+		return history.Command{
+			Kind:  history.CommandReleaseLease,
+			Path:  b.ReleaseLease.GetPath(),
+			Token: b.ReleaseLease.GetToken(),
+		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
 			Kind:        history.CommandBindSession,
@@ -329,6 +359,18 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Number:   b.Revoked.GetNumber(),
 			Position: positionOf(b.Revoked.GetPosition()),
 		}
+	case *lockstepv1.NodeFrame_Leased:
+		return history.Result{
+			Kind:          history.ResultLeased,
+			Session:       b.Leased.GetSession(),
+			Grant:         grantOf(b.Leased.GetGrant()),
+			And:           history.ListOf(each(b.Leased.GetAnd(), grantOf)...),
+			HoldRemaining: time.Duration(b.Leased.GetHoldRemainingNs()),
+			Time:          time.Duration(b.Leased.GetTimeNs()),
+			Waiter:        b.Leased.GetWaiter(),
+			Ahead:         b.Leased.GetAhead(),
+			Position:      positionOf(b.Leased.GetPosition()),
+		}
 	case *lockstepv1.NodeFrame_Problem:
 		return history.Result{
 			Kind:       history.ResultProblem,
@@ -443,6 +485,7 @@ func sessionInfoOf(m *lockstepv1.SessionInfo) history.SessionInfo {
 		Silence:       time.Duration(m.GetSilenceNs()),
 		GrantsChanged: positionOf(m.GetGrantsPosition()),
 		Ended:         m.GetEnded(),
+		Lease:         m.GetLease(),
 	}
 }
 

@@ -11,7 +11,7 @@ var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
 	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_level"},
 	has: func(f protoreflect.FieldDescriptor) bool {
-		return hasField(f, "header") || f.Name() == "open_session" || f.Name() == "take_over_session"
+		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},
 	// The first of them is history.FirstRead.
 	last: []protoreflect.Name{"bind_session", "get_session", "validate", "list_locks", "list_sessions", "list_waiters", "get_status"},
@@ -87,12 +87,13 @@ var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName"
 // omitted lists the fields that histories do not hold.
 var omitted = []string{
 	// Secrets.
-	"OpenSession.secret", "BindSession.secret", "TakeOverSession.secret",
+	"OpenSession.secret", "BindSession.secret", "TakeOverSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
 	// Package observe joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
 	// What the model does not compute.
+	"BindSession.without_events",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",

@@ -28,6 +28,9 @@ const (
 	EngineTakeoverWaitBegunAnew
 	EngineReachedALimit
 	EngineTimeStoodStill
+	EngineClaimedALease
+	EngineAbandonedALease
+	EngineAnsweredFromAReceipt
 	EngineConvertedAfterAWait
 	EngineConversionMadeRoom
 	EngineConversionLostItsGrant
@@ -54,8 +57,8 @@ const (
 	EngineRefusedALateDecision
 	EngineLockDelayAbove
 
-	LeaseHeardOfTheExpiring
-	LeaseSilentAgainBeforeAlive
+	ExpiryHeardOfTheExpiring
+	ExpirySilentAgainBeforeAlive
 	LeaseSilenceOfTwoLeaderships
 	LeaseForgaveItsOwnStall
 	DetectorStartedAnElection
@@ -212,6 +215,9 @@ var markNames = [lastMark]string{
 	EngineTakeoverWaitBegunAnew:      "engine: a new leadership restarted a take-over wait",
 	EngineReachedALimit:              "engine: a request was refused because it would exceed a limit",
 	EngineTimeStoodStill:             "engine: the time stamp of an entry was earlier than log time",
+	EngineClaimedALease:              "engine: a caller came back for a lease that was granted after a wait",
+	EngineAbandonedALease:            "engine: a lease ended because its caller had stopped asking",
+	EngineAnsweredFromAReceipt:       "engine: a request for a lease was repeated after its end",
 	EngineConvertedAfterAWait:        "engine: a conversion was granted after a wait",
 	EngineConversionMadeRoom:         "engine: a conversion unblocked other requests",
 	EngineConversionLostItsGrant:     "engine: a waiting conversion ended because its grant ended or was revoked",
@@ -238,10 +244,10 @@ var markNames = [lastMark]string{
 	EngineRefusedALateDecision:       "engine: a decision from an earlier term was refused",
 	EngineLockDelayAbove:             "engine: a lock delay on an ancestor blocked a request",
 
-	LeaseHeardOfTheExpiring:        "lease: a heartbeat arrived after the expiry of its session had been decided",
-	LeaseSilentAgainBeforeAlive:    "lease: a leader proposed more silence of a session before an earlier Alive was applied",
-	LeaseSilenceOfTwoLeaderships:   "lease: a leader added to the silence that an earlier leadership had recorded",
-	LeaseForgaveItsOwnStall:        "lease: a leader that had been stalled extended all deadlines",
+	ExpiryHeardOfTheExpiring:       "expiry: a heartbeat arrived after the expiry of its session had been decided",
+	ExpirySilentAgainBeforeAlive:   "expiry: a leader proposed more silence of a session before an earlier Alive was applied",
+	LeaseSilenceOfTwoLeaderships:   "expiry: a leader added to the silence that an earlier leadership had recorded",
+	LeaseForgaveItsOwnStall:        "expiry: a leader that had been stalled extended all deadlines",
 	DetectorStartedAnElection:      "detector: a follower started an election early because the leader no longer answered",
 	LeadershipNeverBegan:           "leadership: the BecomeLeader proposal of an elected node failed",
 	LeadershipExpiryRefused:        "leadership: the proposal of an expiry failed",

@@ -94,13 +94,16 @@ const (
 	CommandRevocationSeen CommandKind = 20
 	CommandShorten        CommandKind = 21
 	CommandSetACL         CommandKind = 22
-	CommandBindSession    CommandKind = 23
-	CommandGetSession     CommandKind = 24
-	CommandValidate       CommandKind = 25
-	CommandListLocks      CommandKind = 26
-	CommandListSessions   CommandKind = 27
-	CommandListWaiters    CommandKind = 28
-	CommandGetStatus      CommandKind = 29
+	CommandAcquireLease   CommandKind = 23
+	CommandExtendLease    CommandKind = 24
+	CommandReleaseLease   CommandKind = 25
+	CommandBindSession    CommandKind = 26
+	CommandGetSession     CommandKind = 27
+	CommandValidate       CommandKind = 28
+	CommandListLocks      CommandKind = 29
+	CommandListSessions   CommandKind = 30
+	CommandListWaiters    CommandKind = 31
+	CommandGetStatus      CommandKind = 32
 )
 
 var commandKindNames = names{
@@ -126,6 +129,9 @@ var commandKindNames = names{
 	CommandRevocationSeen: "revocation-seen",
 	CommandShorten:        "shorten",
 	CommandSetACL:         "set-acl",
+	CommandAcquireLease:   "acquire-lease",
+	CommandExtendLease:    "extend-lease",
+	CommandReleaseLease:   "release-lease",
 	CommandBindSession:    "bind-session",
 	CommandGetSession:     "get-session",
 	CommandValidate:       "validate",
@@ -173,9 +179,8 @@ type Result struct {
 	Cancel        CancelOutcome `json:"cancel,omitzero"`
 	Version       uint64        `json:"version,omitzero,string"`
 	Number        uint64        `json:"number,omitzero"`
+	Time          time.Duration `json:"time_ns,omitzero"`
 	Code          Code          `json:"code,omitzero"`
-	// Time is the log time at which a leadership began.
-	Time time.Duration `json:"time_ns,omitzero"`
 	// Links describe the cycle, with ReasonDeadlock. Only the log has them.
 	Links List[Link] `json:"links,omitzero"`
 }
@@ -198,7 +203,8 @@ const (
 	ResultCancelled    ResultKind = 12
 	ResultValueSet     ResultKind = 13
 	ResultRevoked      ResultKind = 14
-	ResultProblem      ResultKind = 15
+	ResultLeased       ResultKind = 15
+	ResultProblem      ResultKind = 16
 )
 
 var resultKindNames = names{
@@ -216,6 +222,7 @@ var resultKindNames = names{
 	ResultCancelled:    "cancelled",
 	ResultValueSet:     "value-set",
 	ResultRevoked:      "revoked",
+	ResultLeased:       "leased",
 	ResultProblem:      "problem",
 }
 
@@ -328,6 +335,7 @@ type SessionInfo struct {
 	Silence       time.Duration `json:"silence_ns,omitzero"`
 	GrantsChanged Position      `json:"grants_changed,omitzero"`
 	Ended         bool          `json:"ended,omitzero"`
+	Lease         bool          `json:"lease,omitzero"`
 }
 
 // Outer is lockstep.v1.OpenSession.Outer, whose comments describe the fields.
@@ -522,6 +530,10 @@ const (
 	ReasonForbidden            Reason = 30
 	ReasonLockout              Reason = 31
 	ReasonQuota                Reason = 32
+	ReasonLeaseUnknown         Reason = 33
+	ReasonLeaseEnded           Reason = 34
+	ReasonTimedOut             Reason = 35
+	ReasonSecretReused         Reason = 36
 )
 
 var reasonNames = names{
@@ -556,6 +568,10 @@ var reasonNames = names{
 	ReasonForbidden:            "forbidden",
 	ReasonLockout:              "lockout",
 	ReasonQuota:                "quota",
+	ReasonLeaseUnknown:         "lease-unknown",
+	ReasonLeaseEnded:           "lease-ended",
+	ReasonTimedOut:             "timed-out",
+	ReasonSecretReused:         "secret-reused",
 }
 
 // String returns the value's word.
@@ -629,6 +645,7 @@ const (
 	EndWounded        EndReason = 10
 	EndDeadlock       EndReason = 11
 	EndForbidden      EndReason = 12
+	EndAbandoned      EndReason = 13
 )
 
 var endReasonNames = names{
@@ -644,6 +661,7 @@ var endReasonNames = names{
 	EndWounded:        "wounded",
 	EndDeadlock:       "deadlock",
 	EndForbidden:      "forbidden",
+	EndAbandoned:      "abandoned",
 }
 
 // String returns the value's word.

@@ -4,7 +4,7 @@
 //
 //   - raftwire runs hashicorp/raft, and replica applies its log to the engine. epoch writes the first state of a log.
 //   - leadership says when this node may act as the leader, and detector notices that the leader is gone.
-//   - propose turns commands into entries, quorum proves that the node still leads, and lease knows when sessions expire.
+//   - propose turns commands into entries, quorum proves that the node still leads, and expiry knows when sessions expire.
 //   - watch sends the events of the log to watchers.
 //
 // What a node has once lies beside this folder: its connections, its identity, its disk and the service for clients.

@@ -48,12 +48,18 @@ func (q *request) tryBind() (refused *engine.Refused) {
 	b := q.frame.GetBindSession()
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
-		found = found && !e.HidesSession(info.Principal, q.Principal())
+		found = found && !info.Lease && !e.HidesSession(info.Principal, q.Principal())
 		if refused = q.mayBind(info, found, b); refused != nil {
 			return
 		}
 		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(after(e.Index()))}
-		q.bind(e, info.ID, info.Incarnation, &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}})
+		answer := &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionBound{SessionBound: bound}}
+		if b.GetWithoutEvents() {
+			q.conn.bind(e, q.leadership, info.ID, info.Incarnation)
+			q.reply(answer)
+			return
+		}
+		q.bind(e, info.ID, info.Incarnation, answer)
 	})
 	return refused
 }

@@ -7,8 +7,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/rights"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
-	"lockstep/nodes/group/lease"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/wire"
 )
@@ -21,6 +21,12 @@ func (q *request) translate() engine.Command {
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetOpenSession().GetSecret()), q.Principal()
 	case *engine.TakeOver:
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.Principal()
+	case *engine.AcquireLease:
+		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
+	case *engine.ExtendLease:
+		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
+	case *engine.ReleaseLease:
+		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
 	}
 	return c
 }
@@ -88,8 +94,8 @@ func (q *request) Failed(err error) {
 // take-over in the log.
 func (q *request) takenOver(r *engine.TakenOver) {
 	id := q.command.(*engine.TakeOver).Session
-	done := func(state lease.State, err error) {
-		if err != nil || state != lease.Fine {
+	done := func(state expiry.State, err error) {
+		if err != nil || state != expiry.Fine {
 			q.Failed(propose.ErrUnknown) // whatever the error: the take-over is in the log
 			return
 		}

@@ -8,8 +8,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/internal/probe"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
-	"lockstep/nodes/group/lease"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/wire"
 )
@@ -68,7 +68,7 @@ func heartbeats(q *request) {
 			b.settle(nil)
 		default:
 			ids = append(ids, id)
-			done = append(done, func(state lease.State, err error) { b.decided(result, incarnation, state, err) })
+			done = append(done, func(state expiry.State, err error) { b.decided(result, incarnation, state, err) })
 		}
 	}
 	q.leadership.Heartbeat(ids, done)
@@ -101,11 +101,11 @@ type bundle struct {
 
 // decided fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (b *bundle) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state lease.State, err error) {
+func (b *bundle) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state expiry.State, err error) {
 	switch {
-	case err == nil && state == lease.Fine:
+	case err == nil && state == expiry.Fine:
 		b.describe(result, incarnation)
-	case err == nil && state == lease.Unknown:
+	case err == nil && state == expiry.Unknown:
 		result.State = lockstepv1.HeartbeatResult_STATE_GONE
 	default:
 		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED

@@ -33,7 +33,7 @@ const (
 	anybody access = iota + 1
 	// anyRight needs a right at some path.
 	anyRight
-	// knowsSecret needs the secret of a session, which is part of the request.
+	// knowsSecret needs the secret of a session or a lease, which is part of the request.
 	knowsSecret
 	// ownSession needs the request's session bound on the connection.
 	ownSession

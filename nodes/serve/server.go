@@ -118,6 +118,7 @@ type Server struct {
 	audit     audit.Log
 	conns     conns
 	pushes    pushes
+	awaits    awaits
 	fresh     freshness
 	started   int64
 	// certificates may be nil.
@@ -191,6 +192,7 @@ func (s *Server) Applied(e *engine.Engine, a *replica.Applied) {
 	e.Searched(s.chargeSearch)
 	s.noteACL(e)
 	s.pushes.applied(a)
+	s.awaits.applied(a.Outcome.Events)
 }
 
 // Restored implements replica.Sink. The sessions that are bound here have missed events.

@@ -23,7 +23,7 @@ func (s *Server) probeQuorum() {
 func status(q *request) {
 	st := q.server.Status()
 	if !q.conn.rights(q.server).May(rights.Read, "/") {
-		st.Sessions, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0
+		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values, st.LastToken = 0, 0, 0, 0, 0, 0
 		st.Digest, st.DigestIndex, st.Clients, st.Requests, st.Backups = "", 0, 0, 0, nil
 		st.DiskFree, st.AuditLost = 0, 0
 		st.CountsHidden = true
@@ -65,7 +65,7 @@ func (s *Server) Status() *lockstepv1.Status {
 		}
 		c := e.Counts()
 		st.Epoch = e.Epoch()
-		st.Sessions, st.Locks, st.Waiters, st.Values = c.Sessions, c.Locks, c.Waiters, c.Values
+		st.Sessions, st.Leases, st.Locks, st.Waiters, st.Values = c.Sessions, c.Leases, c.Locks, c.Waiters, c.Values
 		st.LastToken = uint64(e.LastToken())
 		st.LogTimeNs = uint64(e.Time())
 		st.Position = wire.Position(after(e.Index()))

@@ -34,6 +34,12 @@ var table = map[protoreflect.Name]*row{
 	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 
+	// Leases. An extension gets through like a release: a busy principal must not lose its locks.
+	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: givesBack, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"release_lease": {who: knowsSecret, fresh: inLog, cost: givesBack, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: binds, answer: awaitLease, check: checkLease},
+
 	// Listings.
 	"list_locks":     {who: readsBelow, path: "prefix", fresh: asRequested, cost: large, answer: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", fresh: asRequested, cost: large, answer: listWaiters, check: checkListWaiters},

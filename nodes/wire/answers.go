@@ -23,10 +23,17 @@ func Answer(result engine.Result) *lockstepv1.NodeFrame {
 //lockstep:copy toOpened(*engine.Opened) *lockstepv1.SessionOpened
 //lockstep:copy toTakenOver(*engine.TakenOver) *lockstepv1.SessionTakenOver
 //lockstep:copy toCancelled(*engine.Cancelled) *lockstepv1.Cancelled Grant=-
+//lockstep:copy toLeased(*engine.Leased) *lockstepv1.Leased Grant=-
 //lockstep:copy toRefusal(*engine.Refused) *lockstepv1.Refusal
 
 func finishToCancelled(m *lockstepv1.Cancelled, r *engine.Cancelled) {
 	if r.Outcome == engine.WasGranted {
+		m.Grant = Grant(&r.Grant)
+	}
+}
+
+func finishToLeased(m *lockstepv1.Leased, r *engine.Leased) {
+	if r.Waiter == 0 {
 		m.Grant = Grant(&r.Grant)
 	}
 }

@@ -13,6 +13,9 @@ import (
 //
 //lockstep:copy fromOpenSession(*lockstepv1.OpenSession) *engine.OpenSession SecretHash=- Principal=-
 //lockstep:copy fromTakeOver(*lockstepv1.TakeOverSession) *engine.TakeOver SecretHash=- Principal=-
+//lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- Version=IfVersion Checked=-
+//lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
+//lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
 //lockstep:copy fromLeave(*lockstepv1.LeaveSession) *engine.Leave
 //lockstep:copy fromShorten(*lockstepv1.ShortenTTL) *engine.Shorten
 //lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-
@@ -22,6 +25,10 @@ import (
 //lockstep:copy fromAccessRule(*lockstepv1.AccessRule) rights.Rule Verbs=verbs(Rights)
 
 func finishFromSetValue(c *engine.SetValue, m *lockstepv1.SetValue) { c.Checked = m.IfVersion != nil }
+
+func finishFromAcquireLease(c *engine.AcquireLease, m *lockstepv1.AcquireLease) {
+	c.Checked = m.IfVersion != nil
+}
 
 func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 	if m.Hierarchy != nil {

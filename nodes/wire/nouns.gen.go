@@ -59,6 +59,28 @@ func toCancelled(in *engine.Cancelled) (out *lockstepv1.Cancelled) {
 	return out
 }
 
+// toLeased translates *engine.Leased to *lockstepv1.Leased.
+func toLeased(in *engine.Leased) (out *lockstepv1.Leased) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Leased)
+	out.Session = uint64(in.Session)
+	if list := in.And; len(list) > 0 {
+		out.And = make([]*lockstepv1.Grant, len(list))
+		for i := range list {
+			out.And[i] = Grant(&list[i])
+		}
+	}
+	out.HoldRemainingNs = int64(in.HoldRemaining)
+	out.TimeNs = uint64(in.Time)
+	out.Waiter = uint64(in.Waiter)
+	out.Ahead = in.Ahead
+	out.Position = Position(in.Position)
+	finishToLeased(out, in)
+	return out
+}
+
 // toRefusal translates *engine.Refused to *lockstepv1.Refusal.
 func toRefusal(in *engine.Refused) (out *lockstepv1.Refusal) {
 	if in == nil {
@@ -109,6 +131,66 @@ func fromTakeOver(in *lockstepv1.TakeOverSession) (out *engine.TakeOver) {
 	out = new(engine.TakeOver)
 	out.Session = engine.SessionID(in.GetSession())
 	out.Nonce = in.GetNonce()
+	return out
+}
+
+// fromLockRequest translates *lockstepv1.LockRequest to engine.LockRequest.
+func fromLockRequest(in *lockstepv1.LockRequest) (out engine.LockRequest) {
+	out.Path = in.GetPath()
+	out.Mode = fromMode(in.GetMode())
+	out.Permits = in.GetPermits()
+	out.Of = in.GetOf()
+	return out
+}
+
+// fromAcquireLease translates *lockstepv1.AcquireLease to *engine.AcquireLease.
+func fromAcquireLease(in *lockstepv1.AcquireLease) (out *engine.AcquireLease) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.AcquireLease)
+	out.Label = in.GetLabel()
+	out.Path = in.GetPath()
+	out.Mode = fromMode(in.GetMode())
+	out.Permits = in.GetPermits()
+	out.Of = in.GetOf()
+	if list := in.GetAnd(); len(list) > 0 {
+		out.And = make([]engine.LockRequest, len(list))
+		for i := range list {
+			out.And[i] = fromLockRequest(list[i])
+		}
+	}
+	out.Wait = engine.Waiting(in.GetWaitNs())
+	out.Priority = in.GetPriority()
+	out.Hold = time.Duration(in.GetHoldNs())
+	out.Delay = time.Duration(in.GetDelayNs())
+	out.Data = string(in.GetData())
+	out.Version = engine.Version(in.GetIfVersion())
+	finishFromAcquireLease(out, in)
+	return out
+}
+
+// fromExtendLease translates *lockstepv1.ExtendLease to *engine.ExtendLease.
+func fromExtendLease(in *lockstepv1.ExtendLease) (out *engine.ExtendLease) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.ExtendLease)
+	out.Path = in.GetPath()
+	out.Token = engine.Token(in.GetToken())
+	out.Hold = time.Duration(in.GetHoldNs())
+	out.Nonce = in.GetNonce()
+	return out
+}
+
+// fromReleaseLease translates *lockstepv1.ReleaseLease to *engine.ReleaseLease.
+func fromReleaseLease(in *lockstepv1.ReleaseLease) (out *engine.ReleaseLease) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.ReleaseLease)
+	out.Path = in.GetPath()
+	out.Token = engine.Token(in.GetToken())
 	return out
 }
 
@@ -482,6 +564,7 @@ func Session(in *engine.SessionInfo) (out *lockstepv1.SessionInfo) {
 	out.Ended = in.Ended
 	out.OpenedNs = uint64(in.OpenedTime)
 	out.Left = in.Left
+	out.Lease = in.Lease
 	return out
 }
 
@@ -589,6 +672,7 @@ func Usage(in engine.Usage) (out *lockstepv1.Usage) {
 	out.ValueBytes = uint64(in.ValueBytes)
 	out.Rules = in.Rules
 	out.Memory = uint64(in.Memory)
+	out.Leases = in.Leases
 	finishUsage(out, in)
 	return out
 }
@@ -600,15 +684,6 @@ func fromEndSession(in *lockstepv1.EndSession) (out *engine.EndSession) {
 	}
 	out = new(engine.EndSession)
 	out.Request = fromHeader(in.GetHeader())
-	return out
-}
-
-// fromLockRequest translates *lockstepv1.LockRequest to engine.LockRequest.
-func fromLockRequest(in *lockstepv1.LockRequest) (out engine.LockRequest) {
-	out.Path = in.GetPath()
-	out.Mode = fromMode(in.GetMode())
-	out.Permits = in.GetPermits()
-	out.Of = in.GetOf()
 	return out
 }
 
@@ -750,6 +825,12 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromSetACL(body.SetAcl)
 	case *lockstepv1.ClientFrame_Extend:
 		return fromExtend(body.Extend)
+	case *lockstepv1.ClientFrame_AcquireLease:
+		return fromAcquireLease(body.AcquireLease)
+	case *lockstepv1.ClientFrame_ExtendLease:
+		return fromExtendLease(body.ExtendLease)
+	case *lockstepv1.ClientFrame_ReleaseLease:
+		return fromReleaseLease(body.ReleaseLease)
 	}
 	return nil
 }
@@ -830,6 +911,8 @@ func toRevoked(in *engine.Revoked) (out *lockstepv1.Revoked) {
 // answer returns nil for a result that has no message.
 func answer(r engine.Result) *lockstepv1.NodeFrame {
 	switch r := r.(type) {
+	case *engine.Leased:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Leased{Leased: toLeased(r)}}
 	case *engine.Opened:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionOpened{SessionOpened: toOpened(r)}}
 	case *engine.TakenOver:

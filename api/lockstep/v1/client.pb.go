@@ -214,7 +214,7 @@ func (x Cancelled_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Cancelled_Outcome.Descriptor instead.
 func (Cancelled_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36, 0}
 }
 
 type HeartbeatResult_State int32
@@ -277,7 +277,7 @@ func (x HeartbeatResult_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HeartbeatResult_State.Descriptor instead.
 func (HeartbeatResult_State) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45, 0}
 }
 
 type WatchEnded_Reason int32
@@ -342,7 +342,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52, 0}
 }
 
 type Left_Kind int32
@@ -397,7 +397,7 @@ func (x Left_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Left_Kind.Descriptor instead.
 func (Left_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77, 0}
 }
 
 type ChangeMember_Change int32
@@ -472,7 +472,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -1099,6 +1099,10 @@ type ClientFrame struct {
 	//	*ClientFrame_SetAcl
 	//	*ClientFrame_GetAcl
 	//	*ClientFrame_ListLeft
+	//	*ClientFrame_AcquireLease
+	//	*ClientFrame_ExtendLease
+	//	*ClientFrame_ReleaseLease
+	//	*ClientFrame_AwaitLease
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1427,6 +1431,42 @@ func (x *ClientFrame) GetListLeft() *ListLeft {
 	return nil
 }
 
+func (x *ClientFrame) GetAcquireLease() *AcquireLease {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_AcquireLease); ok {
+			return x.AcquireLease
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetExtendLease() *ExtendLease {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ExtendLease); ok {
+			return x.ExtendLease
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetReleaseLease() *ReleaseLease {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ReleaseLease); ok {
+			return x.ReleaseLease
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetAwaitLease() *AwaitLease {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_AwaitLease); ok {
+			return x.AwaitLease
+		}
+	}
+	return nil
+}
+
 type isClientFrame_Body interface {
 	isClientFrame_Body()
 }
@@ -1555,6 +1595,22 @@ type ClientFrame_ListLeft struct {
 	ListLeft *ListLeft `protobuf:"bytes,110,opt,name=list_left,json=listLeft,proto3,oneof"`
 }
 
+type ClientFrame_AcquireLease struct {
+	AcquireLease *AcquireLease `protobuf:"bytes,120,opt,name=acquire_lease,json=acquireLease,proto3,oneof"`
+}
+
+type ClientFrame_ExtendLease struct {
+	ExtendLease *ExtendLease `protobuf:"bytes,121,opt,name=extend_lease,json=extendLease,proto3,oneof"`
+}
+
+type ClientFrame_ReleaseLease struct {
+	ReleaseLease *ReleaseLease `protobuf:"bytes,122,opt,name=release_lease,json=releaseLease,proto3,oneof"`
+}
+
+type ClientFrame_AwaitLease struct {
+	AwaitLease *AwaitLease `protobuf:"bytes,123,opt,name=await_lease,json=awaitLease,proto3,oneof"`
+}
+
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
 
 func (*ClientFrame_BindSession) isClientFrame_Body() {}
@@ -1617,6 +1673,14 @@ func (*ClientFrame_GetAcl) isClientFrame_Body() {}
 
 func (*ClientFrame_ListLeft) isClientFrame_Body() {}
 
+func (*ClientFrame_AcquireLease) isClientFrame_Body() {}
+
+func (*ClientFrame_ExtendLease) isClientFrame_Body() {}
+
+func (*ClientFrame_ReleaseLease) isClientFrame_Body() {}
+
+func (*ClientFrame_AwaitLease) isClientFrame_Body() {}
+
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
 //
@@ -1661,6 +1725,7 @@ type NodeFrame struct {
 	//	*NodeFrame_History
 	//	*NodeFrame_Acl
 	//	*NodeFrame_LeftList
+	//	*NodeFrame_Leased
 	Body          isNodeFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1967,6 +2032,15 @@ func (x *NodeFrame) GetLeftList() *LeftList {
 	return nil
 }
 
+func (x *NodeFrame) GetLeased() *Leased {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Leased); ok {
+			return x.Leased
+		}
+	}
+	return nil
+}
+
 type isNodeFrame_Body interface {
 	isNodeFrame_Body()
 }
@@ -2082,6 +2156,10 @@ type NodeFrame_LeftList struct {
 	LeftList *LeftList `protobuf:"bytes,110,opt,name=left_list,json=leftList,proto3,oneof"`
 }
 
+type NodeFrame_Leased struct {
+	Leased *Leased `protobuf:"bytes,120,opt,name=leased,proto3,oneof"`
+}
+
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
 
 func (*NodeFrame_Refusal) isNodeFrame_Body() {}
@@ -2135,6 +2213,8 @@ func (*NodeFrame_History) isNodeFrame_Body() {}
 func (*NodeFrame_Acl) isNodeFrame_Body() {}
 
 func (*NodeFrame_LeftList) isNodeFrame_Body() {}
+
+func (*NodeFrame_Leased) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
@@ -2387,10 +2467,12 @@ func (x *SessionOpened) GetTtlVersion() uint64 {
 // BindSession allows the connection to send requests for the session, after a reconnect or on a
 // second connection. It moves the session's sequence to this stream, and does not change the session.
 type BindSession struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Incarnation   uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Secret        []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Session     uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Incarnation uint32                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Secret      []byte                 `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
+	// The session's sequence stays on the stream that has it.
+	WithoutEvents bool `protobuf:"varint,4,opt,name=without_events,json=withoutEvents,proto3" json:"without_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2444,6 +2526,13 @@ func (x *BindSession) GetSecret() []byte {
 		return x.Secret
 	}
 	return nil
+}
+
+func (x *BindSession) GetWithoutEvents() bool {
+	if x != nil {
+		return x.WithoutEvents
+	}
+	return false
 }
 
 type SessionBound struct {
@@ -3379,6 +3468,451 @@ func (x *Extend) GetHoldNs() int64 {
 	return 0
 }
 
+// AcquireLease asks for locks that belong to whoever knows the secret, and to no session. The response is Leased.
+//
+// The secret identifies the request. A repetition returns the present state of the lease, or why there is none. A request that has
+// to wait must be repeated at least every 10 seconds, until a repetition returns its grants. Otherwise the service withdraws it.
+// AwaitLease says when to repeat it.
+type AcquireLease struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 16 to 256 random bytes. The log has only their hash.
+	Secret []byte `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// A description that listings show, such as host and program.
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// The next fields are those of Acquire, except that the locks may come in any order, and that a lease without a hold lasts until
+	// it is released.
+	Path     string         `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Mode     Mode           `protobuf:"varint,4,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
+	WaitNs   int64          `protobuf:"varint,5,opt,name=wait_ns,json=waitNs,proto3" json:"wait_ns,omitempty"`
+	HoldNs   int64          `protobuf:"varint,6,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	DelayNs  int64          `protobuf:"varint,7,opt,name=delay_ns,json=delayNs,proto3" json:"delay_ns,omitempty"`
+	Permits  uint32         `protobuf:"varint,8,opt,name=permits,proto3" json:"permits,omitempty"`
+	Of       uint32         `protobuf:"varint,9,opt,name=of,proto3" json:"of,omitempty"`
+	Priority uint32         `protobuf:"varint,10,opt,name=priority,proto3" json:"priority,omitempty"`
+	And      []*LockRequest `protobuf:"bytes,11,rep,name=and,proto3" json:"and,omitempty"`
+	// If not empty: the value of the lock at path, until its grant ends. The mode must be exclusive.
+	Data []byte `protobuf:"bytes,12,opt,name=data,proto3" json:"data,omitempty"`
+	// Acquire only if the value of the lock at path has this version. With 0, only if the lock has no value.
+	IfVersion     *uint64 `protobuf:"varint,13,opt,name=if_version,json=ifVersion,proto3,oneof" json:"if_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcquireLease) Reset() {
+	*x = AcquireLease{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcquireLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcquireLease) ProtoMessage() {}
+
+func (x *AcquireLease) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcquireLease.ProtoReflect.Descriptor instead.
+func (*AcquireLease) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *AcquireLease) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *AcquireLease) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *AcquireLease) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *AcquireLease) GetMode() Mode {
+	if x != nil {
+		return x.Mode
+	}
+	return Mode_MODE_UNSPECIFIED
+}
+
+func (x *AcquireLease) GetWaitNs() int64 {
+	if x != nil {
+		return x.WaitNs
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetDelayNs() int64 {
+	if x != nil {
+		return x.DelayNs
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetPermits() uint32 {
+	if x != nil {
+		return x.Permits
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetOf() uint32 {
+	if x != nil {
+		return x.Of
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetPriority() uint32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *AcquireLease) GetAnd() []*LockRequest {
+	if x != nil {
+		return x.And
+	}
+	return nil
+}
+
+func (x *AcquireLease) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *AcquireLease) GetIfVersion() uint64 {
+	if x != nil && x.IfVersion != nil {
+		return *x.IfVersion
+	}
+	return 0
+}
+
+// ExtendLease moves the end of a lease. It never shortens a lease, and gives no end to one without. The response is Leased.
+type ExtendLease struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// Conditions, if set: the lease has a grant with this path and this token.
+	Path  string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	// The lease lasts for at least this long from now on. 0 stands for the hold with which it was acquired.
+	HoldNs int64 `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	// If not 0, a repetition with the same nonce does not move the end again.
+	Nonce         uint64 `protobuf:"fixed64,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExtendLease) Reset() {
+	*x = ExtendLease{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExtendLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExtendLease) ProtoMessage() {}
+
+func (x *ExtendLease) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExtendLease.ProtoReflect.Descriptor instead.
+func (*ExtendLease) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ExtendLease) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *ExtendLease) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ExtendLease) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *ExtendLease) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
+}
+
+func (x *ExtendLease) GetNonce() uint64 {
+	if x != nil {
+		return x.Nonce
+	}
+	return 0
+}
+
+// ReleaseLease ends a lease, or withdraws its request, even if that has not arrived yet. The response is Done.
+type ReleaseLease struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// As in ExtendLease.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Token         uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseLease) Reset() {
+	*x = ReleaseLease{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseLease) ProtoMessage() {}
+
+func (x *ReleaseLease) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseLease.ProtoReflect.Descriptor instead.
+func (*ReleaseLease) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *ReleaseLease) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *ReleaseLease) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ReleaseLease) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+// AwaitLease is answered with Done when it is time to repeat AcquireLease: when the lease waits no longer, and after 4 seconds at
+// the latest. The response promises nothing.
+type AwaitLease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secret        []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitLease) Reset() {
+	*x = AwaitLease{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitLease) ProtoMessage() {}
+
+func (x *AwaitLease) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitLease.ProtoReflect.Descriptor instead.
+func (*AwaitLease) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *AwaitLease) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+// Leased is the state of a lease.
+type Leased struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of the lease. Listings and events have it in the place of a session's.
+	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// The grant of AcquireLease.path, and the others by path. Unset while the lease waits.
+	Grant *Grant   `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
+	And   []*Grant `protobuf:"bytes,3,rep,name=and,proto3" json:"and,omitempty"`
+	// Remaining time of the lease at time_ns, or 0 if it has no end or waits.
+	HoldRemainingNs int64 `protobuf:"varint,4,opt,name=hold_remaining_ns,json=holdRemainingNs,proto3" json:"hold_remaining_ns,omitempty"`
+	// The log time at which the service decided this request, which is after the caller sent it.
+	TimeNs uint64 `protobuf:"varint,5,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
+	// While the lease waits: its waiter, and the number of requests ahead of it.
+	Waiter        uint64    `protobuf:"varint,6,opt,name=waiter,proto3" json:"waiter,omitempty"`
+	Ahead         uint32    `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Position      *Position `protobuf:"bytes,8,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Leased) Reset() {
+	*x = Leased{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Leased) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Leased) ProtoMessage() {}
+
+func (x *Leased) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Leased.ProtoReflect.Descriptor instead.
+func (*Leased) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Leased) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Leased) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *Leased) GetAnd() []*Grant {
+	if x != nil {
+		return x.And
+	}
+	return nil
+}
+
+func (x *Leased) GetHoldRemainingNs() int64 {
+	if x != nil {
+		return x.HoldRemainingNs
+	}
+	return 0
+}
+
+func (x *Leased) GetTimeNs() uint64 {
+	if x != nil {
+		return x.TimeNs
+	}
+	return 0
+}
+
+func (x *Leased) GetWaiter() uint64 {
+	if x != nil {
+		return x.Waiter
+	}
+	return 0
+}
+
+func (x *Leased) GetAhead() uint32 {
+	if x != nil {
+		return x.Ahead
+	}
+	return 0
+}
+
+func (x *Leased) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
 // SetValue writes the value of a lock. ListLocks reads it.
 type SetValue struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3399,7 +3933,7 @@ type SetValue struct {
 
 func (x *SetValue) Reset() {
 	*x = SetValue{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3411,7 +3945,7 @@ func (x *SetValue) String() string {
 func (*SetValue) ProtoMessage() {}
 
 func (x *SetValue) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[24]
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3424,7 +3958,7 @@ func (x *SetValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValue.ProtoReflect.Descriptor instead.
 func (*SetValue) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetValue) GetHeader() *RequestHeader {
@@ -3480,7 +4014,7 @@ type ValueSet struct {
 
 func (x *ValueSet) Reset() {
 	*x = ValueSet{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3492,7 +4026,7 @@ func (x *ValueSet) String() string {
 func (*ValueSet) ProtoMessage() {}
 
 func (x *ValueSet) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[25]
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3505,7 +4039,7 @@ func (x *ValueSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueSet.ProtoReflect.Descriptor instead.
 func (*ValueSet) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{25}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ValueSet) GetVersion() uint64 {
@@ -3541,7 +4075,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +4087,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[26]
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +4100,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{26}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Revoke) GetHeader() *RequestHeader {
@@ -3615,7 +4149,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3627,7 +4161,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[27]
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3640,7 +4174,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{27}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Revoked) GetNumber() uint64 {
@@ -3669,7 +4203,7 @@ type RevocationSeen struct {
 
 func (x *RevocationSeen) Reset() {
 	*x = RevocationSeen{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +4215,7 @@ func (x *RevocationSeen) String() string {
 func (*RevocationSeen) ProtoMessage() {}
 
 func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +4228,7 @@ func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeen.ProtoReflect.Descriptor instead.
 func (*RevocationSeen) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RevocationSeen) GetHeader() *RequestHeader {
@@ -3725,7 +4259,7 @@ type ShortenTTL struct {
 
 func (x *ShortenTTL) Reset() {
 	*x = ShortenTTL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3737,7 +4271,7 @@ func (x *ShortenTTL) String() string {
 func (*ShortenTTL) ProtoMessage() {}
 
 func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3750,7 +4284,7 @@ func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTL.ProtoReflect.Descriptor instead.
 func (*ShortenTTL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ShortenTTL) GetHeader() *RequestHeader {
@@ -3793,7 +4327,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3805,7 +4339,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3818,7 +4352,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Cancel) GetHeader() *RequestHeader {
@@ -3850,7 +4384,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +4396,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +4409,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Cancelled) GetOutcome() Cancelled_Outcome {
@@ -3924,7 +4458,7 @@ type GetSession struct {
 
 func (x *GetSession) Reset() {
 	*x = GetSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4470,7 @@ func (x *GetSession) String() string {
 func (*GetSession) ProtoMessage() {}
 
 func (x *GetSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4483,7 @@ func (x *GetSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSession.ProtoReflect.Descriptor instead.
 func (*GetSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetSession) GetSession() uint64 {
@@ -3975,7 +4509,7 @@ type SessionState struct {
 
 func (x *SessionState) Reset() {
 	*x = SessionState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4521,7 @@ func (x *SessionState) String() string {
 func (*SessionState) ProtoMessage() {}
 
 func (x *SessionState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4534,7 @@ func (x *SessionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionState.ProtoReflect.Descriptor instead.
 func (*SessionState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SessionState) GetSession() *SessionInfo {
@@ -4057,7 +4591,7 @@ type HeldGrant struct {
 
 func (x *HeldGrant) Reset() {
 	*x = HeldGrant{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4603,7 @@ func (x *HeldGrant) String() string {
 func (*HeldGrant) ProtoMessage() {}
 
 func (x *HeldGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4616,7 @@ func (x *HeldGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldGrant.ProtoReflect.Descriptor instead.
 func (*HeldGrant) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HeldGrant) GetGrant() *Grant {
@@ -4115,7 +4649,7 @@ type Validate struct {
 
 func (x *Validate) Reset() {
 	*x = Validate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4661,7 @@ func (x *Validate) String() string {
 func (*Validate) ProtoMessage() {}
 
 func (x *Validate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4674,7 @@ func (x *Validate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validate.ProtoReflect.Descriptor instead.
 func (*Validate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Validate) GetSession() uint64 {
@@ -4190,7 +4724,7 @@ type Validated struct {
 
 func (x *Validated) Reset() {
 	*x = Validated{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4202,7 +4736,7 @@ func (x *Validated) String() string {
 func (*Validated) ProtoMessage() {}
 
 func (x *Validated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4215,7 +4749,7 @@ func (x *Validated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validated.ProtoReflect.Descriptor instead.
 func (*Validated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Validated) GetHeld() bool {
@@ -4257,7 +4791,7 @@ type SendHeartbeats struct {
 
 func (x *SendHeartbeats) Reset() {
 	*x = SendHeartbeats{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4803,7 @@ func (x *SendHeartbeats) String() string {
 func (*SendHeartbeats) ProtoMessage() {}
 
 func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4816,7 @@ func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeats.ProtoReflect.Descriptor instead.
 func (*SendHeartbeats) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
@@ -4302,7 +4836,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4314,7 +4848,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4327,7 +4861,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Heartbeat) GetSession() uint64 {
@@ -4356,7 +4890,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4368,7 +4902,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4381,7 +4915,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
@@ -4416,7 +4950,7 @@ type HeartbeatResult struct {
 
 func (x *HeartbeatResult) Reset() {
 	*x = HeartbeatResult{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4428,7 +4962,7 @@ func (x *HeartbeatResult) String() string {
 func (*HeartbeatResult) ProtoMessage() {}
 
 func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4441,7 +4975,7 @@ func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResult.ProtoReflect.Descriptor instead.
 func (*HeartbeatResult) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HeartbeatResult) GetSession() uint64 {
@@ -4514,7 +5048,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4526,7 +5060,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4539,7 +5073,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *WatchRequest) GetBody() isWatchRequest_Body {
@@ -4601,7 +5135,7 @@ type StartWatch struct {
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +5147,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +5160,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -4673,7 +5207,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4685,7 +5219,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4698,7 +5232,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -4724,7 +5258,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +5270,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +5283,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -4843,7 +5377,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +5389,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +5402,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -4889,7 +5423,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +5435,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +5448,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -4943,7 +5477,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5489,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5502,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -5005,7 +5539,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5017,7 +5551,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5030,7 +5564,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -5066,7 +5600,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5078,7 +5612,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5091,7 +5625,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -5117,7 +5651,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5129,7 +5663,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5142,7 +5676,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -5192,7 +5726,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5204,7 +5738,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5217,7 +5751,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -5249,7 +5783,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5795,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5808,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -5317,7 +5851,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5329,7 +5863,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5342,7 +5876,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -5377,7 +5911,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5923,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5936,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -5437,7 +5971,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5449,7 +5983,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5462,7 +5996,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -5500,7 +6034,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5512,7 +6046,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5525,7 +6059,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -5574,7 +6108,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +6120,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +6133,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -5642,7 +6176,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5654,7 +6188,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5667,7 +6201,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -5738,7 +6272,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5750,7 +6284,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5763,7 +6297,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListRules) GetPath() string {
@@ -5790,7 +6324,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +6336,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +6349,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -5842,7 +6376,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5854,7 +6388,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5867,7 +6401,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -5887,7 +6421,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5899,7 +6433,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5912,7 +6446,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -5942,7 +6476,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6488,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6501,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Explain) GetPath() string {
@@ -6007,7 +6541,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6019,7 +6553,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6032,7 +6566,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -6084,7 +6618,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6096,7 +6630,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6109,7 +6643,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -6163,7 +6697,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6175,7 +6709,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6188,7 +6722,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -6251,7 +6785,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6263,7 +6797,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6276,7 +6810,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -6308,7 +6842,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6320,7 +6854,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6333,7 +6867,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -6410,14 +6944,16 @@ type Usage struct {
 	// How many requests the leader received from it in a second lately, directly or through other nodes.
 	RequestsPerSecond float64 `protobuf:"fixed64,10,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	// The address of the machine from which most of them came, or empty if there is no such machine.
-	Busiest       string `protobuf:"bytes,11,opt,name=busiest,proto3" json:"busiest,omitempty"`
+	Busiest string `protobuf:"bytes,11,opt,name=busiest,proto3" json:"busiest,omitempty"`
+	// Leases that hold or wait.
+	Leases        uint32 `protobuf:"varint,12,opt,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6429,7 +6965,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6442,7 +6978,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -6522,6 +7058,13 @@ func (x *Usage) GetBusiest() string {
 	return ""
 }
 
+func (x *Usage) GetLeases() uint32 {
+	if x != nil {
+		return x.Leases
+	}
+	return 0
+}
+
 // ListLeft lists what outlives the session that made it, with the principal that is charged for it. The response is
 // LeftList.
 type ListLeft struct {
@@ -6539,7 +7082,7 @@ type ListLeft struct {
 
 func (x *ListLeft) Reset() {
 	*x = ListLeft{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6551,7 +7094,7 @@ func (x *ListLeft) String() string {
 func (*ListLeft) ProtoMessage() {}
 
 func (x *ListLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6564,7 +7107,7 @@ func (x *ListLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeft.ProtoReflect.Descriptor instead.
 func (*ListLeft) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListLeft) GetPrefix() string {
@@ -6613,7 +7156,7 @@ type LeftList struct {
 
 func (x *LeftList) Reset() {
 	*x = LeftList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6625,7 +7168,7 @@ func (x *LeftList) String() string {
 func (*LeftList) ProtoMessage() {}
 
 func (x *LeftList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6638,7 +7181,7 @@ func (x *LeftList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftList.ProtoReflect.Descriptor instead.
 func (*LeftList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LeftList) GetLeft() []*Left {
@@ -6675,7 +7218,7 @@ type Left struct {
 
 func (x *Left) Reset() {
 	*x = Left{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6687,7 +7230,7 @@ func (x *Left) String() string {
 func (*Left) ProtoMessage() {}
 
 func (x *Left) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6700,7 +7243,7 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Left.ProtoReflect.Descriptor instead.
 func (*Left) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Left) GetPath() string {
@@ -6745,7 +7288,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6757,7 +7300,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6770,7 +7313,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -6816,7 +7359,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +7371,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +7384,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -6915,7 +7458,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6927,7 +7470,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6940,7 +7483,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -6980,7 +7523,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6992,7 +7535,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7005,7 +7548,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -7045,7 +7588,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7057,7 +7600,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7070,7 +7613,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -7096,7 +7639,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7108,7 +7651,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7121,7 +7664,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -7175,7 +7718,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7187,7 +7730,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7200,7 +7743,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -7230,7 +7773,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7242,7 +7785,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7255,7 +7798,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -7326,7 +7869,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7338,7 +7881,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7351,7 +7894,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -7425,7 +7968,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7437,7 +7980,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7450,7 +7993,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -7497,7 +8040,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7509,7 +8052,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7522,7 +8065,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -7564,7 +8107,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7576,7 +8119,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7589,7 +8132,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -7629,7 +8172,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7641,7 +8184,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7654,7 +8197,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -7715,7 +8258,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7727,7 +8270,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7740,7 +8283,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 type Status struct {
@@ -7798,14 +8341,16 @@ type Status struct {
 	// How long the node waits without a leader before it starts an election.
 	HeartbeatTimeoutNs int64 `protobuf:"varint,110,opt,name=heartbeat_timeout_ns,json=heartbeatTimeoutNs,proto3" json:"heartbeat_timeout_ns,omitempty"`
 	// The time of day at log_time_ns, in nanoseconds since 1970. 0: unknown.
-	LogClockNs    int64 `protobuf:"varint,111,opt,name=log_clock_ns,json=logClockNs,proto3" json:"log_clock_ns,omitempty"`
+	LogClockNs int64 `protobuf:"varint,111,opt,name=log_clock_ns,json=logClockNs,proto3" json:"log_clock_ns,omitempty"`
+	// The number of leases that hold or wait. counts_hidden applies.
+	Leases        uint64 `protobuf:"varint,112,opt,name=leases,proto3" json:"leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7817,7 +8362,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7830,7 +8375,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Status) GetNode() string {
@@ -8078,6 +8623,13 @@ func (x *Status) GetLogClockNs() int64 {
 	return 0
 }
 
+func (x *Status) GetLeases() uint64 {
+	if x != nil {
+		return x.Leases
+	}
+	return 0
+}
+
 // Distance is how far another node is away.
 type Distance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -8090,7 +8642,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8102,7 +8654,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8115,7 +8667,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Distance) GetNode() string {
@@ -8151,7 +8703,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8163,7 +8715,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8176,7 +8728,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -8231,7 +8783,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8243,7 +8795,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8256,7 +8808,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Authority) GetId() string {
@@ -8307,7 +8859,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8319,7 +8871,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8332,7 +8884,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -8394,7 +8946,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8406,7 +8958,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8419,7 +8971,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 type BackupFrame struct {
@@ -8436,7 +8988,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8448,7 +9000,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8461,7 +9013,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -8522,6 +9074,132 @@ func (*BackupFrame_Done) isBackupFrame_Body() {}
 
 func (*BackupFrame_Problem) isBackupFrame_Body() {}
 
+type FollowRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowRequest) Reset() {
+	*x = FollowRequest{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowRequest) ProtoMessage() {}
+
+func (x *FollowRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
+func (*FollowRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *FollowRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+type FollowResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Body:
+	//
+	//	*FollowResponse_SessionState
+	//	*FollowResponse_SessionEvents
+	Body          isFollowResponse_Body `protobuf_oneof:"body"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FollowResponse) Reset() {
+	*x = FollowResponse{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FollowResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FollowResponse) ProtoMessage() {}
+
+func (x *FollowResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
+func (*FollowResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *FollowResponse) GetBody() isFollowResponse_Body {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetSessionState() *SessionState {
+	if x != nil {
+		if x, ok := x.Body.(*FollowResponse_SessionState); ok {
+			return x.SessionState
+		}
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetSessionEvents() *SessionEvents {
+	if x != nil {
+		if x, ok := x.Body.(*FollowResponse_SessionEvents); ok {
+			return x.SessionEvents
+		}
+	}
+	return nil
+}
+
+type isFollowResponse_Body interface {
+	isFollowResponse_Body()
+}
+
+type FollowResponse_SessionState struct {
+	SessionState *SessionState `protobuf:"bytes,12,opt,name=session_state,json=sessionState,proto3,oneof"`
+}
+
+type FollowResponse_SessionEvents struct {
+	SessionEvents *SessionEvents `protobuf:"bytes,18,opt,name=session_events,json=sessionEvents,proto3,oneof"`
+}
+
+func (*FollowResponse_SessionState) isFollowResponse_Body() {}
+
+func (*FollowResponse_SessionEvents) isFollowResponse_Body() {}
+
 type OpenSessionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	SessionOpened *SessionOpened         `protobuf:"bytes,4,opt,name=session_opened,json=sessionOpened,proto3" json:"session_opened,omitempty"`
@@ -8531,7 +9209,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8543,7 +9221,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8556,7 +9234,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -8575,7 +9253,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8587,7 +9265,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8600,7 +9278,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -8619,7 +9297,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8631,7 +9309,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8644,7 +9322,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -8663,7 +9341,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8675,7 +9353,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8688,7 +9366,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -8707,7 +9385,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8719,7 +9397,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8732,7 +9410,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -8751,7 +9429,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8763,7 +9441,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8776,7 +9454,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -8795,7 +9473,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8807,7 +9485,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8820,7 +9498,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -8839,7 +9517,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8851,7 +9529,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8864,7 +9542,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -8883,7 +9561,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8895,7 +9573,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8908,7 +9586,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -8931,7 +9609,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8943,7 +9621,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8956,7 +9634,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -9013,7 +9691,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9025,7 +9703,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9038,7 +9716,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -9091,7 +9769,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9103,7 +9781,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9116,7 +9794,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -9135,7 +9813,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9147,7 +9825,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9160,7 +9838,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -9179,7 +9857,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9191,7 +9869,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9204,7 +9882,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -9223,7 +9901,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9235,7 +9913,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9248,7 +9926,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -9267,7 +9945,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9279,7 +9957,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9292,7 +9970,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -9311,7 +9989,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9323,7 +10001,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9336,7 +10014,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -9355,7 +10033,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9367,7 +10045,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9380,7 +10058,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -9399,7 +10077,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9411,7 +10089,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9424,7 +10102,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -9443,7 +10121,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9455,7 +10133,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9468,7 +10146,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -9487,7 +10165,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9499,7 +10177,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9512,7 +10190,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -9531,7 +10209,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9543,7 +10221,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9556,7 +10234,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -9575,7 +10253,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9587,7 +10265,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9600,7 +10278,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -9619,7 +10297,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9631,7 +10309,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9644,7 +10322,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -9663,7 +10341,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9675,7 +10353,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9688,7 +10366,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -9707,7 +10385,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9719,7 +10397,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9732,7 +10410,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -9751,7 +10429,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9763,7 +10441,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9776,7 +10454,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -9795,7 +10473,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9807,7 +10485,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9820,7 +10498,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -9839,7 +10517,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9851,7 +10529,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9864,7 +10542,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -9883,7 +10561,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9895,7 +10573,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9908,7 +10586,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -9927,7 +10605,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9939,7 +10617,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9952,7 +10630,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -9972,7 +10650,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9984,7 +10662,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10082,7 +10760,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xb2\x0e\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xb1\x10\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -10122,8 +10800,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\flist_history\x18U \x01(\v2\x18.lockstep.v1.ListHistoryH\x00R\vlistHistory\x12.\n" +
 	"\aset_acl\x18F \x01(\v2\x13.lockstep.v1.SetACLH\x00R\x06setAcl\x12.\n" +
 	"\aget_acl\x18G \x01(\v2\x13.lockstep.v1.GetACLH\x00R\x06getAcl\x124\n" +
-	"\tlist_left\x18n \x01(\v2\x15.lockstep.v1.ListLeftH\x00R\blistLeftB\x06\n" +
-	"\x04body\"\xd9\f\n" +
+	"\tlist_left\x18n \x01(\v2\x15.lockstep.v1.ListLeftH\x00R\blistLeft\x12@\n" +
+	"\racquire_lease\x18x \x01(\v2\x19.lockstep.v1.AcquireLeaseH\x00R\facquireLease\x12=\n" +
+	"\fextend_lease\x18y \x01(\v2\x18.lockstep.v1.ExtendLeaseH\x00R\vextendLease\x12@\n" +
+	"\rrelease_lease\x18z \x01(\v2\x19.lockstep.v1.ReleaseLeaseH\x00R\freleaseLease\x12:\n" +
+	"\vawait_lease\x18{ \x01(\v2\x17.lockstep.v1.AwaitLeaseH\x00R\n" +
+	"awaitLeaseB\x06\n" +
+	"\x04body\"\x88\r\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -10157,7 +10840,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"memberList\x120\n" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
 	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x124\n" +
-	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListH\x00R\bleftListB\x06\n" +
+	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListH\x00R\bleftList\x12-\n" +
+	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leasedB\x06\n" +
 	"\x04body\"\xd4\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -10181,11 +10865,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bgrace_ns\x18\x04 \x01(\x03R\agraceNs\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x1f\n" +
 	"\vttl_version\x18( \x01(\x04R\n" +
-	"ttlVersion\"a\n" +
+	"ttlVersion\"\x88\x01\n" +
 	"\vBindSession\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x12\x16\n" +
-	"\x06secret\x18\x03 \x01(\fR\x06secret\"\x94\x01\n" +
+	"\x06secret\x18\x03 \x01(\fR\x06secret\x12%\n" +
+	"\x0ewithout_events\x18\x04 \x01(\bR\rwithoutEvents\"\x94\x01\n" +
 	"\fSessionBound\x12\x15\n" +
 	"\x06ttl_ns\x18\x01 \x01(\x03R\x05ttlNs\x12\x19\n" +
 	"\bgrace_ns\x18\x02 \x01(\x03R\agraceNs\x121\n" +
@@ -10257,7 +10942,46 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
 	"\x04path\x18\x03 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x17\n" +
-	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xd7\x01\n" +
+	"\ahold_ns\x18\x05 \x01(\x03R\x06holdNs\"\xfd\x02\n" +
+	"\fAcquireLease\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12%\n" +
+	"\x04mode\x18\x04 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x17\n" +
+	"\await_ns\x18\x05 \x01(\x03R\x06waitNs\x12\x17\n" +
+	"\ahold_ns\x18\x06 \x01(\x03R\x06holdNs\x12\x19\n" +
+	"\bdelay_ns\x18\a \x01(\x03R\adelayNs\x12\x18\n" +
+	"\apermits\x18\b \x01(\rR\apermits\x12\x0e\n" +
+	"\x02of\x18\t \x01(\rR\x02of\x12\x1a\n" +
+	"\bpriority\x18\n" +
+	" \x01(\rR\bpriority\x12*\n" +
+	"\x03and\x18\v \x03(\v2\x18.lockstep.v1.LockRequestR\x03and\x12\x12\n" +
+	"\x04data\x18\f \x01(\fR\x04data\x12\"\n" +
+	"\n" +
+	"if_version\x18\r \x01(\x04H\x00R\tifVersion\x88\x01\x01B\r\n" +
+	"\v_if_version\"~\n" +
+	"\vExtendLease\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x17\n" +
+	"\ahold_ns\x18\x04 \x01(\x03R\x06holdNs\x12\x14\n" +
+	"\x05nonce\x18\x05 \x01(\x06R\x05nonce\"P\n" +
+	"\fReleaseLease\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
+	"\n" +
+	"AwaitLease\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x98\x02\n" +
+	"\x06Leased\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12(\n" +
+	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
+	"\x03and\x18\x03 \x03(\v2\x12.lockstep.v1.GrantR\x03and\x12*\n" +
+	"\x11hold_remaining_ns\x18\x04 \x01(\x03R\x0fholdRemainingNs\x12\x17\n" +
+	"\atime_ns\x18\x05 \x01(\x04R\x06timeNs\x12\x16\n" +
+	"\x06waiter\x18\x06 \x01(\x04R\x06waiter\x12\x14\n" +
+	"\x05ahead\x18\a \x01(\rR\x05ahead\x121\n" +
+	"\bposition\x18\b \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xd7\x01\n" +
 	"\bSetValue\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -10497,7 +11221,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
 	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
-	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\"\xb6\x02\n" +
+	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\"\xce\x02\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -10511,7 +11235,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x06memory\x18\t \x01(\x04R\x06memory\x12.\n" +
 	"\x13requests_per_second\x18\n" +
 	" \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
-	"\abusiest\x18\v \x01(\tR\abusiest\"\xbb\x01\n" +
+	"\abusiest\x18\v \x01(\tR\abusiest\x12\x16\n" +
+	"\x06leases\x18\f \x01(\rR\x06leases\"\xbb\x01\n" +
 	"\bListLeft\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1c\n" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12:\n" +
@@ -10619,7 +11344,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\x04R\x04lost\x12\x19\n" +
 	"\bsince_ns\x18\a \x01(\x03R\asinceNs\"\v\n" +
-	"\tGetStatus\"\xfe\b\n" +
+	"\tGetStatus\"\x96\t\n" +
 	"\x06Status\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x18\n" +
@@ -10660,7 +11385,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tdistances\x18m \x03(\v2\x15.lockstep.v1.DistanceR\tdistances\x120\n" +
 	"\x14heartbeat_timeout_ns\x18n \x01(\x03R\x12heartbeatTimeoutNs\x12 \n" +
 	"\flog_clock_ns\x18o \x01(\x03R\n" +
-	"logClockNs\"B\n" +
+	"logClockNs\x12\x16\n" +
+	"\x06leases\x18p \x01(\x04R\x06leases\"B\n" +
 	"\bDistance\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\"\n" +
 	"\rround_trip_ns\x18\x02 \x01(\x03R\vroundTripNs\"\xb3\x01\n" +
@@ -10690,6 +11416,12 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fH\x00R\x04data\x12\x14\n" +
 	"\x04done\x18\x02 \x01(\bH\x00R\x04done\x120\n" +
 	"\aproblem\x18\x03 \x01(\v2\x14.lockstep.v1.ProblemH\x00R\aproblemB\x06\n" +
+	"\x04body\")\n" +
+	"\rFollowRequest\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\"\x9f\x01\n" +
+	"\x0eFollowResponse\x12@\n" +
+	"\rsession_state\x18\f \x01(\v2\x19.lockstep.v1.SessionStateH\x00R\fsessionState\x12C\n" +
+	"\x0esession_events\x18\x12 \x01(\v2\x1a.lockstep.v1.SessionEventsH\x00R\rsessionEventsB\x06\n" +
 	"\x04body\"X\n" +
 	"\x13OpenSessionResponse\x12A\n" +
 	"\x0esession_opened\x18\x04 \x01(\v2\x1a.lockstep.v1.SessionOpenedR\rsessionOpened\"U\n" +
@@ -10765,7 +11497,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x11ALONE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eALONE_STARTING\x10\x01\x12\x11\n" +
 	"\rALONE_SERVING\x10\x02\x12\x11\n" +
-	"\rALONE_REBUILT\x10\x032\xc5\x05\n" +
+	"\rALONE_REBUILT\x10\x032\x8a\x06\n" +
 	"\x0eSessionService\x12I\n" +
 	"\vOpenSession\x12\x18.lockstep.v1.OpenSession\x1a .lockstep.v1.OpenSessionResponse\x12I\n" +
 	"\vBindSession\x12\x18.lockstep.v1.BindSession\x1a .lockstep.v1.BindSessionResponse\x12U\n" +
@@ -10778,7 +11510,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"ShortenTTL\x12\x17.lockstep.v1.ShortenTTL\x1a\x1f.lockstep.v1.ShortenTTLResponse\x12F\n" +
 	"\n" +
 	"GetSession\x12\x17.lockstep.v1.GetSession\x1a\x1f.lockstep.v1.GetSessionResponse\x12L\n" +
-	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse2\xc7\t\n" +
+	"\fListSessions\x12\x19.lockstep.v1.ListSessions\x1a!.lockstep.v1.ListSessionsResponse\x12C\n" +
+	"\x06Follow\x12\x1a.lockstep.v1.FollowRequest\x1a\x1b.lockstep.v1.FollowResponse0\x012\xc7\t\n" +
 	"\vLockService\x12=\n" +
 	"\aAcquire\x12\x14.lockstep.v1.Acquire\x1a\x1c.lockstep.v1.AcquireResponse\x12=\n" +
 	"\aConvert\x12\x14.lockstep.v1.Convert\x1a\x1c.lockstep.v1.ConvertResponse\x12:\n" +
@@ -10819,7 +11552,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 126)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 133)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -10852,125 +11585,132 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*Released)(nil),                // 28: lockstep.v1.Released
 	(*Convert)(nil),                 // 29: lockstep.v1.Convert
 	(*Extend)(nil),                  // 30: lockstep.v1.Extend
-	(*SetValue)(nil),                // 31: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 32: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 33: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 34: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 35: lockstep.v1.RevocationSeen
-	(*ShortenTTL)(nil),              // 36: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 37: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 38: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 39: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 40: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 41: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 42: lockstep.v1.Validate
-	(*Validated)(nil),               // 43: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 44: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 45: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 46: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 47: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 48: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),              // 49: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 50: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 51: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),            // 52: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 53: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 54: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 55: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 56: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 57: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 58: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 59: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 60: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 61: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 62: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 63: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 64: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 65: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 66: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 67: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 68: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 69: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 70: lockstep.v1.Explain
-	(*Explanation)(nil),             // 71: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 72: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 73: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 74: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 75: lockstep.v1.ACL
-	(*Usage)(nil),                   // 76: lockstep.v1.Usage
-	(*ListLeft)(nil),                // 77: lockstep.v1.ListLeft
-	(*LeftList)(nil),                // 78: lockstep.v1.LeftList
-	(*Left)(nil),                    // 79: lockstep.v1.Left
-	(*AccessRule)(nil),              // 80: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 81: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 82: lockstep.v1.RevokedCertificate
-	(*SetACL)(nil),                  // 83: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 84: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 85: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 86: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 87: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 88: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 89: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 90: lockstep.v1.History
-	(*HistorySource)(nil),           // 91: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 92: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 93: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 94: lockstep.v1.Status
-	(*Distance)(nil),                // 95: lockstep.v1.Distance
-	(*Certificates)(nil),            // 96: lockstep.v1.Certificates
-	(*Authority)(nil),               // 97: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 98: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 99: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 100: lockstep.v1.BackupFrame
-	(*OpenSessionResponse)(nil),     // 101: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 102: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 103: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 104: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 105: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 106: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 107: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 108: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 109: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 110: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 111: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 112: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 113: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 114: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 115: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 116: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 117: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 118: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 119: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 120: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 121: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 122: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 123: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 124: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 125: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 126: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 127: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 128: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 129: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 130: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 131: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 132: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 133: lockstep.v1.Member
-	(*Problem)(nil),                 // 134: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 135: lockstep.v1.Refusal
-	(*Position)(nil),                // 136: lockstep.v1.Position
-	(Mode)(0),                       // 137: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 138: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 139: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 140: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 141: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 142: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 143: lockstep.v1.Event
-	(*Lock)(nil),                    // 144: lockstep.v1.Lock
-	(Policy)(0),                     // 145: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 146: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 147: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 148: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 149: lockstep.v1.LockDelay
+	(*AcquireLease)(nil),            // 31: lockstep.v1.AcquireLease
+	(*ExtendLease)(nil),             // 32: lockstep.v1.ExtendLease
+	(*ReleaseLease)(nil),            // 33: lockstep.v1.ReleaseLease
+	(*AwaitLease)(nil),              // 34: lockstep.v1.AwaitLease
+	(*Leased)(nil),                  // 35: lockstep.v1.Leased
+	(*SetValue)(nil),                // 36: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 37: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 38: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 39: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 40: lockstep.v1.RevocationSeen
+	(*ShortenTTL)(nil),              // 41: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 42: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 43: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 44: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 45: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 46: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 47: lockstep.v1.Validate
+	(*Validated)(nil),               // 48: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),          // 49: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),               // 50: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 51: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 52: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 53: lockstep.v1.WatchRequest
+	(*StartWatch)(nil),              // 54: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 55: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 56: lockstep.v1.WatchFrame
+	(*WatchStarted)(nil),            // 57: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 58: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 59: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 60: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 61: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 62: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 63: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 64: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 65: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 66: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 67: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 68: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 69: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 70: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 71: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 72: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 73: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 74: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 75: lockstep.v1.Explain
+	(*Explanation)(nil),             // 76: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 77: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 78: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 79: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 80: lockstep.v1.ACL
+	(*Usage)(nil),                   // 81: lockstep.v1.Usage
+	(*ListLeft)(nil),                // 82: lockstep.v1.ListLeft
+	(*LeftList)(nil),                // 83: lockstep.v1.LeftList
+	(*Left)(nil),                    // 84: lockstep.v1.Left
+	(*AccessRule)(nil),              // 85: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 86: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 87: lockstep.v1.RevokedCertificate
+	(*SetACL)(nil),                  // 88: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 89: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 90: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 91: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 92: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 93: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 94: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 95: lockstep.v1.History
+	(*HistorySource)(nil),           // 96: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 97: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 98: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 99: lockstep.v1.Status
+	(*Distance)(nil),                // 100: lockstep.v1.Distance
+	(*Certificates)(nil),            // 101: lockstep.v1.Certificates
+	(*Authority)(nil),               // 102: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 103: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 104: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 105: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 106: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 107: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 108: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 109: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 110: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 111: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 112: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 113: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 114: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 115: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 116: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 117: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 118: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 119: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 120: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 121: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 122: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 123: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 124: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 125: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 126: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 127: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 128: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 129: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 130: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 131: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 132: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 133: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 134: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 135: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 136: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 137: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 138: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 139: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 140: lockstep.v1.Member
+	(*Problem)(nil),                 // 141: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 142: lockstep.v1.Refusal
+	(*Position)(nil),                // 143: lockstep.v1.Position
+	(Mode)(0),                       // 144: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 145: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 146: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 147: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 148: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 149: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 150: lockstep.v1.Event
+	(*Lock)(nil),                    // 151: lockstep.v1.Lock
+	(Policy)(0),                     // 152: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 153: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 154: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 155: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 156: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -10978,9 +11718,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	133, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	133, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	134, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	140, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	140, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	141, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -10989,280 +11729,294 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
 	24,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
 	27,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	37,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	39,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	42,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	59,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	61,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	63,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	93,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	42,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	44,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	47,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	64,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	66,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	68,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	98,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	65,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	66,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	68,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	70,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	31,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	33,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	35,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	36,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	44,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	84,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	85,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	88,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	83,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	74,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	77,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
-	134, // 40: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	135, // 41: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	16,  // 42: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 43: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 44: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 45: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	25,  // 46: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	26,  // 47: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	28,  // 48: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	38,  // 49: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	40,  // 50: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	43,  // 51: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	60,  // 52: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	62,  // 53: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	64,  // 54: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	94,  // 55: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	55,  // 56: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	67,  // 57: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	69,  // 58: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	71,  // 59: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	32,  // 60: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	34,  // 61: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	46,  // 62: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	86,  // 63: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	90,  // 64: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	75,  // 65: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	78,  // 66: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	136, // 67: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	132, // 68: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	136, // 69: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	136, // 70: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	136, // 71: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	14,  // 72: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 73: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	136, // 74: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	14,  // 75: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	137, // 76: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	138, // 77: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	139, // 78: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	139, // 79: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	136, // 80: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	136, // 81: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	14,  // 82: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	136, // 83: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	14,  // 84: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	137, // 85: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	14,  // 86: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 87: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	136, // 88: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	14,  // 89: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	136, // 90: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	14,  // 91: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 92: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 93: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 94: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	139, // 95: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	139, // 96: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	136, // 97: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	140, // 98: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	41,  // 99: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	141, // 100: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	142, // 101: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	136, // 102: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	13,  // 103: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	139, // 104: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	139, // 105: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	136, // 106: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	45,  // 107: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	47,  // 108: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 109: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	136, // 110: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	49,  // 111: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	50,  // 112: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	136, // 113: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	52,  // 114: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	60,  // 115: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	53,  // 116: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	54,  // 117: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	136, // 118: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	143, // 119: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	136, // 120: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 121: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	136, // 122: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	143, // 123: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	136, // 124: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	58,  // 125: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	56,  // 126: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	144, // 127: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	57,  // 128: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 129: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	140, // 130: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	57,  // 131: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 132: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	141, // 133: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	57,  // 134: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	14,  // 135: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	145, // 136: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	146, // 137: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	56,  // 138: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	147, // 139: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	57,  // 140: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 141: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	148, // 142: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	57,  // 143: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	56,  // 144: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	144, // 145: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	147, // 146: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	72,  // 147: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	140, // 148: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	57,  // 149: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	141, // 150: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	73,  // 151: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	137, // 152: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	139, // 153: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	149, // 154: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	141, // 155: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	56,  // 156: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	80,  // 157: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	81,  // 158: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	82,  // 159: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	57,  // 160: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	76,  // 161: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	56,  // 162: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	79,  // 163: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	79,  // 164: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	57,  // 165: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 166: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
-	14,  // 167: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	75,  // 168: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	6,   // 169: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	87,  // 170: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	133, // 171: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	89,  // 172: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	89,  // 173: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	92,  // 174: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	91,  // 175: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	89,  // 176: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	89,  // 177: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	133, // 178: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	133, // 179: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	136, // 180: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	98,  // 181: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	96,  // 182: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	95,  // 183: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	97,  // 184: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	134, // 185: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	16,  // 186: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 187: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 188: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 189: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 190: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	46,  // 191: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 192: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	40,  // 193: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	62,  // 194: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 195: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 196: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 197: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 198: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 199: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 200: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	38,  // 201: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	43,  // 202: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	32,  // 203: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	34,  // 204: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 205: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 206: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	67,  // 207: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	60,  // 208: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	64,  // 209: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	78,  // 210: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	69,  // 211: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	71,  // 212: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	90,  // 213: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	94,  // 214: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	86,  // 215: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	86,  // 216: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	75,  // 217: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 218: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 219: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 220: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 221: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 222: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 223: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	44,  // 224: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	36,  // 225: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	39,  // 226: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	61,  // 227: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	24,  // 228: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 229: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 230: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 231: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	37,  // 232: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	42,  // 233: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	31,  // 234: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	33,  // 235: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	35,  // 236: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	65,  // 237: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	66,  // 238: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	59,  // 239: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	63,  // 240: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	77,  // 241: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	68,  // 242: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	70,  // 243: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	88,  // 244: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	49,  // 245: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	93,  // 246: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	84,  // 247: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	85,  // 248: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	74,  // 249: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	83,  // 250: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	99,  // 251: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	101, // 252: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	102, // 253: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	103, // 254: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	104, // 255: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	105, // 256: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	106, // 257: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	107, // 258: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	108, // 259: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	109, // 260: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	110, // 261: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	111, // 262: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	112, // 263: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	113, // 264: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	114, // 265: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	115, // 266: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	116, // 267: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	117, // 268: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	118, // 269: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	119, // 270: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	120, // 271: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	121, // 272: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	122, // 273: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	123, // 274: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	124, // 275: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	125, // 276: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	126, // 277: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	51,  // 278: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	127, // 279: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	128, // 280: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	129, // 281: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	130, // 282: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	131, // 283: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	100, // 284: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	252, // [252:285] is the sub-list for method output_type
-	219, // [219:252] is the sub-list for method input_type
-	219, // [219:219] is the sub-list for extension type_name
-	219, // [219:219] is the sub-list for extension extendee
-	0,   // [0:219] is the sub-list for field type_name
+	70,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	71,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	73,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	75,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	36,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	38,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	40,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	41,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	49,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	89,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	90,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	93,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	88,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	79,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	82,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
+	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
+	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
+	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
+	141, // 44: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	142, // 45: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	16,  // 46: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 47: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 48: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 49: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	25,  // 50: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	26,  // 51: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	28,  // 52: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	43,  // 53: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	45,  // 54: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	48,  // 55: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	65,  // 56: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	67,  // 57: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	69,  // 58: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	99,  // 59: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	60,  // 60: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	72,  // 61: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	74,  // 62: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	76,  // 63: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	37,  // 64: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	39,  // 65: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	51,  // 66: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	91,  // 67: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	95,  // 68: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	80,  // 69: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	83,  // 70: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	35,  // 71: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	143, // 72: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	139, // 73: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	143, // 74: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	143, // 75: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	143, // 76: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	14,  // 77: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 78: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	143, // 79: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	14,  // 80: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	144, // 81: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	145, // 82: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	146, // 83: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	146, // 84: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	143, // 85: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	143, // 86: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	14,  // 87: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	143, // 88: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	14,  // 89: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	144, // 90: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	14,  // 91: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	144, // 92: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	145, // 93: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	146, // 94: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	146, // 95: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	143, // 96: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	14,  // 97: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	143, // 98: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	14,  // 99: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	143, // 100: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	14,  // 101: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 102: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 103: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 104: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	146, // 105: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	146, // 106: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	143, // 107: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	147, // 108: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	46,  // 109: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	148, // 110: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	149, // 111: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	143, // 112: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	13,  // 113: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	146, // 114: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	146, // 115: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	143, // 116: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	50,  // 117: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	52,  // 118: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 119: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	143, // 120: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	54,  // 121: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	55,  // 122: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	143, // 123: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	57,  // 124: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	65,  // 125: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	58,  // 126: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	59,  // 127: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	143, // 128: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	150, // 129: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	143, // 130: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 131: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	143, // 132: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	150, // 133: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	143, // 134: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	63,  // 135: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	61,  // 136: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	151, // 137: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	62,  // 138: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	61,  // 139: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	147, // 140: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	62,  // 141: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	61,  // 142: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	148, // 143: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	62,  // 144: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	14,  // 145: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	152, // 146: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	153, // 147: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	61,  // 148: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	154, // 149: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	62,  // 150: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	61,  // 151: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	155, // 152: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	62,  // 153: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	61,  // 154: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	151, // 155: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	154, // 156: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	77,  // 157: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	147, // 158: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	62,  // 159: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	148, // 160: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	78,  // 161: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	144, // 162: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	146, // 163: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	156, // 164: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	148, // 165: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	61,  // 166: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	85,  // 167: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	86,  // 168: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	87,  // 169: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	62,  // 170: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	81,  // 171: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	61,  // 172: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
+	84,  // 173: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
+	84,  // 174: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
+	62,  // 175: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 176: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
+	14,  // 177: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	80,  // 178: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	6,   // 179: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	92,  // 180: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	140, // 181: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	94,  // 182: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	94,  // 183: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	97,  // 184: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	96,  // 185: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	94,  // 186: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	94,  // 187: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	140, // 188: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	140, // 189: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	143, // 190: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	103, // 191: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	101, // 192: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	100, // 193: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	102, // 194: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	141, // 195: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	45,  // 196: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	60,  // 197: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	16,  // 198: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 199: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 200: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 201: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 202: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	51,  // 203: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 204: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	45,  // 205: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 206: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 207: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 208: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 209: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 210: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 211: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 212: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	43,  // 213: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	48,  // 214: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	37,  // 215: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	39,  // 216: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 217: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 218: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	72,  // 219: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	65,  // 220: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	69,  // 221: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	83,  // 222: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	74,  // 223: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	76,  // 224: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	95,  // 225: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	99,  // 226: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	91,  // 227: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	91,  // 228: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	80,  // 229: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 230: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 231: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 232: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 233: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 234: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 235: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	49,  // 236: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	41,  // 237: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	44,  // 238: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	66,  // 239: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	106, // 240: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 241: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 242: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 243: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 244: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	42,  // 245: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	47,  // 246: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	36,  // 247: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	38,  // 248: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	40,  // 249: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	70,  // 250: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	71,  // 251: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	64,  // 252: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	68,  // 253: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	82,  // 254: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	73,  // 255: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	75,  // 256: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	93,  // 257: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	54,  // 258: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	98,  // 259: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	89,  // 260: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	90,  // 261: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	79,  // 262: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	88,  // 263: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	104, // 264: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	108, // 265: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	109, // 266: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	110, // 267: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	111, // 268: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	112, // 269: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	113, // 270: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	114, // 271: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	115, // 272: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	116, // 273: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	107, // 274: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	117, // 275: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	118, // 276: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	119, // 277: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	120, // 278: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	121, // 279: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	122, // 280: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	123, // 281: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	124, // 282: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	125, // 283: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	126, // 284: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	127, // 285: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	128, // 286: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	129, // 287: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	130, // 288: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	131, // 289: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	132, // 290: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	133, // 291: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	56,  // 292: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	134, // 293: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	135, // 294: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	136, // 295: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	137, // 296: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	138, // 297: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	105, // 298: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	265, // [265:299] is the sub-list for method output_type
+	231, // [231:265] is the sub-list for method input_type
+	231, // [231:231] is the sub-list for extension type_name
+	231, // [231:231] is the sub-list for extension extendee
+	0,   // [0:231] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -11303,6 +12057,10 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_SetAcl)(nil),
 		(*ClientFrame_GetAcl)(nil),
 		(*ClientFrame_ListLeft)(nil),
+		(*ClientFrame_AcquireLease)(nil),
+		(*ClientFrame_ExtendLease)(nil),
+		(*ClientFrame_ReleaseLease)(nil),
+		(*ClientFrame_AwaitLease)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
@@ -11332,30 +12090,36 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_History)(nil),
 		(*NodeFrame_Acl)(nil),
 		(*NodeFrame_LeftList)(nil),
+		(*NodeFrame_Leased)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[24].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[41].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[29].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[46].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[44].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[49].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
 		(*WatchFrame_Ended)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[49].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[58].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[93].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[54].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[63].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[98].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[103].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[100].OneofWrappers = []any{
+		(*FollowResponse_SessionState)(nil),
+		(*FollowResponse_SessionEvents)(nil),
+	}
+	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[104].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -11365,7 +12129,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   126,
+			NumMessages:   133,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

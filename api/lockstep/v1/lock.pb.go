@@ -220,6 +220,8 @@ const (
 	EndReason_END_REASON_WOUNDED EndReason = 10
 	// A wait ended because the session's principal has lost the right to acquire the lock.
 	EndReason_END_REASON_FORBIDDEN EndReason = 12
+	// A lease had to wait, and its caller stopped asking before it learned of a grant.
+	EndReason_END_REASON_ABANDONED EndReason = 13
 )
 
 // Enum value maps for EndReason.
@@ -238,6 +240,7 @@ var (
 		9:  "END_REASON_BROKEN",
 		10: "END_REASON_WOUNDED",
 		12: "END_REASON_FORBIDDEN",
+		13: "END_REASON_ABANDONED",
 	}
 	EndReason_value = map[string]int32{
 		"END_REASON_UNSPECIFIED":     0,
@@ -253,6 +256,7 @@ var (
 		"END_REASON_BROKEN":          9,
 		"END_REASON_WOUNDED":         10,
 		"END_REASON_FORBIDDEN":       12,
+		"END_REASON_ABANDONED":       13,
 	}
 )
 
@@ -621,6 +625,14 @@ const (
 	Reason_REASON_LOCKOUT Reason = 31
 	// The session's principal has reached its quota. limit says which.
 	Reason_REASON_QUOTA Reason = 32
+	// No lease has the secret, and none had it lately.
+	Reason_REASON_LEASE_UNKNOWN Reason = 33
+	// The lease has ended, or has lost one of its locks. limit says how.
+	Reason_REASON_LEASE_ENDED Reason = 34
+	// The lease has waited as long as it asked for.
+	Reason_REASON_TIMED_OUT Reason = 35
+	// The secret was used for a different request.
+	Reason_REASON_SECRET_REUSED Reason = 36
 )
 
 // Enum value maps for Reason.
@@ -658,6 +670,10 @@ var (
 		30: "REASON_FORBIDDEN",
 		31: "REASON_LOCKOUT",
 		32: "REASON_QUOTA",
+		33: "REASON_LEASE_UNKNOWN",
+		34: "REASON_LEASE_ENDED",
+		35: "REASON_TIMED_OUT",
+		36: "REASON_SECRET_REUSED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":           0,
@@ -692,6 +708,10 @@ var (
 		"REASON_FORBIDDEN":             30,
 		"REASON_LOCKOUT":               31,
 		"REASON_QUOTA":                 32,
+		"REASON_LEASE_UNKNOWN":         33,
+		"REASON_LEASE_ENDED":           34,
+		"REASON_TIMED_OUT":             35,
+		"REASON_SECRET_REUSED":         36,
 	}
 )
 
@@ -1543,8 +1563,10 @@ type SessionInfo struct {
 	// How many requests for the session arrived in a second lately, and the address from which they come.
 	RequestsPerSecond float64 `protobuf:"fixed64,17,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	Address           string  `protobuf:"bytes,18,opt,name=address,proto3" json:"address,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// This is no session, but a lease. ttl_ns is the hold with which it was acquired, or 0 if it lasts until it is released.
+	Lease         bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionInfo) Reset() {
@@ -1701,6 +1723,13 @@ func (x *SessionInfo) GetAddress() string {
 		return x.Address
 	}
 	return ""
+}
+
+func (x *SessionInfo) GetLease() bool {
+	if x != nil {
+		return x.Lease
+	}
+	return false
 }
 
 // WaitOutcome is the result of a wait.
@@ -2655,7 +2684,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xd0\x04\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xe6\x04\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x123\n" +
@@ -2676,7 +2705,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x04left\x18\x0f \x01(\bR\x04left\x12\x19\n" +
 	"\bheard_ns\x18\x10 \x01(\x03R\aheardNs\x12.\n" +
 	"\x13requests_per_second\x18\x11 \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
-	"\aaddress\x18\x12 \x01(\tR\aaddress\"\xcc\x01\n" +
+	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
+	"\x05lease\x18\x13 \x01(\bR\x05lease\"\xcc\x01\n" +
 	"\vWaitOutcome\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
@@ -2772,7 +2802,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x1eSESSION_STATE_KIND_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18SESSION_STATE_KIND_ALIVE\x10\x01\x12\x1f\n" +
 	"\x1bSESSION_STATE_KIND_JEOPARDY\x10\x02\x12\x1e\n" +
-	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\xe7\x02\n" +
+	"\x1aSESSION_STATE_KIND_EXPIRED\x10\x03*\x81\x03\n" +
 	"\tEndReason\x12\x1a\n" +
 	"\x16END_REASON_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13END_REASON_RELEASED\x10\x01\x12\x1e\n" +
@@ -2787,7 +2817,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x11END_REASON_BROKEN\x10\t\x12\x16\n" +
 	"\x12END_REASON_WOUNDED\x10\n" +
 	"\x12\x18\n" +
-	"\x14END_REASON_FORBIDDEN\x10\f*\xf9\x05\n" +
+	"\x14END_REASON_FORBIDDEN\x10\f\x12\x18\n" +
+	"\x14END_REASON_ABANDONED\x10\r*\xf9\x05\n" +
 	"\tEventKind\x12\x1a\n" +
 	"\x16EVENT_KIND_UNSPECIFIED\x10\x00\x12\x1f\n" +
 	"\x1bEVENT_KIND_LEADERSHIP_BEGAN\x10\x01\x12\x1d\n" +
@@ -2830,7 +2861,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16DEADLOCK_SCHEME_DETECT\x10\x02\x12\x1c\n" +
 	"\x18DEADLOCK_SCHEME_WAIT_DIE\x10\x03\x12\x1e\n" +
 	"\x1aDEADLOCK_SCHEME_WOUND_WAIT\x10\x04\x12\x1b\n" +
-	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\x89\x06\n" +
+	"\x17DEADLOCK_SCHEME_ORDERED\x10\x05*\xeb\x06\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16REASON_SESSION_UNKNOWN\x10\x01\x12\x1a\n" +
@@ -2864,7 +2895,11 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x12REASON_TTL_CHANGED\x10\x16\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x1e\x12\x12\n" +
 	"\x0eREASON_LOCKOUT\x10\x1f\x12\x10\n" +
-	"\fREASON_QUOTA\x10 *\xc9\x02\n" +
+	"\fREASON_QUOTA\x10 \x12\x18\n" +
+	"\x14REASON_LEASE_UNKNOWN\x10!\x12\x16\n" +
+	"\x12REASON_LEASE_ENDED\x10\"\x12\x14\n" +
+	"\x10REASON_TIMED_OUT\x10#\x12\x18\n" +
+	"\x14REASON_SECRET_REUSED\x10$*\xc9\x02\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCODE_NO_LEADER\x10\x01\x12\x12\n" +

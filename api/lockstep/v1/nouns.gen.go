@@ -515,6 +515,14 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "get_acl"
 	case *ClientFrame_ListLeft:
 		return "list_left"
+	case *ClientFrame_AcquireLease:
+		return "acquire_lease"
+	case *ClientFrame_ExtendLease:
+		return "extend_lease"
+	case *ClientFrame_ReleaseLease:
+		return "release_lease"
+	case *ClientFrame_AwaitLease:
+		return "await_lease"
 	}
 	return ""
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/nodes/disk"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 // Bounds of options.
@@ -76,8 +76,8 @@ func (l *Loaded) Validate() error {
 	c.check("audit.keep", l.Audit.Keep >= time.Hour, "%v is shorter than 1h; to have no audit log, set audit.size to 0B", l.Audit.Keep)
 	c.check("backup.every", l.Backup.Every >= MinBackupEvery, "%v is below %v", l.Backup.Every, MinBackupEvery)
 	c.check("backup.keep", l.Backup.Keep >= 1, "%d is below 1", l.Backup.Keep)
-	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= lease.MaxLengthening,
-		"%d is not within 1 to %d", l.Sessions.Lengthening, lease.MaxLengthening)
+	c.check("sessions.lengthening", l.Sessions.Lengthening >= 1 && l.Sessions.Lengthening <= expiry.MaxLengthening,
+		"%d is not within 1 to %d", l.Sessions.Lengthening, expiry.MaxLengthening)
 	c.check("form.after", l.Form.After >= 0 && l.Form.After <= MaxFormAfter, "%v is not within 0 to %v", l.Form.After, MaxFormAfter)
 	c.check("stop.timeout", l.Stop.Timeout > 0 && l.Stop.Timeout <= MaxStopTimeout, "%v is not within 0 to %v", l.Stop.Timeout, MaxStopTimeout)
 	return errors.Join(c.problems...)

@@ -7,7 +7,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 const (
@@ -45,8 +45,8 @@ func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.instant()
-	at, pending := t.leases.Plan()
-	earlier := func(instant lease.Instant) {
+	at, pending := t.expiries.Plan()
+	earlier := func(instant expiry.Instant) {
 		if !pending || instant < at {
 			at, pending = instant, true
 		}
@@ -66,17 +66,17 @@ func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
 
 // tickAt returns when to propose the next Tick: when an engine deadline is due, but no later than
 // tickEvery after the last entry.
-func (t *Leadership) tickAt() lease.Instant {
-	return min(lease.Instant(t.due-t.began), lease.Instant(t.stamped-t.began)+tickEvery)
+func (t *Leadership) tickAt() expiry.Instant {
+	return min(expiry.Instant(t.due-t.began), expiry.Instant(t.stamped-t.began)+tickEvery)
 }
 
 func (t *Leadership) actOnDeadlines() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.instant()
-	late := t.leases.Late(now)
+	late := t.expiries.Late(now)
 	t.load.Took(late, now)
-	decisions := t.leases.Advance(now)
+	decisions := t.expiries.Advance(now)
 	t.observeExpiries(decisions, late)
 	if now >= t.pause {
 		decisions = append(t.refused, decisions...)
@@ -92,7 +92,7 @@ func (t *Leadership) actOnDeadlines() {
 	}
 }
 
-func (t *Leadership) observeExpiries(decisions []lease.Decision, late time.Duration) {
+func (t *Leadership) observeExpiries(decisions []expiry.Decision, late time.Duration) {
 	o := t.tracker.deps.Observer
 	if o == nil {
 		return
@@ -104,18 +104,18 @@ func (t *Leadership) observeExpiries(decisions []lease.Decision, late time.Durat
 	}
 }
 
-func (t *Leadership) command(d lease.Decision) engine.Command {
+func (t *Leadership) command(d expiry.Decision) engine.Command {
 	if d.Expire {
 		return &engine.ExpireSession{Term: t.term, Session: d.Session}
 	}
 	return &engine.Silent{Term: t.term, Session: d.Session, Observed: d.Observed}
 }
 
-// decided is the completion of a lease table decision. The effects of the decision arrive as
+// decided is the completion of an expiry table decision. The effects of the decision arrive as
 // events.
 type decided struct {
 	leadership *Leadership
-	decision   lease.Decision
+	decision   expiry.Decision
 }
 
 // Decided implements propose.Completion.

@@ -10,7 +10,7 @@ import (
 	"lockstep/engine"
 )
 
-// An event that moves a session's deadline must reach the lease table, or the session may expire early.
+// An event that moves a session's deadline must reach the expiry table, or the session may expire early.
 func TestEveryEventIsFollowedOrMovesNoDeadline(t *testing.T) {
 	followed := []engine.EventKind{
 		engine.EventSessionOpened, engine.EventSessionTakenOver, engine.EventTTLChanged,

@@ -5,12 +5,12 @@ import (
 
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 // HeartbeatDone receives the result of one heartbeat: the state Fine, Expiring or Unknown, NeedsAlive if the client has to
 // repeat it, or an error if the outcome is unknown. It is called once.
-type HeartbeatDone func(state lease.State, err error)
+type HeartbeatDone func(state expiry.State, err error)
 
 // Heartbeat handles heartbeats that arrived together. It calls done[i] once, with the result for
 // ids[i].
@@ -18,7 +18,7 @@ func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
 	receipt, states := t.instant(), t.arrived(ids)
 	var rest []int
 	for i, state := range states {
-		if state == lease.NeedsAlive {
+		if state == expiry.NeedsAlive {
 			t.revive(ids[i], receipt, done[i])
 			continue
 		}
@@ -34,7 +34,7 @@ func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
 			switch {
 			case err != nil:
 				done[i](0, err)
-			case states[i] == lease.Fine:
+			case states[i] == expiry.Fine:
 				t.acknowledge(ids[i], receipt, done[i])
 			default:
 				done[i](states[i], nil)
@@ -43,23 +43,23 @@ func (t *Leadership) Heartbeat(ids []engine.SessionID, done []HeartbeatDone) {
 	})
 }
 
-func (t *Leadership) arrived(ids []engine.SessionID) []lease.State {
+func (t *Leadership) arrived(ids []engine.SessionID) []expiry.State {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	states := make([]lease.State, len(ids))
+	states := make([]expiry.State, len(ids))
 	for i, id := range ids {
-		states[i] = t.leases.Arrived(id)
+		states[i] = t.expiries.Arrived(id)
 	}
 	return states
 }
 
 // acknowledge acknowledges a heartbeat. It must follow a quorum check that began after receipt.
-func (t *Leadership) acknowledge(id engine.SessionID, receipt lease.Instant, done HeartbeatDone) {
+func (t *Leadership) acknowledge(id engine.SessionID, receipt expiry.Instant, done HeartbeatDone) {
 	t.mu.Lock()
-	state := t.leases.Acknowledge(id, receipt)
+	state := t.expiries.Acknowledge(id, receipt)
 	t.tookSince(receipt)
 	t.mu.Unlock()
-	if state == lease.NeedsAlive {
+	if state == expiry.NeedsAlive {
 		probe.Reached(probe.LeadershipSilentDuringARound)
 		t.revive(id, receipt, done)
 		return
@@ -68,7 +68,7 @@ func (t *Leadership) acknowledge(id engine.SessionID, receipt lease.Instant, don
 }
 
 // tookSince records how long a heartbeat that arrived at receipt has waited. The caller holds mu.
-func (t *Leadership) tookSince(receipt lease.Instant) {
+func (t *Leadership) tookSince(receipt expiry.Instant) {
 	now := t.instant()
 	t.load.Took(now-receipt, now)
 	if o := t.tracker.deps.Observer; o != nil {
@@ -78,14 +78,14 @@ func (t *Leadership) tookSince(receipt lease.Instant) {
 
 // revive handles a heartbeat of a session that the log records as silent, or soon will. It
 // acknowledges the heartbeat only after the log records the session as alive.
-func (t *Leadership) revive(id engine.SessionID, receipt lease.Instant, done HeartbeatDone) {
+func (t *Leadership) revive(id engine.SessionID, receipt expiry.Instant, done HeartbeatDone) {
 	t.mu.Lock()
 	if t.reviving[id] == maxRevivals {
 		t.mu.Unlock()
-		done(lease.NeedsAlive, nil)
+		done(expiry.NeedsAlive, nil)
 		return
 	}
-	again := &revival{leadership: t, id: id, silences: t.leases.Silences(id), receipt: receipt, done: done}
+	again := &revival{leadership: t, id: id, silences: t.expiries.Silences(id), receipt: receipt, done: done}
 	err := t.SubmitOwn(&engine.Alive{Term: t.term, Session: id}, again)
 	if err == nil {
 		t.reviving[id]++
@@ -112,18 +112,18 @@ type revival struct {
 	id         engine.SessionID
 	// silences is the number of the last Silent of this leadership that the Alive undoes.
 	silences uint64
-	receipt  lease.Instant
+	receipt  expiry.Instant
 	done     HeartbeatDone
 }
 
 // Decided implements propose.Completion. It needs no quorum check: the entry was committed in this
 // term, otherwise the command would have been refused.
 func (r *revival) Decided(result engine.Result) {
-	state := lease.Expiring
+	state := expiry.Expiring
 	r.leadership.mu.Lock()
 	r.leadership.revived(r.id)
 	if _, refused := result.(*engine.Refused); !refused {
-		state = r.leadership.leases.Alive(r.id, r.silences, r.receipt)
+		state = r.leadership.expiries.Alive(r.id, r.silences, r.receipt)
 		r.leadership.tookSince(r.receipt)
 	}
 	r.leadership.mu.Unlock()
@@ -146,5 +146,5 @@ func (r *revival) Failed(err error) {
 func (t *Leadership) Heard(id engine.SessionID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.leases.Heard(id, t.instant())
+	return t.expiries.Heard(id, t.instant())
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 )
@@ -37,19 +37,19 @@ type Leadership struct {
 	lasts context.Context
 	end   context.CancelFunc
 
-	// mu is held from a decision of the lease table until the command is in the proposer's queue,
+	// mu is held from a decision of the expiry table until the command is in the proposer's queue,
 	// so that the log has the decisions in the table's order.
-	mu     sync.Mutex
-	leases *lease.Table
-	load   *lease.Load
+	mu       sync.Mutex
+	expiries *expiry.Table
+	load     *expiry.Load
 	// lengthening holds the sessions with a pending Lengthen.
 	lengthening map[engine.SessionID]bool
 	// reviving counts the pending Alives of each session.
 	reviving map[engine.SessionID]int
 	// refused holds expiries that Raft refused. They and refused ticks are proposed again, but not
 	// before pause.
-	refused []lease.Decision
-	pause   lease.Instant
+	refused []expiry.Decision
+	pause   expiry.Instant
 	// due is the engine's next deadline, valid if hasDue. stamped is the log time of the last
 	// entry. ticking is set while a Tick is pending.
 	due     engine.LogTime
@@ -76,7 +76,7 @@ func (t *Leadership) Now() engine.LogTime {
 }
 
 // instant returns the time on Mono since the leadership began.
-func (t *Leadership) instant() lease.Instant { return t.tracker.clocks.Mono.Since(t.origin) }
+func (t *Leadership) instant() expiry.Instant { return t.tracker.clocks.Mono.Since(t.origin) }
 
 // LastRequest implements propose.Tracker.
 func (t *Leadership) LastRequest() uint64 { return t.rounds.LastRequest() }
@@ -118,7 +118,7 @@ func (t *Leadership) close() {
 	t.logger.Info("leadership over", "term", t.term)
 }
 
-// follow updates the lease table with an applied entry of this leadership.
+// follow updates the expiry table with an applied entry of this leadership.
 func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 	now := t.instant()
 	t.mu.Lock()
@@ -128,18 +128,18 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 		switch ev.Kind { //nolint:exhaustive // the other events change no deadline of a session
 		case engine.EventSessionOpened:
 			if s, ok := e.Session(ev.Session); ok {
-				t.leases.Opened(s.ID, s.TTL, now)
+				t.expiries.Opened(s.ID, s.TTL, now)
 			}
 		case engine.EventSessionTakenOver:
 			if s, ok := e.Session(ev.Session); ok {
-				t.leases.TakenOver(s.ID, s.TTL, now)
+				t.expiries.TakenOver(s.ID, s.TTL, now)
 			}
 		case engine.EventTTLChanged:
 			if s, ok := e.Session(ev.Session); ok {
-				t.leases.Retime(s.ID, s.TTL)
+				t.expiries.Retime(s.ID, s.TTL)
 			}
 		case engine.EventSessionExpired, engine.EventSessionEnded, engine.EventSessionGone:
-			t.leases.Gone(ev.Session)
+			t.expiries.Gone(ev.Session)
 		}
 	}
 	t.due, t.hasDue = e.NextDue()

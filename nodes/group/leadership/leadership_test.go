@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
-	"lockstep/nodes/group/lease"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
@@ -181,14 +181,14 @@ func (s *fakeRaft) over(id engine.SessionID) bool {
 	return !found || info.State == engine.SessionExpired
 }
 
-func (s *fakeRaft) beat(id engine.SessionID) (lease.State, error) {
+func (s *fakeRaft) beat(id engine.SessionID) (expiry.State, error) {
 	type answer struct {
-		state lease.State
+		state expiry.State
 		err   error
 	}
 	done := make(chan answer, 1)
 	s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{
-		func(v lease.State, err error) { done <- answer{v, err} },
+		func(v expiry.State, err error) { done <- answer{v, err} },
 	})
 	a := <-done
 	return a.state, a.err
@@ -282,7 +282,7 @@ func TestRefusedAliveAcknowledgesNothing(t *testing.T) {
 		s.pass(3 * time.Second) // its silence is in the log
 		s.hold(true)
 		done := make(chan error, 1)
-		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ lease.State, err error) { done <- err }})
+		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ expiry.State, err error) { done <- err }})
 		synctest.Wait()
 		flight := s.hold(false)
 		require.Len(t, flight, 1)
@@ -305,7 +305,7 @@ func TestTheTermEndsTheLeadership(t *testing.T) {
 		assert.False(t, old.Valid())
 		assert.Nil(t, s.tracker.Current())
 		done := make(chan error, 1)
-		old.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ lease.State, err error) { done <- err }})
+		old.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(_ expiry.State, err error) { done <- err }})
 		require.Error(t, <-done, "a deposed leader acknowledges nothing")
 		w := make(waiter, 1)
 		if old.Submit(t.Context(), propose.Caller{Principal: "p"}, &engine.Tick{Term: 2}, w) == nil {
@@ -321,7 +321,7 @@ func TestSessionExpiresATTLAfterItsLastHeartbeat(t *testing.T) {
 		s.pass(3 * time.Second)
 		state, err := s.beat(id)
 		require.NoError(t, err)
-		require.Equal(t, lease.Fine, state)
+		require.Equal(t, expiry.Fine, state)
 		s.pass(ttl - time.Millisecond)
 		synctest.Wait()
 		assert.False(t, s.over(id))
@@ -330,7 +330,7 @@ func TestSessionExpiresATTLAfterItsLastHeartbeat(t *testing.T) {
 		assert.True(t, s.over(id))
 		state, err = s.beat(id)
 		require.NoError(t, err)
-		assert.Equal(t, lease.Unknown, state)
+		assert.Equal(t, expiry.Unknown, state)
 	})
 }
 
@@ -359,15 +359,15 @@ func TestSilentSessionIsAcknowledgedOnlyAfterAlive(t *testing.T) {
 		s.pass(3 * time.Second)
 		synctest.Wait()
 		s.hold(true)
-		done := make(chan lease.State, 1)
-		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(v lease.State, _ error) { done <- v }})
+		done := make(chan expiry.State, 1)
+		s.tracker.Current().Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{func(v expiry.State, _ error) { done <- v }})
 		s.pass(time.Second)
 		synctest.Wait()
 		require.Empty(t, done, "Alive is not in the log yet")
 		for _, e := range s.hold(false) {
 			s.commit(e)
 		}
-		assert.Equal(t, lease.Fine, <-done)
+		assert.Equal(t, expiry.Fine, <-done)
 		info, _ := s.session(id)
 		assert.Equal(t, engine.SessionAlive, info.State)
 	})
@@ -379,11 +379,11 @@ func TestManyHeartbeatsTakeLittleRoom(t *testing.T) {
 		s.voters = []string{"n1", "n2", "n3"} // the others do not answer
 		s.become(2, true)
 		id, silent := s.open(1), s.open(2)
-		beats := func(of engine.SessionID, n int) (states chan lease.State) {
-			states = make(chan lease.State, n)
+		beats := func(of engine.SessionID, n int) (states chan expiry.State) {
+			states = make(chan expiry.State, n)
 			ids, done := make([]engine.SessionID, n), make([]leadership.HeartbeatDone, n)
 			for i := range n {
-				ids[i], done[i] = of, func(state lease.State, _ error) { states <- state }
+				ids[i], done[i] = of, func(state expiry.State, _ error) { states <- state }
 			}
 			s.tracker.Current().Heartbeat(ids, done)
 			return states
@@ -405,7 +405,7 @@ func TestManyHeartbeatsTakeLittleRoom(t *testing.T) {
 		require.Len(t, states, 1000)
 		fine := 0
 		for range 1000 {
-			if <-states == lease.Fine {
+			if <-states == expiry.Fine {
 				fine++
 			}
 		}

@@ -5,7 +5,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 // lengthenAtOnce is how many sessions may have a pending Lengthen. The limit keeps this measure
@@ -19,17 +19,17 @@ const lengthenAtOnce = 1024
 //
 // If this leader is behind with heartbeats, Terms also proposes a longer TTL. A client still never
 // considers its locks valid for longer than the service waits:
-//   - A longer TTL is in the log, and so in the lease table of this and every later leadership,
+//   - A longer TTL is in the log, and so in the expiry table of this and every later leadership,
 //     before a heartbeat's reply states it.
 //   - A client whose session's end was decided by the shorter TTL does not learn the longer one.
 //   - A shorter TTL is only offered. It enters the log once the client reports that it already
 //     uses it (engine/ttl.go).
-func (t *Leadership) Terms(s *engine.SessionInfo) (offer lease.Terms, sound bool) {
-	has, asked := lease.Terms{TTL: s.TTL, Grace: s.Grace}, lease.Terms{TTL: s.OpenTTL, Grace: s.OpenGrace}
+func (t *Leadership) Terms(s *engine.SessionInfo) (offer expiry.Terms, sound bool) {
+	has, asked := expiry.Terms{TTL: s.TTL, Grace: s.Grace}, expiry.Terms{TTL: s.OpenTTL, Grace: s.OpenGrace}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.leases.Arrived(s.ID) == lease.Expiring {
-		return lease.Terms{}, false
+	if t.expiries.Arrived(s.ID) == expiry.Expiring {
+		return expiry.Terms{}, false
 	}
 	now := t.instant()
 	if longer, needed := t.load.Longer(has, asked, now); needed {
@@ -39,12 +39,12 @@ func (t *Leadership) Terms(s *engine.SessionInfo) (offer lease.Terms, sound bool
 			t.lengthening[s.ID] = true
 			_ = t.SubmitOwn(&engine.Lengthen{Term: t.term, Session: s.ID, TTL: longer.TTL, Grace: longer.Grace}, lengthened{t, s.ID})
 		}
-		return lease.Terms{}, true
+		return expiry.Terms{}, true
 	}
 	if t.load.Former(has, asked, now) {
 		return asked, true
 	}
-	return lease.Terms{}, true
+	return expiry.Terms{}, true
 }
 
 // lengthened is the completion of a Lengthen. Its effect arrives as an event. If it failed, the

@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/replica"
 )
 
 // terms returns what the session's client would be offered.
-func (s *fakeRaft) terms(id engine.SessionID) (offer lease.Terms, sound bool) {
+func (s *fakeRaft) terms(id engine.SessionID) (offer expiry.Terms, sound bool) {
 	s.replica.Read(func(e *engine.Engine) {
 		info, _ := e.Session(id)
 		offer, sound = s.tracker.Current().Terms(&info)

@@ -8,7 +8,7 @@ import (
 
 	"lockstep/engine"
 	"lockstep/internal/probe"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/propose"
 	"lockstep/nodes/group/quorum"
 	"lockstep/nodes/group/raftwire"
@@ -193,14 +193,17 @@ func (o *Tracker) begin(e *engine.Engine, raft Raft, term uint64) {
 		logger: o.deps.Logger, wake: make(chan struct{}, 1),
 		lengthening: map[engine.SessionID]bool{}, reviving: map[engine.SessionID]int{},
 	}
-	var seeds []lease.Seed
+	var seeds []expiry.Seed
 	for s := range e.Sessions(0) {
+		if s.Lease {
+			continue // its end is in the log
+		}
 		if s.State != engine.SessionExpired {
-			seeds = append(seeds, lease.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Silence})
+			seeds = append(seeds, expiry.Seed{Session: s.ID, TTL: s.TTL, Silence: s.Silence})
 		}
 	}
 	t.lasts, t.end = context.WithCancel(context.Background())
-	t.leases, t.load = lease.New(0, seeds), lease.NewLoad(o.cfg.Lengthening)
+	t.expiries, t.load = expiry.New(0, seeds), expiry.NewLoad(o.cfg.Lengthening)
 	t.rounds = quorum.New(o.cfg.Confirm, o.node, term, o.deps.Voters, o.clocks.Mono)
 	t.proposer = propose.New(o.cfg.Propose, raft, t, term, o.clocks.Mono, o.deps.Tracing)
 	o.current.Store(t)

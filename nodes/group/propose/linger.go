@@ -83,7 +83,7 @@ func awaited(batch []pending, applied *replica.Applied, took time.Duration) (n i
 		return w.Principal != "" && !w.Exhausted && (w.Quota == 0 || float64(sent[w.Principal]) <= max(1, float64(w.Quota)*took.Seconds()))
 	}
 	for i := range batch {
-		if _, queued := applied.Outcome.Results[i].(*engine.Queued); !queued && counts(&batch[i]) {
+		if !waits(applied.Outcome.Results[i]) && counts(&batch[i]) {
 			n++
 		}
 	}
@@ -93,4 +93,10 @@ func awaited(batch []pending, applied *replica.Applied, took time.Duration) (n i
 		}
 	}
 	return n
+}
+
+func waits(result engine.Result) bool {
+	_, queued := result.(*engine.Queued)
+	leased, is := result.(*engine.Leased)
+	return queued || is && leased.Waiter != 0
 }

@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/traffic"
 )
 
-// lease says how long a session and its grants are valid. Guarded by Session.mu.
-type lease struct {
+// lifetime says how long a session and its grants are valid. Guarded by Session.mu.
+type lifetime struct {
 	// ttl and grace are the values that this client uses, as of ttlVersion. The service has either
 	// set them, or offered them (shortening): then it has yet to learn that the client accepted.
 	ttl, grace time.Duration
@@ -29,7 +29,7 @@ type lease struct {
 }
 
 // extend records the acknowledgement of a heartbeat that was sent after the reading from.
-func (l *lease) extend(from validity.Reading, changed Position, now validity.Reading) {
+func (l *lifetime) extend(from validity.Reading, changed Position, now validity.Reading) {
 	span := validity.Since(from, validity.SessionLength(l.ttl, l.grace))
 	l.span = validity.Later(l.span, span, now)
 	l.pending, l.next, l.changed = true, span, changed
@@ -39,12 +39,12 @@ func (l *lease) extend(from validity.Reading, changed Position, now validity.Rea
 }
 
 // due reports whether the last heartbeat begins to count for the grants, if the session has seen its events up to seen.
-func (l *lease) due(seen Position) bool { return l.pending && l.changed.Compare(seen) <= 0 }
+func (l *lifetime) due(seen Position) bool { return l.pending && l.changed.Compare(seen) <= 0 }
 
 // retime applies the TTL from a heartbeat's answer. The service lengthens TTLs under load, and offers the original TTL when
 // the load has passed. Answers may overtake each other, so versions show which one is newer. retime reports whether it has
 // begun to use a shorter TTL.
-func (l *lease) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
+func (l *lifetime) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
 	ttl, grace := time.Duration(r.GetTtlNs()), time.Duration(r.GetGraceNs())
 	if ttl > 0 && r.GetTtlVersion() > l.ttlVersion {
 		if ttl > l.ttl {
@@ -72,10 +72,10 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	if s.cause != nil || s.resigned {
 		return
 	}
-	if s.lease.retime(r) {
+	if s.lifetime.retime(r) {
 		// The service uses the longer TTL until it has this request. If it has lengthened the TTL again meanwhile, it
 		// refuses, and the next heartbeat's answer brings the new TTL.
-		shorten := s.newRequest("shorten the TTL", "", func(decision) { s.lease.shortening = false })
+		shorten := s.newRequest("shorten the TTL", "", func(decision) { s.lifetime.shortening = false })
 		shorten.frame.Body = &lockstepv1.ClientFrame_ShortenTtl{ShortenTtl: &lockstepv1.ShortenTTL{
 			Header: &shorten.header, TtlNs: r.GetOfferedTtlNs(), GraceNs: r.GetOfferedGraceNs(), Version: r.GetTtlVersion(),
 		}}
@@ -88,10 +88,10 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	}
 	s.observeAcknowledged(traffic.AcknowledgedHeartbeat, stamp, behind)
 	now := s.client.now()
-	if s.state == StateJeopardy && s.lease.span != (validity.Span{}) {
+	if s.state == StateJeopardy && s.lifetime.span != (validity.Span{}) {
 		probe.Reached(probe.ClientHeardWhileInJeopardy)
 	}
-	s.lease.extend(from, changed, now)
+	s.lifetime.extend(from, changed, now)
 	if !s.catchUpLocked() {
 		s.lookLocked(now)
 	}
@@ -99,7 +99,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 
 // catchUpLocked lets the last heartbeat count for the grants if the events before it have arrived, and reports whether it did.
 func (s *Session) catchUpLocked() bool {
-	l := &s.lease
+	l := &s.lifetime
 	if !l.due(s.feed.seen) {
 		return false
 	}

@@ -1,4 +1,4 @@
-package lease
+package expiry
 
 import "container/heap"
 

@@ -1,4 +1,4 @@
-package lease
+package expiry
 
 import (
 	"container/heap"
@@ -147,7 +147,7 @@ func (t *Table) Arrived(id engine.SessionID) State {
 	case row == nil:
 		return Unknown
 	case row.expiring:
-		probe.Reached(probe.LeaseHeardOfTheExpiring)
+		probe.Reached(probe.ExpiryHeardOfTheExpiring)
 		return Expiring
 	case row.silent:
 		return NeedsAlive
@@ -188,7 +188,7 @@ func (t *Table) Alive(id engine.SessionID, silences uint64, receipt Instant) Sta
 	case row.expiring:
 		return Expiring
 	case row.silences != silences:
-		probe.Reached(probe.LeaseSilentAgainBeforeAlive)
+		probe.Reached(probe.ExpirySilentAgainBeforeAlive)
 		return NeedsAlive
 	}
 	row.silent = false

@@ -1,4 +1,4 @@
-package lease_test
+package expiry_test
 
 import (
 	"testing"
@@ -9,15 +9,15 @@ import (
 	"pgregory.net/rapid"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 const ttl = 10 * time.Second
 
 func TestSilenceIsRecordedInStepsThenTheSessionExpires(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
-	var got []lease.Decision
+	var got []expiry.Decision
 	for {
 		next, ok := table.Plan()
 		if !ok {
@@ -26,20 +26,20 @@ func TestSilenceIsRecordedInStepsThenTheSessionExpires(t *testing.T) {
 		got = append(got, table.Advance(next)...)
 	}
 	step := ttl / 4
-	want := []lease.Decision{
+	want := []expiry.Decision{
 		{Session: 1, Observed: step},
 		{Session: 1, Observed: step},
 		{Session: 1, Observed: step},
 		{Session: 1, Expire: true},
 	}
 	assert.Equal(t, want, got)
-	assert.Equal(t, lease.Expiring, table.Arrived(1))
-	assert.Equal(t, lease.Expiring, table.Acknowledge(1, ttl))
+	assert.Equal(t, expiry.Expiring, table.Arrived(1))
+	assert.Equal(t, expiry.Expiring, table.Acknowledge(1, ttl))
 }
 
 // The log has room for others when thousands of sessions fall silent at once.
 func TestSilencesOfManySessionsAreSpread(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	for id := range engine.SessionID(12_000) {
 		table.Opened(id+1, ttl, 0)
 	}
@@ -52,46 +52,46 @@ func TestSilencesOfManySessionsAreSpread(t *testing.T) {
 }
 
 func TestHeartbeatConfirmedAfterSilenceWasProposedNeedsAlive(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
-	require.Equal(t, lease.Fine, table.Arrived(1))
+	require.Equal(t, expiry.Fine, table.Arrived(1))
 	require.Len(t, table.Advance(ttl/4), 1)
-	assert.Equal(t, lease.NeedsAlive, table.Acknowledge(1, time.Second), "the round ended after Silent was proposed")
-	assert.Equal(t, lease.Fine, table.Alive(1, table.Silences(1), 3*time.Second))
-	assert.Equal(t, lease.Fine, table.Acknowledge(1, 4*time.Second))
+	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, time.Second), "the round ended after Silent was proposed")
+	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), 3*time.Second))
+	assert.Equal(t, expiry.Fine, table.Acknowledge(1, 4*time.Second))
 }
 
 func TestAliveDoesNotCoverSilenceProposedAfterIt(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
 	require.Len(t, table.Advance(ttl/4), 1)
 	proposed := table.Silences(1)
 	require.Len(t, table.Advance(ttl/2), 1, "before Alive is applied")
-	assert.Equal(t, lease.NeedsAlive, table.Alive(1, proposed, ttl/2-1), "the log has Alive, then Silent")
-	assert.Equal(t, lease.NeedsAlive, table.Acknowledge(1, ttl/2))
-	assert.Equal(t, lease.Fine, table.Alive(1, table.Silences(1), ttl/2))
+	assert.Equal(t, expiry.NeedsAlive, table.Alive(1, proposed, ttl/2-1), "the log has Alive, then Silent")
+	assert.Equal(t, expiry.NeedsAlive, table.Acknowledge(1, ttl/2))
+	assert.Equal(t, expiry.Fine, table.Alive(1, table.Silences(1), ttl/2))
 }
 
 func TestTakeOverDoesNotUndoWhatWasDecidedBefore(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
 	require.Len(t, table.Advance(ttl/4), 1)
 	table.TakenOver(1, ttl, ttl/4)
-	assert.Equal(t, lease.NeedsAlive, table.Arrived(1), "Silent may stand behind the take-over in the log")
+	assert.Equal(t, expiry.NeedsAlive, table.Arrived(1), "Silent may stand behind the take-over in the log")
 	require.Len(t, expiries(table.Advance(ttl/4+ttl)), 1)
 	table.TakenOver(1, ttl, ttl/4+ttl)
-	assert.Equal(t, lease.Expiring, table.Arrived(1), "ExpireSession may stand behind the take-over in the log")
+	assert.Equal(t, expiry.Expiring, table.Arrived(1), "ExpireSession may stand behind the take-over in the log")
 }
 
 func TestNewLeadershipCountsRecordedSilence(t *testing.T) {
-	table := lease.New(time.Hour, []lease.Seed{{Session: 1, TTL: ttl, Silence: 9 * time.Second}})
-	assert.Equal(t, lease.NeedsAlive, table.Arrived(1))
+	table := expiry.New(time.Hour, []expiry.Seed{{Session: 1, TTL: ttl, Silence: 9 * time.Second}})
+	assert.Equal(t, expiry.NeedsAlive, table.Arrived(1))
 	assert.Empty(t, table.Advance(time.Hour+time.Second-1))
-	assert.Equal(t, []lease.Decision{{Session: 1, Expire: true}}, table.Advance(time.Hour+time.Second))
+	assert.Equal(t, []expiry.Decision{{Session: 1, Expire: true}}, table.Advance(time.Hour+time.Second))
 }
 
 func TestOwnStallMovesAllDeadlines(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
 	planned, ok := table.Plan()
 	require.True(t, ok)
@@ -105,7 +105,7 @@ func TestOwnStallMovesAllDeadlines(t *testing.T) {
 }
 
 func TestLateButNotStalledStillExpiresOnTime(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
 	_, _ = table.Plan()
 	table.Advance(ttl/4 + 500*time.Millisecond)
@@ -113,17 +113,17 @@ func TestLateButNotStalledStillExpiresOnTime(t *testing.T) {
 }
 
 func TestGoneSessionIsForgotten(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
 	table.Gone(1)
 	table.Gone(1)
-	assert.Equal(t, lease.Unknown, table.Arrived(1))
+	assert.Equal(t, expiry.Unknown, table.Arrived(1))
 	_, ok := table.Plan()
 	assert.False(t, ok)
 }
 
-func expiries(ds []lease.Decision) []lease.Decision {
-	var out []lease.Decision
+func expiries(ds []expiry.Decision) []expiry.Decision {
+	var out []expiry.Decision
 	for _, d := range ds {
 		if d.Expire {
 			out = append(out, d)
@@ -137,7 +137,7 @@ func expiries(ds []lease.Decision) []lease.Decision {
 // acknowledgement.
 func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		table := lease.New(0, nil)
+		table := expiry.New(0, nil)
 		last := map[engine.SessionID]time.Duration{}
 		recorded := map[engine.SessionID]time.Duration{}
 		ttls := map[engine.SessionID]time.Duration{}
@@ -168,15 +168,15 @@ func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 			now = to
 			id := engine.SessionID(rapid.IntRange(1, 4).Draw(t, "session"))
 			switch table.Arrived(id) {
-			case lease.Fine:
-				require.Equal(t, lease.Fine, table.Acknowledge(id, now))
+			case expiry.Fine:
+				require.Equal(t, expiry.Fine, table.Acknowledge(id, now))
 				last[id], recorded[id] = now, 0
-			case lease.NeedsAlive:
-				require.Equal(t, lease.Fine, table.Alive(id, table.Silences(id), now))
+			case expiry.NeedsAlive:
+				require.Equal(t, expiry.Fine, table.Alive(id, table.Silences(id), now))
 				last[id], recorded[id] = now, 0
-			case lease.Unknown:
+			case expiry.Unknown:
 				require.NotContains(t, ttls, id)
-			case lease.Expiring:
+			case expiry.Expiring:
 				t.Fatalf("session %d was expiring and not removed", id)
 			}
 		}
@@ -185,7 +185,7 @@ func TestProp_ExpiryIsNeitherEarlyNorLate(t *testing.T) {
 
 func BenchmarkHeartbeats100k(b *testing.B) {
 	const n = 100_000
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	for id := range n {
 		table.Opened(engine.SessionID(id+1), ttl, 0)
 	}
@@ -201,9 +201,9 @@ func BenchmarkHeartbeats100k(b *testing.B) {
 }
 
 func TestAnotherTTLCountsFromTheLastHeartbeat(t *testing.T) {
-	table := lease.New(0, nil)
+	table := expiry.New(0, nil)
 	table.Opened(1, ttl, 0)
-	require.Equal(t, lease.Fine, table.Acknowledge(1, time.Second))
+	require.Equal(t, expiry.Fine, table.Acknowledge(1, time.Second))
 	table.Retime(1, 3*ttl)
 	table.Retime(2, ttl) // an unknown session
 	for now := time.Second; now < 3*ttl+time.Second; now += time.Second {

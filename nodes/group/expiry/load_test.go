@@ -1,4 +1,4 @@
-package lease_test
+package expiry_test
 
 import (
 	"testing"
@@ -7,16 +7,16 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/engine"
-	"lockstep/nodes/group/lease"
+	"lockstep/nodes/group/expiry"
 )
 
 func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
-	asked := lease.Terms{TTL: ttl, Grace: 4 * time.Second}
-	times := func(n time.Duration) lease.Terms { return lease.Terms{TTL: n * ttl, Grace: n * 4 * time.Second} }
+	asked := expiry.Terms{TTL: ttl, Grace: 4 * time.Second}
+	times := func(n time.Duration) expiry.Terms { return expiry.Terms{TTL: n * ttl, Grace: n * 4 * time.Second} }
 	for name, c := range map[string]struct {
 		most  int
 		delay time.Duration
-		has   lease.Terms
+		has   expiry.Terms
 		want  time.Duration // factor; 0 if the TTL does not change
 	}{
 		"quick":           {4, 500 * time.Millisecond, asked, 0},
@@ -27,7 +27,7 @@ func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
 		"odd limit":       {3, time.Minute, times(2), 3},
 		"switched off":    {1, time.Minute, asked, 0},
 	} {
-		load := lease.NewLoad(c.most)
+		load := expiry.NewLoad(c.most)
 		load.Took(c.delay, time.Second)
 		longer, needed := load.Longer(c.has, asked, time.Second)
 		assert.Equal(t, c.want > 0, needed, name)
@@ -35,25 +35,25 @@ func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
 			assert.Equal(t, times(c.want), longer, name)
 		}
 	}
-	load := lease.NewLoad(lease.MaxLengthening)
+	load := expiry.NewLoad(expiry.MaxLengthening)
 	load.Took(time.Minute, 0)
-	_, needed := load.Longer(lease.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, lease.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, 0)
+	_, needed := load.Longer(expiry.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, expiry.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, 0)
 	assert.False(t, needed, "no TTL is longer than the longest")
 }
 
 func TestLoadOffersTheFormerTTLWhenItHasPassedForAWhile(t *testing.T) {
-	asked, has := lease.Terms{TTL: ttl, Grace: 4 * time.Second}, lease.Terms{TTL: 2 * ttl, Grace: 8 * time.Second}
-	load := lease.NewLoad(4)
-	assert.False(t, load.Former(has, asked, lease.LoadPeriod-1), "a new leader knows nothing of the load")
-	assert.True(t, load.Former(has, asked, lease.LoadPeriod))
-	assert.False(t, load.Former(asked, asked, lease.LoadPeriod), "it has it already")
+	asked, has := expiry.Terms{TTL: ttl, Grace: 4 * time.Second}, expiry.Terms{TTL: 2 * ttl, Grace: 8 * time.Second}
+	load := expiry.NewLoad(4)
+	assert.False(t, load.Former(has, asked, expiry.LoadPeriod-1), "a new leader knows nothing of the load")
+	assert.True(t, load.Former(has, asked, expiry.LoadPeriod))
+	assert.False(t, load.Former(asked, asked, expiry.LoadPeriod), "it has it already")
 
-	slow := lease.LoadPeriod + time.Second
+	slow := expiry.LoadPeriod + time.Second
 	load.Took(300*time.Millisecond, slow) // too short to lengthen TTLs, too long to restore them
 	_, needed := load.Longer(asked, asked, slow)
 	assert.False(t, needed)
-	assert.False(t, load.Former(has, asked, slow+lease.LoadPeriod))
-	assert.True(t, load.Former(has, asked, slow+2*lease.LoadPeriod))
-	load.Took(250*time.Millisecond, slow+2*lease.LoadPeriod)
-	assert.True(t, load.Former(has, asked, slow+2*lease.LoadPeriod))
+	assert.False(t, load.Former(has, asked, slow+expiry.LoadPeriod))
+	assert.True(t, load.Former(has, asked, slow+2*expiry.LoadPeriod))
+	load.Took(250*time.Millisecond, slow+2*expiry.LoadPeriod)
+	assert.True(t, load.Former(has, asked, slow+2*expiry.LoadPeriod))
 }

@@ -1,0 +1,41 @@
+package engine
+
+// leasesWellFormed: a lease either waits or holds. Its grants have one end. A lease that waits ends unless it is claimed.
+func leasesWellFormed(e *Engine, s *session) error {
+	if s.lease == nil {
+		return nil
+	}
+	if s.waiters+min(s.grants, 1) != 1 || s.waiters > 0 && (s.lease.claimBy == 0 || s.lease.lost != 0) {
+		return violated("%d grants, %d waiters, to be claimed by %d, lost %d", s.grants, s.waiters, s.lease.claimBy, s.lease.lost)
+	}
+	if s.lease.claimBy != 0 {
+		if item, _ := e.due.Get(s.claimKey()); item.kind != dueClaim {
+			return violated("the claim by %d is not indexed", s.lease.claimBy)
+		}
+	}
+	if s.grants > 0 && s.lease.lost == 0 && !s.holdsAny(leaseOwner, s.lease.path) {
+		return violated("it has lost nothing, and does not hold %q", s.lease.path)
+	}
+	var end LogTime
+	for l, g := range e.grantsOf(s) {
+		until := g.terms().until
+		if g.owner != leaseOwner || g.count != 1 || g.persistent || (until == 0) != (s.ttl == 0) || end != 0 && until != end {
+			return violated("owner %d holds %q %d times until %d; the hold is %v, and ends at %d", g.owner, l.path, g.count, until, s.ttl, end)
+		}
+		end = until
+	}
+	return nil
+}
+
+// receiptsWellFormed: each receipt has a reason, is not from the future, and is found by its hash.
+func receiptsWellFormed(e *Engine) error {
+	for k, r := range e.receipts.All() {
+		if at, found := e.receiptTimes[k.hash]; !found || at != k.at || at > e.time || r.reason == 0 {
+			return violated("receipt of %d with reason %d is indexed at %d, now %d", k.at, r.reason, at, e.time)
+		}
+	}
+	if len(e.receiptTimes) != e.receipts.Len() {
+		return violated("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptTimes))
+	}
+	return nil
+}

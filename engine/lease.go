@@ -1,0 +1,231 @@
+package engine
+
+import (
+	"cmp"
+	"time"
+
+	"lockstep/engine/logtime"
+	"lockstep/internal/probe"
+)
+
+// A lease is one request for locks, with its grants, that belongs to whoever knows its secret. Its record is that of a session
+// with one owner, so queues, listings, rights and quotas need not know the difference. But no command of sessions finds the record,
+// and nobody sends heartbeats for it. It goes with its last grant, and leaves a receipt.
+
+// leaseOwner is the only owner of each lease.
+const leaseOwner OwnerID = 1
+
+// lease holds what the record of a lease has beyond that of a session, whose ttl is the hold that was asked for.
+type lease struct {
+	// request is the fingerprint of the AcquireLease, and path its Path.
+	request uint64
+	path    string
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
+	claimBy LogTime
+	// lost is why the lease lost its wait or the first of its grants, or 0.
+	lost EndReason
+}
+
+// Leased answers AcquireLease and ExtendLease.
+//
+//lockstep:answer 0
+type Leased struct {
+	// Session is the number of the lease.
+	Session SessionID
+	// Grant is that of AcquireLease.Path, and And holds the others by path. They are zero while the lease waits.
+	Grant Grant
+	And   []Grant
+	// HoldRemaining is the remaining time at Time; 0 if the lease has no end or waits.
+	HoldRemaining time.Duration
+	Time          LogTime
+	// Waiter is 0 unless the lease waits. Ahead counts the requests before it.
+	Waiter   WaiterID
+	Ahead    uint32
+	Position Position
+}
+
+// WaitingLease returns the number of the lease with a secret, and whether it waits.
+func (e *Engine) WaitingLease(secretHash [32]byte) (id SessionID, waits bool) {
+	s, found := e.findLease(secretHash)
+	if !found {
+		return 0, false
+	}
+	return s.id, s.waiters > 0
+}
+
+func (e *Engine) findLease(secretHash [32]byte) (*session, bool) {
+	id, found := e.leaseBySecret[secretHash]
+	if !found {
+		return nil, false
+	}
+	return e.sessions.Get(id)
+}
+
+// secretsOf returns the index that has the secret of a record.
+func (e *Engine) secretsOf(s *session) map[[32]byte]SessionID {
+	if s.lease != nil {
+		return e.leaseBySecret
+	}
+	return e.bySecret
+}
+
+// leased describes a lease that has lost nothing.
+func (e *Engine) leased(s *session) Result {
+	answer := &Leased{Session: s.id, Time: e.time, Position: e.position()}
+	if s.waiters > 0 {
+		_, w, _ := s.own.waits.Min()
+		l, _ := e.findLock(w.path())
+		answer.Waiter, answer.Ahead = w.id, uint32(l.line.waiters.Ahead(w.key))
+	}
+	for l, g := range e.grantsOf(s) {
+		if l.path == s.lease.path {
+			answer.Grant = l.holder(g)
+		} else {
+			answer.And = append(answer.And, l.holder(g))
+		}
+	}
+	if answer.Grant.Until != 0 {
+		answer.HoldRemaining = answer.Grant.Until.Sub(e.time)
+	}
+	return answer
+}
+
+// grantsOf yields the grants of a lease by token. The loop must not end any.
+func (e *Engine) grantsOf(s *session) func(yield func(*lock, *grant) bool) {
+	return func(yield func(*lock, *grant) bool) {
+		for token, path := range s.own.grants.All() {
+			l, _ := e.findLock(path)
+			if g, _ := l.holders.get(token); !yield(l, g) {
+				return
+			}
+		}
+	}
+}
+
+// overdue reports whether a lease has reached its end, and only waits for the engine to end it.
+func (e *Engine) overdue(s *session) bool {
+	for _, g := range e.grantsOf(s) {
+		return logtime.Passed(g.terms().until, e.time) // all grants have the same end
+	}
+	return false
+}
+
+// unreliable refuses a request that would let a caller rely on a lease that is over or is being revoked, and otherwise returns nil.
+func (e *Engine) unreliable(s *session) Result {
+	switch {
+	case s.lease.lost != 0:
+		return e.refusalIn(receiptOfEnd(s.lease.lost))
+	case e.overdue(s):
+		return e.refusalIn(receiptOfEnd(EndHoldEnded))
+	}
+	for _, g := range e.grantsOf(s) {
+		if g.terms().revocation != 0 {
+			return e.refuse(ReasonRevoked)
+		}
+	}
+	return nil
+}
+
+// indexLease adds the record of a lease to the indexes, and charges its principal.
+func (e *Engine) indexLease(s *session) {
+	e.leaseBySecret[s.secretHash] = s.id
+	e.leases++
+	s.user.Leases++
+	e.charge(s.user, 0, memoryOfLease)
+	claimBy := s.lease.claimBy
+	s.lease.claimBy = 0
+	e.setClaim(s, claimBy)
+}
+
+// claimsFollow is above all indexes of the log. So the deadline of a claim follows the other deadlines of the same time.
+const claimsFollow = 1 << 63
+
+func (s *session) claimKey() dueKey {
+	return dueKey{s.lease.claimBy, Position{Index: claimsFollow + uint64(s.id)}}
+}
+
+// setClaim sets the time by which a touched lease must be claimed. 0 says that it is claimed.
+func (e *Engine) setClaim(s *session, by LogTime) {
+	if s.lease.claimBy != 0 {
+		e.due.Delete(0, s.claimKey())
+		s.user.unclaimed--
+	}
+	if s.lease.claimBy = by; by != 0 {
+		e.due.Insert(0, s.claimKey(), dueItem{kind: dueClaim})
+		s.user.unclaimed++
+	}
+}
+
+// abandon ends a lease whose caller has stopped asking. That is safe even if the lease has its grants, because no answer had them.
+func (e *Engine) abandon(id SessionID) {
+	probe.Reached(probe.EngineAbandonedALease)
+	s, _ := e.sessions.Get(id)
+	s = e.touchSession(s)
+	e.setClaim(s, 0)
+	for _, w := range s.own.waits.All() {
+		e.spend(movesPerEnd * e.movesOf(w))
+	}
+	for _, path := range s.own.grants.All() {
+		e.spend(depth(path))
+	}
+	e.empty(s, EndAbandoned, EndAbandoned)
+}
+
+// empty ends the wait or the grants of a touched lease.
+func (e *Engine) empty(s *session, ofWait, ofGrants EndReason) {
+	if s.waiters > 0 {
+		_, w, _ := s.own.waits.Min()
+		e.endWait(w, ofWait)
+	}
+	for s.grants > 0 {
+		token, path, _ := s.own.grants.Min()
+		e.endGrant(path, token, ofGrants)
+	}
+}
+
+// noteLoss is called when a touched record has lost a grant or a wait. Its callers still use the record, so it goes later.
+func (e *Engine) noteLoss(s *session, reason EndReason) {
+	if s.lease != nil {
+		s.lease.lost = cmp.Or(s.lease.lost, reason)
+		e.shrunk = append(e.shrunk, s.id)
+	}
+}
+
+// endEmptyLeases ends the leases that hold nothing any more and do not wait. So no command meets one.
+func (e *Engine) endEmptyLeases() {
+	for _, id := range e.shrunk {
+		if s, found := e.sessions.Get(id); found && s.grants+s.waiters == 0 {
+			e.endLease(s, receiptOfEnd(s.lease.lost))
+		}
+	}
+	e.shrunk = e.shrunk[:0]
+}
+
+// endLease replaces the touched record of an empty lease by a receipt.
+func (e *Engine) endLease(s *session, r receipt) {
+	e.setClaim(s, 0)
+	e.sessions.Delete(e.generation, s.id)
+	e.digest.dropSession(s)
+	delete(e.leaseBySecret, s.secretHash)
+	e.leases--
+	s.user.Leases--
+	e.charge(s.user, 0, -memoryOfLease-int(s.memory))
+	e.keepReceipt(receiptKey{e.time, s.secretHash}, s.user, r)
+}
+
+// looksPerLock is what a command costs for each lock of its lease but the first.
+const looksPerLock = 8
+
+// affords charges a principal for a command on a lease, whose Weight cannot know the number of locks. It returns a refusal if the
+// principal has spent its portion of this entry, and otherwise nil.
+func (e *Engine) affords(principal string, s *session) Result {
+	further := int(s.grants+s.wanted) - 1
+	if further == 0 {
+		return nil
+	}
+	if e.looked[principal] >= LooksPerEntry {
+		return e.exhausted(limitAtOnce)
+	}
+	e.looked[principal] = min(e.looked[principal]+further*looksPerLock, LooksPerEntry)
+	return nil
+}

@@ -1,0 +1,180 @@
+package engine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/engine/fingerprint"
+	"lockstep/engine/logtime"
+	"lockstep/engine/rights"
+	"lockstep/internal/probe"
+)
+
+// AcquireLease begins a lease. The secret identifies the request: a repetition returns the state of the lease, or why there is none.
+//
+// A request that has to wait keeps its place for ClaimWithin after each repetition. The first repetition after the grant claims the
+// lease. So the locks of a caller that has gone are free again within ClaimWithin, whatever its Hold is.
+//
+//lockstep:command 24
+type AcquireLease struct {
+	SecretHash [32]byte
+	Principal  string
+	Label      string
+	// The next fields are those of Acquire, except that the locks may come in any order.
+	Path     string
+	Mode     Mode
+	Permits  uint32
+	Of       uint32
+	And      []LockRequest
+	Wait     Waiting
+	Priority uint32
+	Hold     time.Duration
+	Delay    time.Duration
+	// Data, if not empty, is the value of the lock at Path from the claim until the end of the grant.
+	Data string
+	// Checked makes the engine refuse the lease unless the value at Path has Version, on arrival and at the claim.
+	Checked bool
+	Version Version
+}
+
+// acquire returns the request of the lease's owner.
+func (c *AcquireLease) acquire() *Acquire {
+	a := &Acquire{
+		Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: leaseOwner,
+		Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of, And: c.And, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
+	}
+	if len(c.And) > 0 {
+		a.sort()
+	}
+	return a
+}
+
+func (c *Acquire) sort() {
+	if len(c.And) >= MaxLocksAtOnce {
+		return // check refuses it
+	}
+	all := c.appendRequested(nil)
+	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
+	c.Path, c.Mode, c.Permits, c.Of, c.And = all[0].Path, all[0].Mode, all[0].Permits, all[0].Of, all[1:]
+}
+
+func (c *AcquireLease) check() string {
+	switch {
+	case len(c.Data) > MaxValueBytes:
+		return fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(c.Data), MaxValueBytes)
+	case c.Data != "" && c.Mode != Exclusive:
+		return "only an exclusive lease can have a value"
+	case c.Version != 0 && !c.Checked:
+		return "a version is given, but not checked"
+	}
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes), c.acquire().check())
+}
+
+func checkBearer(secretHash [32]byte, principal string) string {
+	return firstOf(checkSome("secret", secretHash != [32]byte{}), checkPrincipal(principal))
+}
+
+// fingerprintOf ignores the label and the wait, which may differ between the attempts of a caller.
+func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
+	same := *c
+	same.Label, same.Wait = "", NoWait
+	e.scratch = writer(e.scratch[:0]).body(&same).data
+	return fingerprint.Of(uint64(c.Kind()), e.scratch)
+}
+
+func (e *Engine) acquireLease(c *AcquireLease) Result {
+	if r, used := e.receiptOf(c.SecretHash); used {
+		probe.Reached(probe.EngineAnsweredFromAReceipt)
+		return e.refusalIn(r)
+	}
+	if s, found := e.findLease(c.SecretHash); found {
+		return e.acquireAgain(s, c)
+	}
+	u, refusal := e.userWithRoom(c.Principal, memoryOfLease)
+	if refusal != nil {
+		return refusal
+	}
+	s, request := e.beginLease(u, c), c.acquire()
+	result := e.forbidden(s, request)
+	if result == nil {
+		result = e.barsValue(s, c)
+	}
+	if result == nil {
+		result = e.performApart(s, request)
+	}
+	if refused, is := result.(*Refused); is {
+		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
+		return refused
+	}
+	return e.claim(s, c)
+}
+
+func (e *Engine) beginLease(u *user, c *AcquireLease) *session {
+	e.lastSession++
+	s := &session{
+		record: record{generation: e.generation}, id: e.lastSession, incarnation: 1, state: SessionAlive, secretHash: c.SecretHash,
+		client: e.sharedClient(&Client{Principal: u.Principal, Label: c.Label, Lease: true}), ttl: c.Hold,
+		opened: e.position(), openedTime: e.time, lease: &lease{request: e.fingerprintOf(c), path: c.Path}, own: &noHoldings, user: u,
+	}
+	e.sessions.Insert(e.generation, s.id, s)
+	e.digest.session(s)
+	e.indexLease(s)
+	return s
+}
+
+func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
+	if s.lease.request != e.fingerprintOf(c) {
+		return e.refuse(ReasonSecretReused)
+	}
+	refusal := e.unreliable(s)
+	if s.lease.claimBy == 0 {
+		if refusal != nil {
+			return refusal
+		}
+		return e.leased(s)
+	}
+	s = e.touchSession(s)
+	if refusal == nil && s.grants > 0 {
+		probe.Reached(probe.EngineClaimedALease)
+		refusal = e.barsValue(s, c)
+	}
+	if refused, is := refusal.(*Refused); is { // its caller never learns of the grants
+		e.empty(s, EndCancelled, EndAbandoned)
+		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
+		refused.Position = e.position()
+		return refused
+	}
+	return e.claim(s, c)
+}
+
+// barsValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise it returns nil.
+func (e *Engine) barsValue(s *session, c *AcquireLease) Result {
+	if c.Data == "" && !c.Checked {
+		return nil
+	}
+	switch l, _ := e.findLock(c.Path); {
+	case c.Data != "" && !e.rightsOf(s).May(rights.Value, c.Path):
+		return e.lacks(fmt.Sprintf("%v at %s", rights.Value, c.Path))
+	case c.Checked && c.Version != l.version():
+		return e.refuse(ReasonVersion)
+	case c.Data != "":
+		return e.roomForValue(s, l, &SetValue{Path: c.Path, Data: c.Data})
+	}
+	return nil
+}
+
+// claim hands a touched lease to its caller, or keeps its place for the next repetition.
+func (e *Engine) claim(s *session, c *AcquireLease) Result {
+	if s.waiters > 0 {
+		e.setClaim(s, logtime.Add(e.time, ClaimWithin))
+		return e.leased(s)
+	}
+	e.setClaim(s, 0)
+	if c.Data != "" {
+		token, _ := s.holds(leaseOwner, c.Path)
+		e.writeValue(s, &SetValue{Path: c.Path, Token: token, Data: c.Data, GoesWithGrant: true})
+	}
+	return e.leased(s)
+}

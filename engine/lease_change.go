@@ -1,0 +1,161 @@
+package engine
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"time"
+
+	"lockstep/engine/rights"
+)
+
+// ExtendLease lets a lease end after Hold from now on, unless it may last longer already. As with Extend, whatever a caller has
+// heard about the end stays safe. The principal needs the right to acquire the locks.
+//
+//lockstep:command 25
+type ExtendLease struct {
+	SecretHash [32]byte
+	Principal  string
+	// Path and Token are conditions unless they are zero: the lease must have a grant with them.
+	Path  string
+	Token Token
+	// Hold is 0 for the hold with which the lease was acquired.
+	Hold time.Duration
+	// Nonce, if not 0, keeps a repetition from moving the end again.
+	Nonce uint64
+}
+
+// ReleaseLease ends a lease or its wait. If the lease has not begun, it never will. Another principal than that of the lease needs
+// the right to acquire the locks. The answer is Done, also to a repetition.
+//
+//lockstep:command 26
+type ReleaseLease struct {
+	SecretHash [32]byte
+	Principal  string
+	// Path and Token are conditions, as in ExtendLease.
+	Path  string
+	Token Token
+}
+
+func (c *ExtendLease) check() string {
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", cmp.Or(c.Hold, MinHold), MinHold, MaxHold))
+}
+
+func (c *ReleaseLease) check() string {
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path))
+}
+
+func checkCondition(path string) string {
+	if path == "" {
+		return ""
+	}
+	return checkPath(path)
+}
+
+func (e *Engine) extendLease(c *ExtendLease) Result {
+	s, found := e.findLease(c.SecretHash)
+	if !found {
+		r, _ := e.receiptOf(c.SecretHash)
+		return e.noLease(r)
+	}
+	if refusal := e.affords(c.Principal, s); refusal != nil {
+		return refusal
+	}
+	if refusal := cmp.Or(e.forbidsLease(c.Principal, s), e.unreliable(s)); refusal != nil {
+		return refusal
+	}
+	if s.lease.claimBy != 0 || !s.fulfills(c.Path, c.Token) {
+		return e.refuse(ReasonNotHolder)
+	}
+	if c.Nonce != 0 {
+		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
+		hash[0] ^= 1 // otherwise a caller could choose a secret with this hash
+		if _, repeated := e.receiptOf(hash); repeated {
+			return e.leased(s)
+		}
+		if refusal := e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused}); refusal != nil {
+			return refusal
+		}
+	}
+	s = e.touchSession(s)
+	for l, g := range e.grantsOf(s) {
+		e.prolong(s, l, g, cmp.Or(c.Hold, s.ttl))
+	}
+	return e.leased(s)
+}
+
+func (e *Engine) releaseLease(c *ReleaseLease) Result {
+	s, found := e.findLease(c.SecretHash)
+	if !found {
+		return e.releaseNothing(c.SecretHash, c.Principal)
+	}
+	if refusal := e.affords(c.Principal, s); refusal != nil {
+		return refusal
+	}
+	if c.Principal != s.client.Principal {
+		if refusal := e.forbidsLease(c.Principal, s); refusal != nil {
+			return refusal
+		}
+	}
+	switch {
+	case e.overdue(s): // its lock delay must follow
+		return e.unreliable(s)
+	case !s.fulfills(c.Path, c.Token):
+		return e.refuse(ReasonNotHolder)
+	}
+	s = e.touchSession(s)
+	e.empty(s, EndCancelled, EndReleased)
+	e.endLease(s, receiptOfEnd(EndReleased))
+	return &Done{Position: e.position()}
+}
+
+// releaseNothing answers the release of a secret that no lease has.
+func (e *Engine) releaseNothing(hash [32]byte, principal string) Result {
+	r, used := e.receiptOf(hash)
+	if r.reason == ReasonLeaseEnded && r.limit == EndReleased.String() {
+		return &Done{Position: e.position()}
+	}
+	if !used { // the AcquireLease may still be on its way
+		if refusal := e.addReceipt(hash, principal, receipt{reason: ReasonCancelled}); refusal != nil {
+			return refusal
+		}
+	}
+	return e.noLease(r)
+}
+
+// noLease refuses a secret that has this receipt, or the zero one.
+func (e *Engine) noLease(r receipt) Result {
+	if r.reason == ReasonLeaseEnded {
+		return e.refusalIn(r)
+	}
+	return e.refuse(ReasonLeaseUnknown)
+}
+
+// fulfills reports whether a lease has a grant with this path and this token. Zero values are no conditions.
+func (s *session) fulfills(path string, token Token) bool {
+	if token == 0 {
+		return path == "" || s.holdsAny(leaseOwner, path)
+	}
+	held, has := s.own.grants.Get(token)
+	return has && (path == "" || path == held)
+}
+
+// forbidsLease refuses a principal that may not acquire all locks of a lease, and otherwise returns nil. The refusal names no lock.
+func (e *Engine) forbidsLease(principal string, s *session) Result {
+	of, may := e.rightsOf(s), true
+	if principal != s.client.Principal {
+		of = e.RightsOf(principal)
+	}
+	for _, path := range s.own.grants.All() {
+		may = may && of.May(rights.Acquire, path)
+	}
+	for _, w := range s.own.waits.All() {
+		for i := range w.requested {
+			may = may && of.May(rights.Acquire, w.requested[i].Path)
+		}
+	}
+	if may {
+		return nil
+	}
+	return e.lacks("acquire at the locks of this lease")
+}

@@ -1,0 +1,118 @@
+package serve
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/share"
+	"lockstep/nodes/wire"
+)
+
+const (
+	// maxLeaseSecret is more than maxSecret, because the secrets of leases are often text.
+	maxLeaseSecret = 256
+	// awaitFor is how long AwaitLease waits at most. It leaves most of engine.ClaimWithin to a caller that has to find another node.
+	awaitFor = 4 * time.Second
+	// maxAwaits bounds the requests that wait for one lease. A caller needs one, and leaves one behind with each connection.
+	maxAwaits = 4
+)
+
+// leaseSecret returns the secret in a request for a lease.
+func leaseSecret(f *lockstepv1.ClientFrame) []byte {
+	switch b := f.GetBody().(type) {
+	case *lockstepv1.ClientFrame_AcquireLease:
+		return b.AcquireLease.GetSecret()
+	case *lockstepv1.ClientFrame_ExtendLease:
+		return b.ExtendLease.GetSecret()
+	case *lockstepv1.ClientFrame_ReleaseLease:
+		return b.ReleaseLease.GetSecret()
+	default:
+		return f.GetAwaitLease().GetSecret()
+	}
+}
+
+func checkLease(f *lockstepv1.ClientFrame) string {
+	if n := len(leaseSecret(f)); n < minSecret || n > maxLeaseSecret {
+		return fmt.Sprintf("the lease's secret has %d bytes: it takes %d to %d random ones", n, minSecret, maxLeaseSecret)
+	}
+	return ""
+}
+
+// awaits holds the requests that wait for the end of a lease's wait. Their answers are only hints, so nothing is lost with them.
+type awaits struct {
+	mu sync.Mutex
+	of map[engine.SessionID][]await
+}
+
+type await struct {
+	*request
+	timer clockwork.Timer
+}
+
+// awaitLease answers when the lease waits no longer, or after awaitFor.
+func awaitLease(q *request) {
+	hash := hashSecret(leaseSecret(q.frame))
+	q.frame = nil // nobody is charged for it
+	q.server.replica.Read(func(e *engine.Engine) {
+		if id, waits := e.WaitingLease(hash); !waits {
+			q.reply(wire.Answer(&engine.Done{}))
+		} else if err := q.server.awaits.add(id, q); err != nil {
+			q.fail(exhausted(err))
+		}
+	})
+}
+
+// add lets a request wait. No entry must be applied meanwhile.
+func (a *awaits) add(id engine.SessionID, q *request) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.of[id]) == maxAwaits {
+		return fmt.Errorf("%d requests wait for this lease already: one is enough", maxAwaits)
+	}
+	if err := q.conn.account.Take(share.Reads, 1); err != nil {
+		return err
+	}
+	if a.of == nil {
+		a.of = map[engine.SessionID][]await{}
+	}
+	a.of[id] = append(a.of[id], await{q, q.server.clocks.Mono.AfterFunc(awaitFor, func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.answer(id, q)
+	})})
+	return nil
+}
+
+func (a *awaits) applied(events []engine.Event) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := 0; i < len(events) && len(a.of) > 0; i++ {
+		if ev := &events[i]; ev.Kind == engine.EventGranted || ev.Kind == engine.EventWaitEnded {
+			a.answer(ev.Session, nil)
+		}
+	}
+}
+
+// answer answers the requests that wait for a lease. If only is not nil, it answers no other one.
+func (a *awaits) answer(id engine.SessionID, only *request) {
+	rest := slices.DeleteFunc(a.of[id], func(w await) bool {
+		if only != nil && w.request != only {
+			return false
+		}
+		w.timer.Stop()
+		w.conn.account.Add(share.Reads, -1)
+		w.reply(wire.Answer(&engine.Done{}))
+		return true
+	})
+	if len(rest) == 0 {
+		delete(a.of, id)
+	} else {
+		a.of[id] = rest
+	}
+}
