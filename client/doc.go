@@ -19,9 +19,10 @@
 //   - A [Client] keeps a few connections to the cluster and finds the leader. It retries interrupted requests so that
 //     each takes effect exactly once. One client serves all goroutines of a program. It also lists and watches locks.
 //   - A [Grant] is one acquisition of a lock. [Client.Acquire] returns one, and a [LockOption] sets its mode or a limit.
-//   - A [Session] is a lease on the service, which background heartbeats keep alive. Do and Acquire use one that the
+//   - A [Session] holds locks for as long as background heartbeats keep it alive. Do and Acquire use one that the
 //     client keeps. [Client.NewSession] opens another, for locks that must live and die together.
 //   - A [Lock] is a session's handle on a path, and [Locks] is one on several paths.
+//   - A [Lease] holds locks without a session, for whoever knows its secret. [Client.AcquireLease] returns one.
 //   - [Admin] has the calls of operators.
 //
 // The packages election, semaphore, rwlock and barrier, below this one, are recipes that are made of locks.

@@ -108,6 +108,8 @@ type SessionInfo struct {
 	// leader knows them.
 	Requests float64 `json:"requests_per_second,omitempty"`
 	Address  string  `json:"address,omitempty"`
+	// Lease is set if this is no session, but a lease. TTL is then 0 if the lease lasts until it is released.
+	Lease bool `json:"lease,omitempty"`
 }
 
 // Member is a node of the cluster.
@@ -143,6 +145,7 @@ type Status struct {
 	// Quorum is set if a quorum answered a quorum check within the last seconds.
 	Quorum        bool          `json:"quorum"`
 	Sessions      uint64        `json:"sessions"`
+	Leases        uint64        `json:"leases,omitempty"`
 	Locks         uint64        `json:"locks"`
 	Waiters       uint64        `json:"waiters"`
 	LastToken     Token         `json:"last_token"`
@@ -153,7 +156,7 @@ type Status struct {
 	// Behind is the longest time that the leader recently took to acknowledge a heartbeat. If it is
 	// long, the service lengthens TTLs. It is 0 on other nodes.
 	Behind time.Duration `json:"behind_ns,omitempty"`
-	// CountsHidden is set if Sessions, Locks, Waiters and LastToken are 0 because the caller may not read
+	// CountsHidden is set if Sessions, Leases, Locks, Waiters and LastToken are 0 because the caller may not read
 	// everything.
 	CountsHidden bool `json:"counts_hidden,omitempty"`
 	// Backups is the state of the backups that the node writes by itself, or nil if it writes none.

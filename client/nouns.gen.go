@@ -243,6 +243,7 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Heard = time.Duration(in.GetHeardNs())
 	out.Requests = in.GetRequestsPerSecond()
 	out.Address = in.GetAddress()
+	out.Lease = in.GetLease()
 	finishSessionInfo(&out, in)
 	return out
 }
@@ -465,6 +466,7 @@ func status(in *lockstepv1.Status) (out Status) {
 	out.Serving = in.GetServing()
 	out.Quorum = in.GetQuorum()
 	out.Sessions = in.GetSessions()
+	out.Leases = in.GetLeases()
 	out.Locks = in.GetLocks()
 	out.Waiters = in.GetWaiters()
 	out.LastToken = Token(in.GetLastToken())
@@ -602,6 +604,7 @@ func aclOf(in *lockstepv1.ACL) (out ACL) {
 func usageOf(in *lockstepv1.Usage) (out Usage) {
 	out.Principal = in.GetPrincipal()
 	out.Sessions = in.GetSessions()
+	out.Leases = in.GetLeases()
 	out.Locks = in.GetLocks()
 	out.Waiters = in.GetWaiters()
 	out.Left = in.GetLeft()

@@ -59,7 +59,10 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 		return p.overdue(), true
 	}
 	_, owes = n.beats.oldest()
-	owes = owes || len(n.pending) > 0
+	owes = owes || n.owesLocked()
+	if len(n.pending) > 0 && !owes {
+		quiet = waitingPingAfter
+	}
 	if !owes {
 		p.lag = max(p.lag-passed/4, 0) // a quiet client gets few answers
 	}
@@ -80,6 +83,16 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 		owes = true
 	}
 	return false, owes
+}
+
+// owesLocked reports whether the node should answer a request at once. It may keep an AwaitLease for seconds.
+func (c *conn) owesLocked() bool {
+	for _, pending := range c.pending {
+		if pending.frame.GetAwaitLease() == nil {
+			return true
+		}
+	}
+	return false
 }
 
 // open reports whether a ping is unanswered.

@@ -9,7 +9,7 @@ import (
 
 // Pings and searches of thousands of clients once made an overloaded leader so slow that all sessions expired.
 func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
-	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: nil}}
+	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: {}}}
 	// answerAfter returns when the client has pinged the node, and when it has taken it for dead. 0 is never.
 	answerAfter := func(d time.Duration) (pinged, died time.Duration) {
 		defer n.ping.heard()

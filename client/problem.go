@@ -141,6 +141,10 @@ var refusals = map[lockstepv1.Reason]struct {
 	lockstepv1.Reason_REASON_UNSPECIFIED:        {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED: {ErrUnavailable, ReasonLimit},
 	lockstepv1.Reason_REASON_TAKEOVER_WAIT:      {ErrUnavailable, ""},
+	lockstepv1.Reason_REASON_LEASE_UNKNOWN:      {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_LEASE_ENDED:        {ErrLost, ReasonNotHeld},
+	lockstepv1.Reason_REASON_TIMED_OUT:          {ErrTimeout, ""},
+	lockstepv1.Reason_REASON_SECRET_REUSED:      {ErrInvalid, ""},
 	lockstepv1.Reason_REASON_CANCELLED:          {ErrTimeout, ""},
 	// The request was decided long ago, and the service has forgotten the answer.
 	lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED: {ErrOutcomeUnknown, ""},

@@ -13,7 +13,7 @@ import (
 	"lockstep/client/validity"
 )
 
-// Session is a client's lease on the service: the locks acquired through it are held while it
+// Session shows the service that a client lives: the locks acquired through it are held while it
 // lives. It is safe for concurrent use.
 type Session struct {
 	client *Client

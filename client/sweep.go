@@ -105,7 +105,7 @@ func (l *link) silent(n *conn) bool {
 	if n.heard.After(since) || n.beats == nil {
 		return false
 	}
-	if len(n.pending) > 0 {
+	if n.owesLocked() {
 		// The time counts from now, because the request may have just been sent.
 		if n.owedSince.IsZero() {
 			n.owedSince = l.client.mono().Now()

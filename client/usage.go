@@ -10,6 +10,7 @@ import (
 type Usage struct {
 	Principal string `json:"principal"`
 	Sessions  uint32 `json:"sessions"`
+	Leases    uint32 `json:"leases,omitempty"`
 	// Locks counts towards its quota: the locks that it holds, waits for or has left behind.
 	Locks   uint32 `json:"locks"`
 	Waiters uint32 `json:"waiters"`

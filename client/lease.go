@@ -1,0 +1,141 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client/validity"
+)
+
+// Lease is a handle on locks that belong to whoever knows a secret. A lease needs no session and no heartbeats, and outlives its
+// client. It ends when it is released, or when its TTL is over. The methods are safe for concurrent use.
+//
+// A handle does not notice a release through another handle. So stop the work before you pass the secret on.
+type Lease struct {
+	client *Client
+	secret string
+
+	mu     sync.Mutex
+	grants []GrantInfo
+	span   validity.Span
+	// over is set once the handle has sent a release, or has heard of the end.
+	over bool
+}
+
+// endless is the validity of a lease without a TTL.
+const endless = 100 * 365 * 24 * time.Hour
+
+// Lease returns a handle on the lease with a secret, which any process may have acquired. It does not contact the service: the
+// handle knows no grants, and is not held, until Extend has succeeded.
+func (c *Client) Lease(secret string) *Lease { return &Lease{client: c, secret: secret} }
+
+// Secret returns the text with which anybody can extend and release the lease, also over HTTP.
+func (l *Lease) Secret() string { return l.secret }
+
+// Grants returns the grant of LeaseRequest.Path, and then the others by path. Their Session is the number of the lease in listings.
+func (l *Lease) Grants() []GrantInfo {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.grants)
+}
+
+func (l *Lease) first() GrantInfo {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.grants) == 0 {
+		return GrantInfo{}
+	}
+	return l.grants[0]
+}
+
+// Token returns the fencing token of the first grant; see Grant.Token.
+func (l *Lease) Token() Token { return l.first().Token }
+
+// Floor returns the floor of the first grant; see Grant.Floor.
+func (l *Lease) Floor() Token { return l.first().Floor }
+
+// Held reports whether this process may act on the lease now.
+func (l *Lease) Held() bool { return !l.HeldUntil().IsZero() }
+
+// HeldUntil returns until when this process may act on the lease, on this process's clock. It returns the zero time if the process
+// must not act. Without a TTL, the time is decades away.
+func (l *Lease) HeldUntil() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.over {
+		return time.Time{}
+	}
+	now := l.client.now()
+	return until(now, l.span.Remaining(now))
+}
+
+// Extend lets the lease last for at least ttl from now on. 0 stands for the TTL with which it was acquired. Extend never shortens a
+// lease, and never revives one.
+//
+// Errors are ErrLost if the lease is over, ReasonRevoked if it must be released, ErrNotPermitted, ErrUnavailable, ErrOutcomeUnknown
+// and ErrInvalid. HeldUntil is right in any case.
+func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
+	q := leaseQuery("extend", l.first().Path)
+	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: []byte(l.secret), HoldNs: int64(ttl)}}
+	_, err := l.learn(ctx, q)
+	if err == nil && !l.Held() {
+		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended, and had ended again when the answer arrived"}
+	}
+	return err
+}
+
+// Release frees the locks. The handle stops being held before the request is sent. Repeat the call after ErrUnavailable: a
+// repetition within 30 seconds succeeds again. ErrLost means that the lease had ended otherwise, or long ago.
+func (l *Lease) Release(ctx context.Context) error {
+	if wrongText("the secret", l.secret) != "" {
+		return errSecret("release")
+	}
+	_, err := ask(ctx, l.client.links[0], l.letGo(), (*lockstepv1.NodeFrame).GetDone)
+	return err
+}
+
+// letGo ends the validity, and returns the release.
+func (l *Lease) letGo() *query {
+	q := leaseQuery("release", l.first().Path)
+	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret)}}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.over = true
+	return q
+}
+
+func leaseQuery(op, path string) *query {
+	q := newQuery(op, path)
+	q.timed, q.changes = true, true
+	return q
+}
+
+// errSecret does not quote the secret, because errors end up in logs.
+func errSecret(op string) error { return invalid(op, "the secret must be a text of 16 to 256 bytes") }
+
+// learn asks for the state of the lease, and reports whether it waits. The service has measured the remaining time after the first
+// sending of this request, so the validity counts from there.
+func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
+	if wrongText("the secret", l.secret) != "" {
+		return false, errSecret(q.op)
+	}
+	answer, err := ask(ctx, l.client.links[0], q, (*lockstepv1.NodeFrame).GetLeased)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil || answer.GetWaiter() != 0 {
+		l.over = l.over || errors.Is(err, ErrLost) && len(l.grants) > 0
+		return err == nil, err
+	}
+	l.grants = append(l.grants[:0], grantInfo(answer.GetGrant()))
+	for _, g := range answer.GetAnd() {
+		l.grants = append(l.grants, grantInfo(g))
+	}
+	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), endless)
+	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.client.now())
+	return false, nil
+}

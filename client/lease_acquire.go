@@ -1,0 +1,162 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const (
+	// DefaultLeaseTTL is the TTL of a lease that names none.
+	DefaultLeaseTTL = 30 * time.Second
+	// NoTTL is the TTL of a lease that only a release or an operator ends.
+	NoTTL time.Duration = -1
+
+	// awaitPatience is longer than a node keeps an AwaitLease, and half of the time for which a lease keeps its place.
+	awaitPatience = 5 * time.Second
+)
+
+// LeaseRequest describes a lease. Only Path is required.
+type LeaseRequest struct {
+	Path string
+	// And names further locks, in any order. The lease gets all of its locks or none.
+	And []LockRequest
+	// TTL is how long the lease lasts unless it is extended: 1 ms to 30 days, or NoTTL. 0 stands for DefaultLeaseTTL.
+	TTL time.Duration
+	// Value, if not empty, is the value of the lock at Path while the lease lasts. That lock must be exclusive.
+	Value []byte
+	// IfVersion, if not nil, is the version that the value at Path must have. The version 0 stands for no value.
+	IfVersion *Version
+	// Secret is 16 to 256 random bytes of text, new for each attempt. If it is empty, the client draws it.
+	Secret string
+	// Label is a text that listings show. The default is Config.Agent.
+	Label string
+}
+
+// AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits, WithWait,
+// WithPriority and WithLockDelay. Nothing extends or releases the lease in the background, and Close leaves it alone.
+//
+// If ctx ends first, or no node answers the first request in time, the client releases the lease. Errors are those of Lock.Acquire,
+// ReasonValueChanged, and ReasonVersion until all nodes run a version with leases. ErrLost means that the lease has lost its place
+// or its locks before this client learned of them, such as after 10 seconds without a connection.
+func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockOption) (*Lease, error) {
+	if r.Secret == "" {
+		var random [secretBytes / 2]byte
+		c.rng.fill(random[:])
+		r.Secret = hex.EncodeToString(random[:])
+	}
+	r.Label = cmp.Or(r.Label, c.cfg.Agent)
+	options := lockOptionsOf(opts)
+	if err := r.check(&options); err != nil {
+		return nil, err
+	}
+	if ctx.Err() != nil {
+		return nil, notAsked(ctx, "acquire", r.Path, ErrTimeout)
+	}
+	l := c.Lease(r.Secret)
+	if err := l.acquire(ctx, r.message(&options)); err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// check refuses what would not fit into a frame, or would be ignored. The service checks the rest.
+func (r *LeaseRequest) check(o *lockOptions) error {
+	wrong := cmp.Or(o.wrong, wrongText("the path", r.Path), wrongText("the label", r.Label))
+	for _, other := range r.And {
+		wrong = cmp.Or(wrong, wrongText("the path", other.Path))
+	}
+	switch {
+	case wrong != "":
+	case o.hold != 0 || o.owner != 0 || o.persistent || o.yield.do != nil:
+		wrong = "WithHold, WithOwner, WithPersistence and WithYield need a session: a lease has a TTL and a secret instead"
+	case len(r.Value) > MaxValue:
+		wrong = fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(r.Value), MaxValue)
+	default:
+		return CheckRequests(append([]LockRequest{{Path: r.Path}}, r.And...))
+	}
+	return invalid("acquire", "%s", wrong)
+}
+
+func (r *LeaseRequest) message(o *lockOptions) *lockstepv1.AcquireLease {
+	m := &lockstepv1.AcquireLease{
+		Secret: []byte(r.Secret), Label: r.Label, Path: r.Path, Mode: lockstepv1.Mode(o.mode), Permits: o.permits, Of: o.of,
+		WaitNs: int64(o.wait), DelayNs: int64(o.delay), Priority: o.priority, Data: slices.Clone(r.Value), IfVersion: (*uint64)(r.IfVersion),
+	}
+	if r.TTL != NoTTL {
+		m.HoldNs = int64(cmp.Or(r.TTL, DefaultLeaseTTL))
+	}
+	for _, w := range r.And {
+		switch {
+		case w.Permits != 0 || w.Of != 0:
+			w.Mode = ModePermit
+		case w.Mode == 0:
+			w.Mode, w.Permits, w.Of = o.mode, o.permits, o.of
+		}
+		m.And = append(m.And, &lockstepv1.LockRequest{Path: w.Path, Mode: lockstepv1.Mode(w.Mode), Permits: w.Permits, Of: w.Of})
+	}
+	return m
+}
+
+// acquire repeats a request until the lease is held or refused. It also repeats one whose answer came too late to be relied on.
+func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
+	for begun := false; !l.Held(); begun = true {
+		q := leaseQuery("acquire", m.GetPath())
+		q.frame.Body = &lockstepv1.ClientFrame_AcquireLease{AcquireLease: m}
+		waits, err := l.learn(ctx, q)
+		switch {
+		case waits:
+			l.await(ctx)
+		case err == nil:
+		case !errors.Is(err, ErrUnavailable) || errors.Is(err, ReasonLimit) || errors.Is(err, ReasonClosed):
+			return err
+		case !begun && !errors.Is(err, ErrOutcomeUnknown):
+			return err
+		case !begun || ctx.Err() != nil:
+			return l.withdraw(ctx, q)
+		}
+	}
+	return nil
+}
+
+// await returns when it is time to repeat the request.
+func (l *Lease) await(ctx context.Context) {
+	ctx, cancel := l.client.withTimeout(ctx, awaitPatience)
+	defer cancel()
+	q := newQuery("acquire", "")
+	q.frame.Body = &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: []byte(l.secret)}}
+	if _, err := ask(ctx, l.client.links[0], q, (*lockstepv1.NodeFrame).GetDone); err != nil {
+		l.client.pause(ctx, 0)
+	}
+}
+
+// withdrawal is the release of a lease whose secret the caller may not know. So it goes on until it is answered.
+type withdrawal struct{ *query }
+
+func (withdrawal) overdue(*call) bool { return false }
+
+// withdraw releases a lease whose request is unanswered, and returns the error of that request.
+func (l *Lease) withdraw(ctx context.Context, request *query) error {
+	q := l.letGo()
+	q.asker = withdrawal{q}
+	l.client.links[0].submit(&q.call)
+	timer := l.client.mono().NewTimer(cancelPatience)
+	defer timer.Stop()
+	var confirmed bool
+	select {
+	case r := <-q.done:
+		confirmed = r.frame.GetDone() != nil || errors.Is(refused("", "", r.frame.GetRefusal()), ErrLost)
+	case <-timer.Chan():
+	}
+	if confirmed && ctx.Err() != nil {
+		return &Error{Op: request.op, Path: request.path, Err: ErrTimeout, Detail: "the request was withdrawn", Cause: cause(ctx)}
+	}
+	_, problem := q.outcome()
+	return undecided(request.op, request.path, !confirmed, problem, cause(ctx))
+}

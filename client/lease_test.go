@@ -1,0 +1,87 @@
+package client_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+)
+
+func TestALeaseBelongsToWhoeverKnowsItsSecret(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		ctx := t.Context()
+		first, _ := h.connect(t)
+		l, err := first.AcquireLease(ctx, client.LeaseRequest{Path: "/c", And: []client.LockRequest{{Path: "/b"}}, Value: []byte("mine")})
+		require.NoError(t, err)
+		require.Len(t, l.Grants(), 2)
+		assert.Equal(t, "/c", l.Grants()[0].Path)
+		assert.Greater(t, l.Token(), l.Floor())
+		first.Close()
+
+		value, err := h.client.Value(ctx, "/c")
+		require.NoError(t, err)
+		assert.Equal(t, "mine", string(value.Data))
+		sessions, err := h.client.ListSessions(ctx).Collect()
+		require.NoError(t, err)
+		assert.True(t, sessions[len(sessions)-1].Lease)
+		_, err = h.client.AcquireLease(ctx, client.LeaseRequest{Path: "/d", Secret: l.Secret()})
+		require.ErrorIs(t, err, client.ErrInvalid)
+
+		heir := h.client.Lease(l.Secret())
+		assert.False(t, heir.Held())
+		require.NoError(t, heir.Extend(ctx, 0))
+		assert.Equal(t, l.Token(), heir.Token())
+		require.NoError(t, heir.Release(ctx))
+		assert.False(t, heir.Held())
+		require.NoError(t, heir.Release(ctx))
+		require.ErrorIs(t, heir.Extend(ctx, 0), client.ErrLost)
+	})
+}
+
+func TestTheValidityOfALeaseCountsFromTheSending(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		h.delay(time.Millisecond, 200*time.Millisecond)
+		sent := mono.Now()
+		l, err := h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: time.Second})
+		require.NoError(t, err)
+		assert.Equal(t, 980*time.Millisecond, l.HeldUntil().Sub(sent))
+		<-mono.After(time.Second)
+		assert.False(t, l.Held())
+		require.ErrorIs(t, l.Extend(t.Context(), time.Minute), client.ErrLost)
+		_, err = h.client.AcquireLease(t.Context(), client.LeaseRequest{Path: "/b", TTL: 100 * time.Millisecond})
+		require.ErrorIs(t, err, client.ErrLost, "it ends before the answer arrives")
+	})
+}
+
+func TestALeaseWaits(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		ctx, r := t.Context(), client.LeaseRequest{Path: "/a", TTL: client.NoTTL}
+		require.NoError(t, h.grant.Extend(ctx, time.Minute))
+		end := mono.Now().Add(time.Minute)
+		c, _ := h.connect(t)
+		_, err := c.AcquireLease(ctx, r, client.WithHold(time.Second))
+		require.ErrorIs(t, err, client.ErrInvalid)
+		_, err = c.AcquireLease(ctx, r, client.WithWait(0))
+		require.ErrorIs(t, err, client.ErrHeld)
+		_, err = c.AcquireLease(ctx, r, client.WithWait(time.Second))
+		require.ErrorIs(t, err, client.ErrTimeout)
+
+		impatient, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		_, err = c.AcquireLease(impatient, r)
+		require.ErrorIs(t, err, client.ErrTimeout)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		waiters, err := c.ListWaiters(ctx, "/").Collect()
+		require.NoError(t, err)
+		assert.Empty(t, waiters)
+
+		l, err := c.AcquireLease(ctx, r)
+		require.NoError(t, err)
+		assert.WithinDuration(t, end, mono.Now(), 200*time.Millisecond)
+		assert.Greater(t, mono.Until(l.HeldUntil()), 1000*time.Hour)
+	})
+}
