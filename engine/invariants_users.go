@@ -19,7 +19,7 @@ func usersAreCharged(e *Engine) error {
 	}
 	for _, r := range e.receipts.All() {
 		c.of(r.principal).receipts++
-		c.charge(c.of(r.principal), 0, memoryOfReceipt)
+		c.charge(c.of(r.principal), 0, r.memory())
 	}
 	for path := range e.rules.All() {
 		c.maker(Left{Path: path, Kind: LeftRules})

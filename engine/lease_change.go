@@ -73,9 +73,8 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		if _, repeated := e.receiptOf(hash); repeated {
 			return e.leased(s)
 		}
-		if refusal := e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused}); refusal != nil {
-			return refusal
-		}
+		// Nobody must lose a lease because memory is full. Without the receipt, a repetition only moves the end once more.
+		_ = e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
 	}
 	s = e.touchSession(s)
 	for l, g := range e.grantsOf(s) {

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/engine/cow"
 	"lockstep/engine/fingerprint"
+	"lockstep/engine/logtime"
 	"lockstep/engine/mode"
 )
 
@@ -41,11 +42,14 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	}
 	var gone []SessionID
 	for id, s := range e.sessions.All() {
+		if s.lease != nil {
+			e.outdateLease(s)
+		} else {
+			s.outdate(epoch)
+		}
 		if s.grants == 0 {
 			gone = append(gone, id)
-			continue
 		}
-		s.outdate(epoch)
 	}
 	for _, id := range gone {
 		e.sessions.Delete(e.generation, id)
@@ -68,13 +72,7 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 
 // outdate leaves a session to its expiry. The client may have sent heartbeats after the state was
 // saved, so the recorded silence does not count.
-//
-// A lease may have ended after the state was saved. So it can still be released, but not extended.
 func (s *session) outdate(epoch uint64) {
-	if s.lease != nil {
-		s.lease.lost = cmp.Or(s.lease.lost, EndBroken)
-		return
-	}
 	if s.state == SessionJeopardy {
 		s.becomeAlive()
 	}
@@ -82,6 +80,20 @@ func (s *session) outdate(epoch uint64) {
 	s.replies, s.endedWaits, s.ackedThrough = nil, nil, s.lastSequence
 	// Nobody can find a secret with this hash.
 	binary.BigEndian.PutUint64(s.secretHash[:], fingerprint.Of(epoch, s.secretHash[:]))
+}
+
+// outdateLease leaves a lease to its end. It may have been claimed and extended after the state was saved, so it stays for its full
+// hold. It may have ended, too. So it can still be released, but not extended.
+func (e *Engine) outdateLease(s *session) {
+	if s.grants == 0 {
+		e.leases--
+	}
+	s.lease.lost, s.lease.claimBy = cmp.Or(s.lease.lost, EndBroken), 0
+	for _, g := range e.grantsOf(s) {
+		if s.ttl != 0 {
+			g.amend(func(t *terms) { t.until = max(t.until, logtime.Add(e.time, s.ttl)) })
+		}
+	}
 }
 
 // outdate removes the queue of a lock, and lets every later grant exclude all tokens up to after. Grants
