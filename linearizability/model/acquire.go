@@ -137,6 +137,8 @@ func (s *Service) limit(w *waiter, waits bool) history.Result {
 		return s.exhausted(limitHoldings)
 	case waits && len(x.waits)+len(x.outcomes) >= int(s.limits.WaitsPerSession):
 		return s.exhausted(limitWaits)
+	case waits && x.lease != nil && 2*s.unclaimed(x.principal) >= int(s.limits.WaitsPerSession):
+		return s.exhausted(limitLeases)
 	}
 	if limit := s.memoryFor(w, waits); limit != "" {
 		return s.exhausted(limit)

@@ -13,13 +13,14 @@ func (s *Service) deadline(at time.Duration) {
 	}
 }
 
-// due is what ends at a deadline: exactly one of the three.
+// due is what ends at a deadline: exactly one of the four.
 type due struct {
 	at        time.Duration
 	since     history.Position
 	grant     *grant
 	waiter    *waiter
 	lockDelay *lockDelay
+	unclaimed *session
 }
 
 // fireDue ends what is due, ordered by deadline and then by age, up to the limits of an entry.
@@ -34,6 +35,8 @@ func (s *Service) fireDue() {
 			s.endGrant(d.grant, history.EndHoldEnded)
 		case d.waiter != nil:
 			s.dismiss(d.waiter, history.EndWaitTimedOut)
+		case d.unclaimed != nil:
+			s.abandon(d.unclaimed)
 		default:
 			s.spend(d.lockDelay.lock.depth())
 			s.reopen(d.lockDelay)
@@ -58,6 +61,11 @@ func (s *Service) nextDue() (next due) {
 		}
 		for _, c := range l.lockDelays {
 			consider(due{at: c.until, since: c.since, lockDelay: c})
+		}
+	}
+	for _, x := range s.leases { // they follow the other deadlines of the same time
+		if at := x.lease.claimBy; at != 0 && (next.at == 0 || at < next.at) {
+			next = due{at: at, unclaimed: x}
 		}
 	}
 	return next

@@ -11,6 +11,7 @@ import (
 // Nobody can continue a session of an earlier epoch. Sessions that hold nothing are gone, and those that
 // hold locks stay until they expire. Waiting requests are gone. Persistent grants, lock delays, values and
 // rules stay. Later tokens are above all earlier ones, and later grants exclude all earlier tokens.
+// A lease may have been claimed and extended since, so it stays for its full hold. It can be released, but not extended.
 func (s *Service) Renew(e history.Epoch) {
 	s.lastToken = e.FirstToken - 1
 	for id, x := range s.sessions {
@@ -19,7 +20,17 @@ func (s *Service) Renew(e history.Epoch) {
 			s.ending = slices.DeleteFunc(s.ending, func(o *session) bool { return o == x })
 			continue
 		}
-		x.outdate()
+		if x.lease == nil {
+			x.outdate()
+		}
+	}
+	s.leases = those(s.leases, func(x *session) bool { return len(x.grants) > 0 })
+	for _, x := range s.leases {
+		x.loses(history.EndBroken)
+		x.lease.claimBy = 0
+		for _, g := range x.grants {
+			g.until = max(g.until, s.endOf(x.ttl))
+		}
 	}
 	s.touched, s.requeueing, s.reordered = nil, pass{}, false
 	clear(s.doubted)

@@ -52,6 +52,15 @@ const (
 	// leadershipsKept is the number of leaderships whose beginning is remembered.
 	leadershipsKept = 8
 
+	// claimWithin is how long a lease that had to wait lasts without a repetition, and receiptsKept how long its secret is remembered.
+	claimWithin  = 10 * time.Second
+	receiptsKept = 30 * time.Second
+	// forgottenPerEntry bounds the receipts that an entry drops.
+	forgottenPerEntry = 4096
+	// memoryOfLease and memoryOfReceipt are the bytes that count for them.
+	memoryOfLease   = 1536
+	memoryOfReceipt = 256
+
 	// ratePercent is r, the bound on clock rates from which the smallest grace period follows.
 	ratePercent = 1
 )
@@ -65,6 +74,7 @@ const (
 	limitRequests = "requests per lock"
 	limitHoldings = "holdings per session"
 	limitWaits    = "waits per session"
+	limitLeases   = "waiting leases of one principal"
 	limitCount    = "acquisitions per grant"
 	limitValues   = "bytes of values"
 	limitRules    = "namespaces and locks with rules of their own"

@@ -246,6 +246,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 		Kind: history.ChangeGrantEnded, Path: l.path, Session: x.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
 		Token: g.token, Reason: why,
 	})
+	x.loses(why)
 	s.dropValue(g, why)
 	s.unclaim(s.places(g.want()), g, nil)
 	if g.delay > 0 && (why == history.EndSessionExpired || why == history.EndHoldEnded || why == history.EndBroken) {
@@ -284,6 +285,7 @@ func (s *Service) endWait(w *waiter, why history.EndReason) {
 		Permits: w.requested[0].Permits, Token: w.convertsToken(), Waiter: w.id, Sequence: w.sequence, Reason: why,
 		Age: ageAfter(why, w.age),
 	})
+	w.session.loses(why)
 	if !w.session.over() { // otherwise no client is left to learn of it
 		w.session.outcomes = append(w.session.outcomes, history.WaitOutcome{
 			Waiter: w.id, Sequence: w.sequence, Reason: why, Position: at, Age: ageAfter(why, w.age),

@@ -9,7 +9,7 @@ import (
 // open opens a session, or returns the one that the same secret has opened.
 func (s *Service) open(c *history.Command) history.Result {
 	for _, x := range s.sessions {
-		if x.secretHash != c.SecretHash {
+		if x.secretHash != c.SecretHash || x.lease != nil {
 			continue
 		}
 		switch {
@@ -33,7 +33,7 @@ func (s *Service) open(c *history.Command) history.Result {
 	case quota > 0 && used >= quota:
 		return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d sessions of this principal", quota))
 	}
-	if limit := s.exceeded(c.Principal, limitSessions, uint64(s.limits.Sessions), len(s.sessions)+1, own); limit != "" {
+	if limit := s.exceeded(c.Principal, limitSessions, uint64(s.limits.Sessions), len(s.sessions)-len(s.leases)+1, own); limit != "" {
 		return s.exhausted(limit)
 	}
 	s.lastSession++
@@ -43,7 +43,7 @@ func (s *Service) open(c *history.Command) history.Result {
 		answers: make(map[uint64]answer), agesBefore: s.lastAge,
 	}
 	for _, o := range c.Outers.Items() {
-		if outer := s.sessions[o.Session]; s.level >= 1 && outer != nil && outer.principal == c.Principal {
+		if outer := s.sessions[o.Session]; s.level >= 1 && outer != nil && outer.lease == nil && outer.principal == c.Principal {
 			x.outers, s.nested = append(x.outers, o), true
 		}
 	}

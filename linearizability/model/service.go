@@ -49,6 +49,9 @@ type Service struct {
 	touched []*lock
 	// nobody holds the persistent grants whose sessions are over.
 	nobody *session
+	// leases holds the sessions that are leases, by ID. receipts are ordered by time and hash.
+	leases   []*session
+	receipts []*receipt
 	// ending holds the sessions that are over but not yet removed, by ID.
 	ending []*session
 	// soonest is a lower bound of the earliest deadline; 0 means that there is none.
@@ -97,10 +100,13 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	if searches || s.level < charged {
 		s.searchReordered()
 	}
+	s.endEmptyLeases()
+	s.forgetReceipts()
 	results := make([]history.Result, len(e.Commands))
 	s.step(func() {
 		for i := range e.Commands {
 			results[i] = s.execute(&e.Commands[i])
+			s.endEmptyLeases()
 		}
 	})
 	return results, s.changes
@@ -135,6 +141,12 @@ func (s *Service) execute(c *history.Command) history.Result {
 		return s.open(c)
 	case history.CommandTakeOver:
 		return s.takeOver(c)
+	case history.CommandAcquireLease:
+		return s.acquireLease(c)
+	case history.CommandExtendLease:
+		return s.extendLease(c)
+	case history.CommandReleaseLease:
+		return s.releaseLease(c)
 	default:
 		return s.request(c)
 	}
@@ -200,7 +212,7 @@ func (s *Service) exhausted(limit string) history.Result {
 func (s *Service) living(id uint64) (*session, history.Result) {
 	x := s.sessions[id]
 	switch {
-	case x == nil:
+	case x == nil || x.lease != nil:
 		return nil, s.refuse(history.ReasonSessionUnknown)
 	case x.over():
 		return nil, s.refuse(history.ReasonSessionExpired)

@@ -50,6 +50,8 @@ type session struct {
 	outcomes []history.WaitOutcome
 	// ages are those of the last owners that had to give way and have been granted nothing since.
 	ages []ownerAge
+	// lease is nil unless this is a lease, whose ttl is the hold that it asked for.
+	lease *lease
 
 	// grants are ordered by token, waits by the time of queueing.
 	grants []*grant

@@ -8,7 +8,7 @@ const charged = 1
 // Usage is what a principal uses.
 type Usage struct {
 	// Locks are those that it holds, waits for, has left behind, or closed with a lock delay.
-	Sessions, Waiters, Locks, Rules int
+	Sessions, Leases, Waiters, Locks, Rules int
 	// Memory and Values are bytes.
 	Memory, Values int
 	// share is what counts towards its share of all locks.
@@ -32,7 +32,12 @@ func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 		if !counts(x.principal) {
 			continue
 		}
-		u.Sessions++
+		if x.lease == nil {
+			u.Sessions++
+		} else {
+			u.Leases++
+			u.Memory += memoryOfLease
+		}
 		u.Waiters += len(x.waits)
 		u.Memory += 128 * len(x.outcomes)
 		for _, w := range x.waits {
@@ -42,6 +47,11 @@ func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 		}
 		for _, a := range x.answers {
 			u.Memory += memoryOf(a.result)
+		}
+	}
+	for _, r := range s.receipts {
+		if counts(r.principal) {
+			u.Memory += memoryOfReceipt * (1 + 2*len(r.limit)/memoryOfReceipt)
 		}
 	}
 	lock := func(path, who string) {
@@ -143,6 +153,11 @@ func (s *Service) memoryFor(w *waiter, waits bool) string {
 	if s.level < charged {
 		return ""
 	}
-	all, own := s.usageBy(func(string) bool { return true }), s.usageOf(w.session.principal)
-	return s.exceeded(w.session.principal, limitMemory, 8<<10+512*uint64(s.limits.Locks), all.Memory+more, own.Memory+more)
+	return s.overMemory(w.session.principal, more)
+}
+
+// overMemory returns the limit that a principal would exceed with more bytes, or "".
+func (s *Service) overMemory(principal string, more int) string {
+	all, own := s.usageBy(func(string) bool { return true }), s.usageOf(principal)
+	return s.exceeded(principal, limitMemory, 8<<10+512*uint64(s.limits.Locks), all.Memory+more, own.Memory+more)
 }

@@ -38,7 +38,12 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 	if r := s.roomForValue(x.principal, l, c); r.Reason != 0 {
 		return r
 	}
-	l = s.lock(c.Path)
+	return s.writeValue(x, c)
+}
+
+// writeValue writes a value that is not empty, after all checks.
+func (s *Service) writeValue(x *session, c *history.Command) history.Result {
+	l := s.lock(c.Path)
 	l.writer = s.maker(x.principal)
 	// Tokens and versions share one counter.
 	s.lastToken++

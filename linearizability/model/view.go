@@ -52,7 +52,7 @@ func (x *session) info() history.SessionInfo {
 	return history.SessionInfo{
 		Session: x.id, Incarnation: x.incarnation, State: x.state, Ended: x.why == history.EndSessionEnded, Principal: x.principal,
 		Label: x.label, TTL: x.ttl, Grace: x.grace, Silence: x.silence, Grants: uint32(len(x.grants)),
-		Waiters: uint32(len(x.waits)), Opened: x.opened, GrantsChanged: x.grantsChanged,
+		Waiters: uint32(len(x.waits)), Opened: x.opened, GrantsChanged: x.grantsChanged, Lease: x.lease != nil,
 	}
 }
 
@@ -171,11 +171,11 @@ func (s *Service) Validate(session, owner uint64, path string, token uint64) (hi
 }
 
 // Counts has the number of elements of each kind in the state.
-type Counts struct{ Sessions, Locks, Grants, Waiters int }
+type Counts struct{ Sessions, Leases, Locks, Grants, Waiters int }
 
 // Counts returns the number of elements of each kind.
 func (s *Service) Counts() Counts {
-	c := Counts{Sessions: len(s.sessions), Locks: len(s.locks), Waiters: len(s.waiting())}
+	c := Counts{Sessions: len(s.sessions) - len(s.leases), Leases: len(s.leases), Locks: len(s.locks), Waiters: len(s.waiting())}
 	for _, l := range s.locks {
 		c.Grants += len(l.holders)
 	}

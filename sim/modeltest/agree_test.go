@@ -23,9 +23,9 @@ func TestProp_ModelAnswersAsTheEngineDoes(t *testing.T) {
 	}
 	happened := make(map[string]int)
 	for seed := range uint64(400) {
-		agree(t, seed, 0, happened)
+		agree(t, seed, mix{}, happened)
 	}
-	agree(t, 1977, 0, happened) // a cycle closes through a namespace that does not detect deadlocks
+	agree(t, 1977, mix{}, happened) // a cycle closes through a namespace that does not detect deadlocks
 	// The numbers of the kinds have gaps. A number without a name is not a kind.
 	for k := history.ChangeLeadershipBegan; k != 0; k++ {
 		require.True(t, unnamed(k) || k == history.ChangeACLSet || happened[k.String()] > 0, "no %v in all the worlds", k)
@@ -74,8 +74,11 @@ func historyLimits(l engine.Limits) history.Limits {
 	}
 }
 
-// agree applies a random log. One request in acls changes rights; 0 means none.
-func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
+// mix says what else a log has: one request in acls changes rights, and one command in leases concerns a lease. 0 means none.
+type mix struct{ acls, leases int }
+
+// agree applies a random log.
+func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	limits, same := limitsOf(rng)
@@ -84,7 +87,7 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 	m := model.New(same)
 	w := newWorld(rng)
 	renewals := rand.New(rand.NewPCG(seed, 2)) // with its own stream, the logs stay as they are
-	w.acls, w.hoards = acls, acls > 0 && seed%5 == 2
+	w.acls, w.leases, w.hoards = with.acls, with.leases, with.acls > 0 && seed%5 == 2
 	if w.hoards {
 		limits.Sessions, limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession, limits.WaitsPerSession = 16, 32, 64, 64, 64
 		limits.ValueBytes = 128
@@ -119,7 +122,9 @@ func agree(t *testing.T, seed uint64, acls int, happened map[string]int) {
 			if want != results[i] {
 				require.Equal(t, want, results[i], where("answer", i))
 			}
+			happened[n.Commands[i].Kind.String()+" "+want.Kind.String()]++
 			if results[i].Reason != 0 {
+				happened[n.Commands[i].Kind.String()+" "+want.Reason.String()]++
 				happened[results[i].Reason.String()]++
 				happened["limit "+results[i].Limit]++
 			}
@@ -220,10 +225,10 @@ func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m 
 	for _, u := range e.Usages() {
 		require.Equal(t, model.Usage{
 			Sessions: int(u.Sessions), Waiters: int(u.Waiters), Locks: int(u.Grants + u.Wanted + u.Left), Rules: int(u.Rules),
-			Memory: u.Memory, Values: u.ValueBytes,
+			Memory: u.Memory, Values: u.ValueBytes, Leases: int(u.Leases),
 		}, m.Usage(u.Principal), "%s: %v", where, u)
 	}
 	c := e.Counts()
-	require.Equal(t, []int{int(c.Sessions), int(c.Locks), int(c.Grants), int(c.Waiters)},
-		[]int{m.Counts().Sessions, m.Counts().Locks, m.Counts().Grants, m.Counts().Waiters}, where)
+	require.Equal(t, []int{int(c.Sessions), int(c.Leases), int(c.Locks), int(c.Grants), int(c.Waiters)},
+		[]int{m.Counts().Sessions, m.Counts().Leases, m.Counts().Locks, m.Counts().Grants, m.Counts().Waiters}, where)
 }

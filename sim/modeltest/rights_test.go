@@ -136,7 +136,7 @@ func TestProp_ModelKnowsTheSameRights(t *testing.T) {
 	}
 	happened := make(map[string]int)
 	for seed := range uint64(300) {
-		agree(t, 10_000+seed, []int{4, 20}[seed%2], happened)
+		agree(t, 10_000+seed, mix{acls: []int{4, 20}[seed%2]}, happened)
 	}
 	for _, r := range []history.Reason{history.ReasonForbidden, history.ReasonLockout, history.ReasonQuota} {
 		require.Positive(t, happened[r.String()], "nothing was refused for %v", r)

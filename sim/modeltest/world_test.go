@@ -41,6 +41,9 @@ type world struct {
 	calm bool
 	// hoards makes clients use more and more, and leave it behind.
 	hoards bool
+	// leases is n if one command in n concerns a lease, and 0 for none.
+	leases  int
+	callers []*caller
 }
 
 type held struct {
@@ -117,6 +120,8 @@ func (w *world) entry(index uint64) engine.Entry {
 func (w *world) command() engine.Command {
 	p := pick(w, w.people...)
 	switch n := w.rng.IntN(100); {
+	case w.leases > 0 && w.chance(w.leases):
+		return w.lease(p)
 	case w.wild > 0 && w.chance(w.wild):
 		return w.nonsense(p)
 	case w.calm && p.session != 0 && n < 24 && !w.chance(40): // leave sessions alone
@@ -453,6 +458,8 @@ func (w *world) note(commands []engine.Command, results []engine.Result) {
 					*p = person{name: p.name, session: r.Session, incarnation: r.Incarnation}
 				}
 			}
+		case *engine.Leased:
+			w.noteLease(commands[i], r)
 		case *engine.TakenOver:
 			for _, p := range w.people {
 				if p.session == commands[i].(*engine.TakeOver).Session && !w.chance(10) {

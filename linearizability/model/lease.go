@@ -1,0 +1,166 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// lease makes a session a lease: one request of one owner, whose grants belong to whoever knows the secret.
+type lease struct {
+	// asked is the request, without what may differ in a repetition.
+	asked history.Command
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
+	claimBy time.Duration
+	// lost is why the lease lost its wait or its first grant, or 0.
+	lost history.EndReason
+}
+
+// leaseOf returns the lease with a secret, or nil.
+func (s *Service) leaseOf(secretHash string) *session {
+	return first(s.leases, func(x *session) bool { return x.secretHash == secretHash })
+}
+
+// acquireOf returns the request of a lease's owner, with the locks in order.
+func acquireOf(c *history.Command) *history.Command {
+	all := append([]history.LockRequest{{Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of}}, c.And.Items()...)
+	slices.SortFunc(all, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
+	return &history.Command{
+		Kind: history.CommandAcquire, Incarnation: 1, Sequence: 1, Owner: 1, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
+		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, Of: all[0].Of, And: history.ListOf(all[1:]...),
+	}
+}
+
+func invalidLease(c *history.Command) bool {
+	switch {
+	case strings.Trim(c.SecretHash, "0") == "" || len(c.Principal) > maxPrincipalBytes:
+		return true
+	case c.Kind == history.CommandAcquireLease:
+		return invalidAcquire(acquireOf(c)) || invalidValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
+	}
+	return c.Path != "" && !validPath(c.Path) || c.Hold != 0 && !within(c.Hold, minHold, maxHold)
+}
+
+// acquireLease begins a lease, or tells a repetition what has become of it.
+func (s *Service) acquireLease(c *history.Command) history.Result {
+	if r := s.receiptOf(c.SecretHash); r != nil {
+		return s.refuseFor(r.reason, r.limit)
+	}
+	asked := *c
+	asked.Label, asked.Wait = "", 0
+	x := s.leaseOf(c.SecretHash)
+	var r history.Result
+	switch {
+	case x == nil:
+		if limit := s.overMemory(c.Principal, memoryOfLease); limit != "" {
+			return s.exhausted(limit)
+		}
+		s.lastSession++
+		x = &session{
+			id: s.lastSession, incarnation: 1, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
+			label: c.Label, ttl: c.Hold, opened: s.position(), lease: &lease{asked: asked},
+		}
+		s.sessions[x.id], s.leases = x, append(s.leases, x)
+		r = s.ask(x, c)
+	case x.lease.asked != asked:
+		return s.refuse(history.ReasonSecretReused)
+	case x.lease.claimBy == 0:
+		return cmp.Or(s.unreliable(x), s.leased(x))
+	case len(x.grants) > 0:
+		r = cmp.Or(s.unreliable(x), s.barsValue(c))
+	}
+	if r.Reason == 0 {
+		return s.claimLease(x, c)
+	}
+	s.empty(x, history.EndAbandoned, history.EndAbandoned)
+	s.endLease(x, r)
+	r.Position = s.position()
+	return r
+}
+
+// ask grants, queues or refuses the request of a new lease.
+func (s *Service) ask(x *session, c *history.Command) history.Result {
+	if missing := s.missingRight(x, acquireOf(c)); missing != "" {
+		return s.refuseFor(history.ReasonForbidden, missing)
+	}
+	if r := s.barsValue(c); r.Reason != 0 {
+		return r
+	}
+	return s.acquire(x, acquireOf(c))
+}
+
+// barsValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise the result is zero.
+func (s *Service) barsValue(c *history.Command) history.Result {
+	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
+	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
+		return s.refuseFor(history.ReasonForbidden, fmt.Sprintf("%v at %s", history.Write, c.Path))
+	case c.Checked && c.Version != l.value.Version:
+		return s.refuse(history.ReasonVersion)
+	case c.Data != "":
+		return s.roomForValue(c.Principal, l, c)
+	}
+	return history.Result{}
+}
+
+// claimLease hands the grants to the caller and writes the value, or keeps the place in the queue for a while.
+func (s *Service) claimLease(x *session, c *history.Command) history.Result {
+	x.lease.claimBy = 0
+	if len(x.waits) > 0 {
+		x.lease.claimBy = s.now + claimWithin
+		s.deadline(x.lease.claimBy)
+	} else if c.Data != "" {
+		s.writeValue(x, &history.Command{Path: c.Path, Token: s.leased(x).Grant.Token, Data: c.Data, GoesWithGrant: true})
+	}
+	return s.leased(x)
+}
+
+func (s *Service) leased(x *session) history.Result {
+	r := history.Result{Kind: history.ResultLeased, Session: x.id, Time: s.now, Position: s.position()}
+	for _, w := range x.waits {
+		r.Waiter, r.Ahead = w.id, s.waiterInfo(w, w.requested).Ahead
+	}
+	var others []history.Grant
+	for _, g := range x.grants {
+		if g.lock.path == x.lease.asked.Path {
+			r.Grant, r.HoldRemaining = g.info(), s.remaining(g.until)
+		} else {
+			others = append(others, g.info())
+		}
+	}
+	r.And = history.ListOf(others...)
+	return r
+}
+
+// overdue reports whether a lease has reached its end, although no entry has ended it yet.
+func (s *Service) overdue(x *session) bool {
+	return slices.ContainsFunc(x.grants, func(g *grant) bool { return g.until != 0 && g.until <= s.now })
+}
+
+// unreliable returns the refusal for a lease on which nobody may begin to rely. Otherwise the result is zero.
+func (s *Service) unreliable(x *session) history.Result {
+	switch {
+	case x.lease.lost != 0:
+		return s.leaseEnded(x.lease.lost)
+	case s.overdue(x):
+		return s.leaseEnded(history.EndHoldEnded)
+	case slices.ContainsFunc(x.grants, func(g *grant) bool { return g.revocation != 0 }):
+		return s.refuse(history.ReasonRevoked)
+	}
+	return history.Result{}
+}
+
+func (s *Service) leaseEnded(why history.EndReason) history.Result {
+	if why == history.EndWaitTimedOut {
+		return s.refuse(history.ReasonTimedOut)
+	}
+	return s.refuseFor(history.ReasonLeaseEnded, strings.ReplaceAll(why.String(), "-", " "))
+}
+
+// unclaimed counts the leases of a principal whose grants no answer has had.
+func (s *Service) unclaimed(principal string) int {
+	return len(those(s.leases, func(x *session) bool { return x.principal == principal && x.lease.claimBy != 0 }))
+}

@@ -1,0 +1,134 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// extendLease lets a lease that is claimed and whole last for at least so long from now on.
+func (s *Service) extendLease(c *history.Command) history.Result {
+	x := s.leaseOf(c.SecretHash)
+	if x == nil {
+		return s.noLease(c.SecretHash)
+	}
+	if r := cmp.Or(s.forbidsLease(c.Principal, x), s.unreliable(x)); r.Reason != 0 {
+		return r
+	}
+	if x.lease.claimBy != 0 || !x.fulfills(c) {
+		return s.refuse(history.ReasonNotHolder)
+	}
+	if c.Nonce != 0 {
+		if s.receiptOf(hashOfExtension(c)) != nil {
+			return s.leased(x)
+		}
+		if s.overMemory(c.Principal, memoryOfReceipt) == "" {
+			s.keepReceipt(hashOfExtension(c), c.Principal, s.refuse(history.ReasonSecretReused))
+		}
+	}
+	for _, g := range x.grants {
+		s.extend(x, &history.Command{Owner: g.owner, Path: g.lock.path, Token: g.token, Hold: cmp.Or(c.Hold, x.ttl)})
+	}
+	return s.leased(x)
+}
+
+// releaseLease ends a lease, or keeps it from beginning.
+func (s *Service) releaseLease(c *history.Command) history.Result {
+	x, released := s.leaseOf(c.SecretHash), s.leaseEnded(history.EndReleased)
+	switch {
+	case x == nil && s.receiptOf(c.SecretHash) == nil:
+		if limit := s.overMemory(c.Principal, memoryOfReceipt); limit != "" {
+			return s.exhausted(limit)
+		}
+		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonCancelled))
+		return s.refuse(history.ReasonLeaseUnknown)
+	case x == nil && s.noLease(c.SecretHash) == released:
+		return s.done()
+	case x == nil:
+		return s.noLease(c.SecretHash)
+	case c.Principal != x.principal && s.forbidsLease(c.Principal, x).Reason != 0:
+		return s.forbidsLease(c.Principal, x)
+	case s.overdue(x):
+		return s.unreliable(x)
+	case !x.fulfills(c):
+		return s.refuse(history.ReasonNotHolder)
+	}
+	s.empty(x, history.EndCancelled, history.EndReleased)
+	s.endLease(x, released)
+	return s.done()
+}
+
+// noLease refuses a secret that no lease has.
+func (s *Service) noLease(secretHash string) history.Result {
+	if r := s.receiptOf(secretHash); r != nil && r.reason == history.ReasonLeaseEnded {
+		return s.refuseFor(r.reason, r.limit)
+	}
+	return s.refuse(history.ReasonLeaseUnknown)
+}
+
+// fulfills reports whether a lease has a grant with the path and the token of a command, as far as it has them.
+func (x *session) fulfills(c *history.Command) bool {
+	return c.Path == "" && c.Token == 0 || slices.ContainsFunc(x.grants, func(g *grant) bool {
+		return (c.Path == "" || c.Path == g.lock.path) && (c.Token == 0 || c.Token == g.token)
+	})
+}
+
+// forbidsLease refuses a principal that may not acquire all locks of a lease. Otherwise the result is zero.
+func (s *Service) forbidsLease(principal string, x *session) history.Result {
+	var locks []history.LockRequest
+	for _, g := range x.grants {
+		locks = append(locks, g.want())
+	}
+	for _, w := range x.waits {
+		locks = append(locks, w.requested...)
+	}
+	if slices.ContainsFunc(locks, func(r history.LockRequest) bool { return !s.acl.May(principal, history.Acquire, r.Path) }) {
+		return s.refuseFor(history.ReasonForbidden, "acquire at the locks of this lease")
+	}
+	return history.Result{}
+}
+
+// abandon ends a lease whose caller has stopped asking.
+func (s *Service) abandon(x *session) {
+	x.lease.claimBy = 0
+	for _, w := range x.waits {
+		s.spend(movesToEnd * s.movesOf(w))
+	}
+	for _, g := range x.grants {
+		s.spend(g.lock.depth())
+	}
+	s.empty(x, history.EndAbandoned, history.EndAbandoned)
+}
+
+// empty ends the wait or the grants of a lease.
+func (s *Service) empty(x *session, ofWait, ofGrants history.EndReason) {
+	if len(x.waits) > 0 {
+		s.endWait(x.waits[0], ofWait)
+		s.settle()
+	}
+	for len(x.grants) > 0 {
+		s.endGrant(x.grants[0], ofGrants)
+	}
+}
+
+// loses notes that a grant or a wait has ended.
+func (x *session) loses(why history.EndReason) {
+	if x.lease != nil && x.lease.lost == 0 {
+		x.lease.lost = why
+	}
+}
+
+// endEmptyLeases ends the leases that neither hold nor wait.
+func (s *Service) endEmptyLeases() {
+	for _, x := range those(s.leases, func(x *session) bool { return len(x.grants)+len(x.waits) == 0 }) {
+		s.endLease(x, s.leaseEnded(x.lease.lost))
+	}
+}
+
+// endLease removes an empty lease. For a while, repetitions of its request get the refusal.
+func (s *Service) endLease(x *session, refusal history.Result) {
+	delete(s.sessions, x.id)
+	s.leases = remove(s.leases, x)
+	s.keepReceipt(x.secretHash, x.principal, refusal)
+}

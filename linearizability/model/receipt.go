@@ -1,0 +1,49 @@
+package model
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// receipt is the refusal for a secret that was used lately.
+type receipt struct {
+	at   time.Duration
+	hash string
+	// principal is charged for it.
+	principal string
+	reason    history.Reason
+	limit     string
+}
+
+func (s *Service) receiptOf(hash string) *receipt {
+	return first(s.receipts, func(r *receipt) bool { return r.hash == hash })
+}
+
+func (s *Service) keepReceipt(hash, principal string, refusal history.Result) {
+	r := &receipt{at: s.now, hash: hash, principal: principal, reason: refusal.Reason, limit: refusal.Limit}
+	i, _ := slices.BinarySearchFunc(s.receipts, r, func(a, b *receipt) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.hash, b.hash))
+	})
+	s.receipts = slices.Insert(s.receipts, i, r)
+}
+
+// forgetReceipts drops old receipts, up to the limit of an entry.
+func (s *Service) forgetReceipts() {
+	for n := 0; n < forgottenPerEntry && len(s.receipts) > 0 && s.receipts[0].at+receiptsKept <= s.now; n++ {
+		s.receipts = s.receipts[1:]
+	}
+}
+
+// hashOfExtension names the receipt of an extension with a nonce. Its value matters only for the order in which receipts go.
+func hashOfExtension(c *history.Command) string {
+	secret, _ := hex.DecodeString(c.SecretHash)
+	hash := sha256.Sum256(binary.BigEndian.AppendUint64(secret, c.Nonce))
+	hash[0] ^= 1
+	return hex.EncodeToString(hash[:])
+}

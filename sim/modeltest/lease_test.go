@@ -1,0 +1,124 @@
+package modeltest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+)
+
+// caller asks for one lease.
+type caller struct {
+	engine.AcquireLease
+	// token is 0 until an answer has had the grant.
+	token engine.Token
+}
+
+// lease begins, repeats, extends or releases a lease, mostly one of the latest.
+func (w *world) lease(p *person) engine.Command {
+	if len(w.callers) == 0 || w.chance(3) {
+		w.callers = append(w.callers, &caller{AcquireLease: w.acquireLease(p)})
+		if !w.chance(12) { // otherwise the request is late
+			return new(w.callers[len(w.callers)-1].AcquireLease)
+		}
+	}
+	c := *pick(w, w.callers[max(0, len(w.callers)-pick(w, 1, 3, 3, 6, 40)):]...)
+	if w.chance(6) {
+		c.Principal = w.principalOf(p)
+	}
+	path, token := pick(w, "", "", c.Path, c.Path, pick(w, w.paths...)), pick(w, 0, 0, c.token, c.token, c.token+1)
+	if w.wild > 0 && w.chance(w.wild) {
+		w.spoil(&c.AcquireLease)
+		path = c.Path
+	}
+	switch n := w.rng.IntN(10); {
+	case n < 2:
+		return &engine.ReleaseLease{SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Token: token}
+	case n < 3 || n < 8 && c.token != 0:
+		return &engine.ExtendLease{
+			SecretHash: c.SecretHash, Principal: c.Principal, Path: path, Token: token,
+			Hold: pick(w, 0, c.Hold, time.Millisecond, 8*time.Second), Nonce: w.rng.Uint64N(3),
+		}
+	case n < 5:
+		c.Label, c.Wait = "again", w.wait()
+	}
+	return &c.AcquireLease
+}
+
+func (w *world) acquireLease(p *person) engine.AcquireLease {
+	all := w.requested()
+	if w.chance(2) {
+		slices.Reverse(all)
+	}
+	c := engine.AcquireLease{
+		SecretHash: secret(fmt.Sprint("p", len(w.callers))), // the first secrets are those of sessions, too
+		Principal:  w.principalOf(p), Label: pick(w, "", "l"), Wait: w.wait(), Priority: w.rng.Uint32N(4),
+		Path: all[0].Path, Mode: all[0].Mode, Permits: all[0].Permits, Of: all[0].Of, And: all[1:],
+		Hold: pick(w, time.Millisecond, time.Second, 4*time.Second, 4*time.Second, 12*time.Second), Delay: pick(w, 0, 0, time.Second),
+	}
+	if w.chance(20) {
+		c.Hold = 0
+	}
+	if w.chance(20) {
+		c.Path += "/" + strings.Repeat("x", 300) // its receipt may be long
+	}
+	if c.Mode == engine.Exclusive {
+		c.Data = pick(w, "", "a", "ccccc")
+	}
+	if w.chance(5) {
+		c.Checked, c.Version = true, pick(w, 0, w.versions[c.Path])
+	}
+	return c
+}
+
+// spoil makes a request invalid, or at least a different one.
+func (w *world) spoil(c *engine.AcquireLease) {
+	pick(w,
+		func() { c.SecretHash = [32]byte{} },
+		func() { c.Principal = strings.Repeat("x", pick(w, 256, 257)) },
+		func() { c.Label = strings.Repeat("x", pick(w, 256, 257)) },
+		func() { c.Path = strings.ToValidUTF8(w.oddPath(), "//") },
+		func() { c.And = []engine.LockRequest{{Path: c.Path, Mode: engine.Shared}} },
+		func() { c.Hold = pick(w, -1, 1, engine.MaxHold, engine.MaxHold+1) },
+		func() { c.Data = strings.Repeat("x", pick(w, 4096, 4097)) },
+		func() { c.Version++ },
+	)()
+}
+
+// noteLease passes an answer to its caller.
+func (w *world) noteLease(c engine.Command, r *engine.Leased) {
+	if asked, is := c.(*engine.AcquireLease); is {
+		i := slices.IndexFunc(w.callers, func(c *caller) bool { return c.SecretHash == asked.SecretHash })
+		w.callers[i].token = r.Grant.Token
+	}
+}
+
+// TestProp_ModelKnowsTheSameLeases applies logs in which leases and sessions want the same locks.
+func TestProp_ModelKnowsTheSameLeases(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: a long search of a single goroutine")
+	}
+	happened := make(map[string]int)
+	for seed := range uint64(140) {
+		agree(t, 20_000+seed, mix{acls: []int{0, 0, 0, 4, 4, 20, 20}[seed%7], leases: 2}, happened)
+	}
+	for prefix, all := range map[string][]string{
+		"acquire-lease ": {
+			"leased", "held", "invalid", "cancelled", "timed-out", "lease-ended", "secret-reused", "version", "revoked", "died", "permits",
+			"forbidden", "quota", "resource-exhausted",
+		},
+		"extend-lease ":  {"leased", "invalid", "lease-unknown", "lease-ended", "not-holder", "revoked", "forbidden"},
+		"release-lease ": {"done", "invalid", "lease-unknown", "lease-ended", "not-holder", "forbidden", "resource-exhausted"},
+		"limit ":         {"released", "hold ended", "abandoned", "broken", "wounded", "forbidden", "waiting leases of one principal"},
+		"":               {"wait-ended for abandoned", "grant-ended for abandoned", "epoch"},
+	} {
+		for _, what := range all {
+			require.Positive(t, happened[prefix+what], "never happened: %s%s", prefix, what)
+		}
+	}
+}
