@@ -118,8 +118,10 @@ type Access struct {
 	Principal string `json:"principal"`
 	Operator  bool   `json:"operator"`
 	// Usage is what principals use, those who use most first. A caller that is no operator gets its own.
-	Usage []Usage  `json:"usage"`
-	Read  ReadInfo `json:"-"`
+	Usage []Usage `json:"usage"`
+	// Passwords are in order of ID. Only operators get them.
+	Passwords []Password `json:"passwords,omitempty"`
+	Read      ReadInfo   `json:"-"`
 }
 
 // Access returns who may do what. Errors are those of ListLocks.
@@ -136,23 +138,26 @@ func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*Access, error
 // SetACL replaces the access control list. version is that of the list that the caller has changed; if
 // somebody else has changed it since, SetACL fails with ReasonValueChanged. Holders keep what they hold.
 // Requests that wait for a lock which their principal may no longer acquire end with ErrNotPermitted.
+// Passwords stay as they are.
 //
 // SetACL fails with ReasonLockout if nobody could change rights afterwards. Unless sure is set, it also
 // does if the caller would lose its own rights as an operator or revoke its own certificates, and if the
 // list has no rules any more. Other errors are ErrNotPermitted, ErrInvalid, ErrUnavailable,
 // ErrOutcomeUnknown and ErrSessionExpired.
 func (a *Admin) SetACL(ctx context.Context, list ACL, version uint64, sure bool) error {
+	if wrong := list.wrongText(); wrong != "" {
+		return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
+	}
+	return a.setACL(ctx, "set rights", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, Sure: sure})
+}
+
+func (a *Admin) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
 	s, err := a.session(ctx)
 	if err != nil {
 		return err
 	}
-	if wrong := list.wrongText(); wrong != "" {
-		return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
-	}
-	w := s.newWrite("set rights", "")
-	w.frame.Body = &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-		Header: &w.header, Acl: wireACL(&list), Version: version, Sure: sure,
-	}}
+	w := s.newWrite(op, "")
+	m.Header, w.frame.Body = &w.header, &lockstepv1.ClientFrame_SetAcl{SetAcl: m}
 	_, err = change(ctx, w, (*lockstepv1.NodeFrame).GetDone)
 	return err
 }

@@ -49,7 +49,8 @@ func later(a, b Position) Position {
 //lockstep:copy aclOf(*lockstepv1.ACL) ACL
 //lockstep:copy usageOf(*lockstepv1.Usage) Usage Requests=RequestsPerSecond
 //lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate Before=wallTime(Before)
-//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
+//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Passwords=-
+//lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=wallTime(Issued) PasswordLimits=-
 //lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate Before=unixTime(Before)
 
 func finishLockInfo(l *LockInfo, _ *lockstepv1.Lock) {

@@ -551,6 +551,12 @@ func access(in *lockstepv1.ACL) (out *Access) {
 			out.Usage[i] = usageOf(list[i])
 		}
 	}
+	if list := in.GetPasswords(); len(list) > 0 {
+		out.Passwords = make([]Password, len(list))
+		for i := range list {
+			out.Passwords[i] = passwordOf(list[i])
+		}
+	}
 	out.Read = readInfo(in.GetInfo())
 	finishAccess(out, in)
 	return out
@@ -678,6 +684,16 @@ func wireACL(in *ACL) (out *lockstepv1.ACL) {
 			out.Revoked[i] = wireRevoked(&list[i])
 		}
 	}
+	return out
+}
+
+// passwordOf translates *lockstepv1.Password to Password.
+func passwordOf(in *lockstepv1.Password) (out Password) {
+	out.ID = in.GetId()
+	out.Principal = in.GetPrincipal()
+	out.Note = in.GetNote()
+	out.Issued = wallTime(in.GetIssued())
+	finishPasswordOf(&out, in)
 	return out
 }
 

@@ -14,6 +14,8 @@ import (
 //lockstep:command 21
 type SetACL struct {
 	Request
+	// List has changes in the place of passwords. A password that it does not name stays as it is, so a client that knows
+	// nothing of passwords neither drops one nor brings one back.
 	List rights.List
 	// Version is the version of the list that the caller has changed.
 	Version uint64
@@ -71,9 +73,12 @@ func checkPrincipal(name string) string { return checkText("principal", name, Ma
 func (e *Engine) setACL(s *session, c *SetACL) Result {
 	old, version := e.ACL()
 	of := c.List.Of(s.client.Principal)
+	passwords, wrong := old.PasswordsAfter(c.List.Passwords)
 	switch {
 	case c.Version != version:
 		return e.refuse(ReasonVersion)
+	case wrong != "":
+		return &Refused{Reason: ReasonInvalid, Detail: detail(ReasonInvalid, wrong), Limit: wrong, Position: e.position()}
 	case len(c.List.Rules) > 0 && !c.List.Governed():
 		return e.lockout("nobody would have the right admin at / to change rights: first give it to an operator")
 	case !c.Sure && len(c.List.Rules) == 0 && len(old.Rules) > 0:
@@ -88,6 +93,7 @@ func (e *Engine) setACL(s *session, c *SetACL) Result {
 			s.client.Principal))
 	}
 	next := &acl{List: c.List, version: version + 1}
+	next.Passwords = passwords
 	if len(c.List.Rules) > 0 {
 		next.review.from(1)
 	}

@@ -1,6 +1,10 @@
 package engine
 
-import "lockstep/engine/rights"
+import (
+	"bytes"
+
+	"lockstep/engine/rights"
+)
 
 // Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
 const (
@@ -88,6 +92,7 @@ func (x codec) rules(r *rules) codec {
 
 // accessList encodes an access control list.
 func (x codec) accessList(l *rights.List) codec {
+	x = x.passwords(&l.Passwords)
 	x = elements(x, &l.Rules, minRightsBytes)
 	for i := range l.Rules {
 		r := &l.Rules[i]
@@ -105,6 +110,34 @@ func (x codec) accessList(l *rights.List) codec {
 		x = x.string(&r.Principal).string(&r.Serial).int(&r.Before)
 	}
 	return x
+}
+
+const (
+	// passwordsFollow begins an access control list that has passwords. Other lists begin with their number of rules, and this
+	// is no number in its shortest form. So they have the same bytes as in earlier versions.
+	passwordsFollow  = "\x80\x00"
+	minPasswordBytes = 39
+)
+
+func (x codec) passwords(list *[]rights.Password) codec {
+	switch {
+	case x.writes() && len(*list) > 0:
+		x.data = append(x.data, passwordsFollow...)
+	case !x.writes() && bytes.HasPrefix(x.data, []byte(passwordsFollow)):
+		x.data = x.data[len(passwordsFollow):]
+	default:
+		return x
+	}
+	x = elements(x, list, minPasswordBytes)
+	for i := range *list {
+		p := &(*list)[i]
+		x = x.string(&p.ID).hash(&p.Hash).string(&p.Principal).string(&p.Note).int(&p.Issued).int(&p.Expires).bool(&p.Revoke)
+		x = elements(x, &p.Networks, 1)
+		for k := range p.Networks {
+			x = x.string(&p.Networks[k])
+		}
+	}
+	return x.must(len(*list) > 0)
 }
 
 // priorityFollows is set beside a quota's bound on requests if a bound on priorities follows, which earlier
@@ -132,7 +165,7 @@ func (x codec) acl(a *acl) codec {
 	if x.writes() {
 		return x
 	}
-	return x.must(a.version > 0 && a.Check(checkPath, checkPrincipal) == "" && (len(a.Rules) == 0 || a.Governed()))
+	return x.must(a.version > 0 && a.Settled() && a.Check(checkPath, checkPrincipal) == "" && (len(a.Rules) == 0 || a.Governed()))
 }
 
 func (x codec) links(links *[]Link) codec {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"strings"
 
 	"lockstep/internal/probe"
@@ -83,7 +84,7 @@ func detail(reason Reason, limit string) string {
 			return "the limit on " + limit + " is reached: try again later"
 		}
 	case ReasonInvalid:
-		return "the request is not valid"
+		return cmp.Or(limit, "the request is not valid")
 	case ReasonTakeoverWait:
 		return "the process that was taken over may still consider its grants valid: try again later"
 	case ReasonStaleTerm:

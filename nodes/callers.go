@@ -11,6 +11,21 @@ import (
 	"lockstep/transport"
 )
 
+// Authenticate returns the peer for Admit that a password stands for. user is "" or the password's principal, and address is the
+// caller's IP address, with or without a port. A caller of that peer ends when the password is revoked, expires, or may no longer
+// be used from the address.
+//
+// Success takes about a microsecond. Before a node refuses a password, it catches up with the leader, for less than two seconds.
+// The error is the cause of ctx or a *serve.ProblemError: CODE_NOT_PERMITTED for a refusal, and CODE_NO_LEADER or CODE_STOPPING
+// if the node cannot know. It never contains the password or a wrong user.
+func (n *Node) Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error) {
+	if n.Healthy() != nil {
+		stopping := &lockstepv1.Problem{Code: lockstepv1.Code_CODE_STOPPING, Detail: "this node does not run: use another one"}
+		return transport.Peer{}, &serve.ProblemError{Problem: stopping}
+	}
+	return n.server.Authenticate(ctx, user, password, address)
+}
+
 // Admit returns the caller with which serve.Handle answers the requests of a client of another protocol. It returns ErrStopping
 // if the node does not run, and otherwise what serve.Server.Admit does.
 func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {

@@ -101,12 +101,13 @@ type Peer struct {
 	Principal string
 	// Node is the node ID if the certificate names a cluster node, or "".
 	Node string
-	// Address is the source address of the peer's packets. It is for logs only.
+	// Address is the source address of the peer's packets. It is for logs, and for the limits of passwords.
 	Address string
 	// Transport is QUIC or TCP. It is for logs only.
 	Transport Name
 	// Serial is the serial number of the peer's certificate in hexadecimal digits, and Issued the time at
-	// which it was issued. Both are zero in networks without certificates.
+	// which it was issued. Both are zero in networks without certificates. A peer that has shown a password has
+	// "password:" and its ID, and the time at which the password was issued.
 	Serial string
 	Issued time.Time
 }

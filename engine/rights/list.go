@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// MaxEntries bounds the rules of a list, its quotas and its revoked certificates.
+	// MaxEntries bounds the rules of a list, its quotas, its revoked certificates and its passwords.
 	MaxEntries = 1024
 	// root is the path of everything.
 	root = "/"
@@ -25,6 +25,8 @@ type List struct {
 	Quotas []Quota
 	// Revoked certificates are in order of principal and serial number.
 	Revoked []Revoked
+	// Passwords are in order of ID.
+	Passwords []Password
 }
 
 // Rule gives rights to the principals that match a pattern, at a path and everywhere below it.
@@ -66,7 +68,8 @@ func Covers(prefix, path string) bool {
 // Check returns what is wrong with a list, or "". checkPath does the same for the path of a lock, and
 // checkName for a principal.
 func (l *List) Check(checkPath, checkName func(string) string) string {
-	return cmp.Or(l.checkRules(checkPath, checkName), l.checkQuotas(checkPath, checkName), l.checkRevoked(checkName))
+	return cmp.Or(l.checkRules(checkPath, checkName), l.checkQuotas(checkPath, checkName), l.checkRevoked(checkName),
+		l.checkPasswords(checkName))
 }
 
 func (l *List) checkRules(checkPath, checkName func(string) string) string {

@@ -97,6 +97,8 @@ var omitted = []string{
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
+	// Passwords say who a caller is, and decide nothing about locks.
+	"ACL.passwords", "SetACL.password",
 }
 
 // inlined lists the messages whose fields become fields of the message that contains them.

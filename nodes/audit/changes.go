@@ -2,14 +2,17 @@ package audit
 
 import (
 	"cmp"
+	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"lockstep/engine/rights"
 )
 
 // changes says what a new access control list gives and takes away.
 func changes(before, after *rights.List) string {
-	var all []string
+	all := passwordChanges(before, after)
 	all = differences(all, before.Rules, after.Rules, rights.Rule.String)
 	all = differences(all, before.Quotas, after.Quotas, func(q rights.Quota) string { return "quota of " + q.Principal + q.Namespace })
 	all = differences(all, before.Revoked, after.Revoked,
@@ -18,6 +21,32 @@ func changes(before, after *rights.List) string {
 		return "no change"
 	}
 	return strings.Join(all, "; ")
+}
+
+// passwordChanges names the passwords that were issued, limited and revoked. It leaves out their hashes.
+func passwordChanges(before, after *rights.List) (all []string) {
+	for i := range after.Passwords {
+		p := &after.Passwords[i]
+		if old := before.Password(p.ID); old == nil || old.Hash != p.Hash {
+			all = append(all, fmt.Sprintf("password %s of %s issued: %s", p.ID, p.Principal, limitsOf(p)))
+		} else if old.Expires != p.Expires || !slices.Equal(old.Networks, p.Networks) {
+			all = append(all, fmt.Sprintf("password %s of %s limited: %s", p.ID, p.Principal, limitsOf(p)))
+		}
+	}
+	for i := range before.Passwords {
+		if p := &before.Passwords[i]; after.Password(p.ID) == nil {
+			all = append(all, fmt.Sprintf("password %s of %s revoked", p.ID, p.Principal))
+		}
+	}
+	return all
+}
+
+func limitsOf(p *rights.Password) string {
+	expires := "never"
+	if p.Expires != 0 {
+		expires = time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
+	}
+	return "expires " + expires + ", from " + cmp.Or(strings.Join(p.Networks, " "), "anywhere")
 }
 
 func differences[E comparable](all []string, before, after []E, name func(E) string) []string {

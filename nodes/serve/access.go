@@ -29,7 +29,10 @@ type Operators interface {
 func (s *Server) noteACL(e *engine.Engine) {
 	list, version := e.ACL()
 	if known := s.acl.Load(); version != 0 && (known == nil || known.version != version) {
-		s.acl.Store(&knownACL{list, version})
+		s.acl.Store(&knownACL{list, version, make(chan struct{})})
+		if known != nil {
+			close(known.replaced)
+		}
 		if len(list.Revoked) > 0 {
 			s.operators.CertificatesRevoked()
 		}
@@ -40,6 +43,8 @@ func (s *Server) noteACL(e *engine.Engine) {
 type knownACL struct {
 	rights.List
 	version uint64
+	// replaced is closed when the node has a later list.
+	replaced chan struct{}
 }
 
 // ACL returns the access control list that this node has applied. It returns the same pointer until
@@ -51,9 +56,12 @@ func (s *Server) ACL() *rights.List {
 	return nil
 }
 
-// Revoked returns why a certificate is not accepted any more, or "".
+// Revoked returns why a certificate or a password is not accepted any more, or "".
 func (s *Server) Revoked(peer transport.Peer) string {
 	list := s.ACL()
+	if id, shown := passwordOf(peer); shown {
+		return s.unusable(list, id, peer)
+	}
 	if list == nil || len(list.Revoked) == 0 {
 		return ""
 	}
@@ -114,6 +122,9 @@ func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
 // A refusal would be wrong for a request that took effect before, and for a client that has a new certificate.
 func (c *Caller) endIfRevoked() (ended bool) {
 	why := c.conn.lookUp(c.server).revoked
+	if _, shown := passwordOf(c.conn.client); shown { // it may expire while the list stays the same
+		why = c.server.Revoked(c.conn.client)
+	}
 	if why != "" {
 		c.out.end(errors.New(why))
 	}

@@ -114,6 +114,9 @@ func setACL(q *request) {
 		if bounds && q.server.level() < engine.LevelShares && !q.understood(engine.KindRaiseLevel) {
 			return
 		}
+		if len(c.List.Passwords) > 0 && q.server.level() < engine.LevelLeases && !q.understood(engine.KindAcquireLease) {
+			return
+		}
 		if !c.Sure && len(c.List.Revoked) > 0 {
 			if why := q.server.operators.CutsOff(q.ctx, &c.List); why != "" {
 				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})

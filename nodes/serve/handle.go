@@ -33,6 +33,9 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 		in.drop()
 		leave()
 	})
+	if id, shown := passwordOf(peer); shown {
+		go s.endWithPassword(in, id)
+	}
 	return c, nil
 }
 

@@ -176,6 +176,9 @@ func listDeadlocks(q *request) {
 func getACL(q *request) {
 	out := wire.ACL(q.view.ACL())
 	out.Principal, out.Operator, out.Info = q.Principal(), q.operator(), q.view.info
+	if !out.GetOperator() { // without rules, only the node knows who is an operator
+		out.Passwords = nil
+	}
 	out.Usage = q.server.usages(out.GetPrincipal(), out.GetOperator())
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Acl{Acl: out}})
 }

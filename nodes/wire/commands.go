@@ -21,6 +21,8 @@ import (
 //lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-
 //lockstep:copy fromSetRules(*lockstepv1.SetRules) *engine.SetRules Scheme=Deadlocks Hierarchy=-
 //lockstep:copy fromSetACL(*lockstepv1.SetACL) *engine.SetACL List=Acl
+//lockstep:copy fromACL(*lockstepv1.ACL) rights.List Passwords=-
+//lockstep:copy fromPassword(*lockstepv1.Password) rights.Password Hash=-
 //lockstep:copy fromHeader(*lockstepv1.RequestHeader) engine.Request AckedThrough=AcknowledgedThrough
 //lockstep:copy fromAccessRule(*lockstepv1.AccessRule) rights.Rule Verbs=verbs(Rights)
 
@@ -42,8 +44,20 @@ func finishFromSetRules(c *engine.SetRules, m *lockstepv1.SetRules) {
 	}
 }
 
-// finishFromSetACL brings the list into the order that the engine requires.
-func finishFromSetACL(c *engine.SetACL, _ *lockstepv1.SetACL) { c.List.Sort() }
+// finishFromSetACL brings the list into the order that the engine requires, and adds the change of a password.
+func finishFromSetACL(c *engine.SetACL, m *lockstepv1.SetACL) {
+	c.List.Sort()
+	if m.GetPassword() != nil {
+		c.List.Passwords = []rights.Password{fromPassword(m.GetPassword())}
+	}
+}
+
+// finishFromPassword leaves out a hash of another length, so that the engine refuses to issue the password.
+func finishFromPassword(p *rights.Password, m *lockstepv1.Password) {
+	if len(m.GetHash()) == len(p.Hash) {
+		copy(p.Hash[:], m.GetHash())
+	}
+}
 
 // verbs converts a set of rights. Numbers out of range must not turn into existing rights.
 func verbs(set uint32) rights.Verbs { return rights.Verbs(min(set, math.MaxUint8)) }

@@ -249,6 +249,20 @@ func fromSetRules(in *lockstepv1.SetRules) (out *engine.SetRules) {
 	return out
 }
 
+// fromSetACL translates *lockstepv1.SetACL to *engine.SetACL.
+func fromSetACL(in *lockstepv1.SetACL) (out *engine.SetACL) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.SetACL)
+	out.Request = fromHeader(in.GetHeader())
+	out.List = fromACL(in.GetAcl())
+	out.Version = in.GetVersion()
+	out.Sure = in.GetSure()
+	finishFromSetACL(out, in)
+	return out
+}
+
 // fromQuota translates *lockstepv1.Quota to rights.Quota.
 func fromQuota(in *lockstepv1.Quota) (out rights.Quota) {
 	out.Principal = in.GetPrincipal()
@@ -293,17 +307,16 @@ func fromACL(in *lockstepv1.ACL) (out rights.List) {
 	return out
 }
 
-// fromSetACL translates *lockstepv1.SetACL to *engine.SetACL.
-func fromSetACL(in *lockstepv1.SetACL) (out *engine.SetACL) {
-	if in == nil {
-		return nil
-	}
-	out = new(engine.SetACL)
-	out.Request = fromHeader(in.GetHeader())
-	out.List = fromACL(in.GetAcl())
-	out.Version = in.GetVersion()
-	out.Sure = in.GetSure()
-	finishFromSetACL(out, in)
+// fromPassword translates *lockstepv1.Password to rights.Password.
+func fromPassword(in *lockstepv1.Password) (out rights.Password) {
+	out.ID = in.GetId()
+	out.Principal = in.GetPrincipal()
+	out.Note = in.GetNote()
+	out.Issued = in.GetIssued()
+	out.Expires = in.GetExpires()
+	out.Networks = in.GetNetworks()
+	out.Revoke = in.GetRevoke()
+	finishFromPassword(&out, in)
 	return out
 }
 
@@ -646,6 +659,27 @@ func toACL(in *rights.List) (out *lockstepv1.ACL) {
 			out.Revoked[i] = toRevokedCertificate(&list[i])
 		}
 	}
+	if list := in.Passwords; len(list) > 0 {
+		out.Passwords = make([]*lockstepv1.Password, len(list))
+		for i := range list {
+			out.Passwords[i] = toPassword(&list[i])
+		}
+	}
+	return out
+}
+
+// toPassword translates *rights.Password to *lockstepv1.Password.
+func toPassword(in *rights.Password) (out *lockstepv1.Password) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Password)
+	out.Id = in.ID
+	out.Principal = in.Principal
+	out.Note = in.Note
+	out.Issued = in.Issued
+	out.Expires = in.Expires
+	out.Networks = in.Networks
 	return out
 }
 

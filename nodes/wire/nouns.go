@@ -18,6 +18,7 @@ import (
 //lockstep:also HeardNs=- RequestsPerSecond=- Address=-
 //lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=-
 //lockstep:copy toACL(*rights.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
+//lockstep:copy toPassword(*rights.Password) *lockstepv1.Password Hash=- Revoke=-
 //lockstep:copy toAccessRule(*rights.Rule) *lockstepv1.AccessRule Rights=Verbs
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-
 

@@ -472,7 +472,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -6835,7 +6835,9 @@ type ACL struct {
 	Operator bool      `protobuf:"varint,6,opt,name=operator,proto3" json:"operator,omitempty"`
 	Info     *ReadInfo `protobuf:"bytes,7,opt,name=info,proto3" json:"info,omitempty"`
 	// What principals use, those who use most first. A principal that is no operator gets its own usage.
-	Usage         []*Usage `protobuf:"bytes,110,rep,name=usage,proto3" json:"usage,omitempty"`
+	Usage []*Usage `protobuf:"bytes,110,rep,name=usage,proto3" json:"usage,omitempty"`
+	// Only operators get them. SetACL ignores them.
+	Passwords     []*Password `protobuf:"bytes,111,rep,name=passwords,proto3" json:"passwords,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6922,6 +6924,13 @@ func (x *ACL) GetInfo() *ReadInfo {
 func (x *ACL) GetUsage() []*Usage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *ACL) GetPasswords() []*Password {
+	if x != nil {
+		return x.Passwords
 	}
 	return nil
 }
@@ -7507,7 +7516,114 @@ func (x *RevokedCertificate) GetBefore() int64 {
 	return 0
 }
 
-// SetACL replaces the access control list. The response is Done.
+// Password lets whoever knows it act as a principal. Its text is "lockstep_", the ID, "_" and 32 random hexadecimal digits.
+type Password struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 12 hexadecimal digits.
+	Id        string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Principal string `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"`
+	Note      string `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
+	// Seconds since 1970, by the clock of the operator.
+	Issued int64 `protobuf:"varint,4,opt,name=issued,proto3" json:"issued,omitempty"`
+	// Seconds since 1970, or 0 for never.
+	Expires int64 `protobuf:"varint,5,opt,name=expires,proto3" json:"expires,omitempty"`
+	// From where the password may be used, such as "10.0.0.0/8". Without any, from everywhere.
+	Networks []string `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
+	// Only in SetACL: the SHA-256 of the text of a new password.
+	Hash []byte `protobuf:"bytes,7,opt,name=hash,proto3" json:"hash,omitempty"`
+	// Only in SetACL: removes the password.
+	Revoke        bool `protobuf:"varint,8,opt,name=revoke,proto3" json:"revoke,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Password) Reset() {
+	*x = Password{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Password) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Password) ProtoMessage() {}
+
+func (x *Password) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Password.ProtoReflect.Descriptor instead.
+func (*Password) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *Password) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Password) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Password) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *Password) GetIssued() int64 {
+	if x != nil {
+		return x.Issued
+	}
+	return 0
+}
+
+func (x *Password) GetExpires() int64 {
+	if x != nil {
+		return x.Expires
+	}
+	return 0
+}
+
+func (x *Password) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *Password) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *Password) GetRevoke() bool {
+	if x != nil {
+		return x.Revoke
+	}
+	return false
+}
+
+// SetACL replaces the access control list, except for its passwords. The response is Done.
 type SetACL struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -7516,14 +7632,16 @@ type SetACL struct {
 	Version uint64 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The client accepts that it loses its own rights as an operator, or that rights are no longer
 	// checked.
-	Sure          bool `protobuf:"varint,4,opt,name=sure,proto3" json:"sure,omitempty"`
+	Sure bool `protobuf:"varint,4,opt,name=sure,proto3" json:"sure,omitempty"`
+	// A password to issue (with hash) or to revoke. Otherwise it has only id, expires and networks, and replaces these limits.
+	Password      *Password `protobuf:"bytes,5,opt,name=password,proto3" json:"password,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7535,7 +7653,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7548,7 +7666,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -7579,6 +7697,13 @@ func (x *SetACL) GetSure() bool {
 	return false
 }
 
+func (x *SetACL) GetPassword() *Password {
+	if x != nil {
+		return x.Password
+	}
+	return nil
+}
+
 // ListMembers asks the leader for the members of the cluster.
 type ListMembers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7588,7 +7713,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7600,7 +7725,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7613,7 +7738,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -7639,7 +7764,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7651,7 +7776,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7664,7 +7789,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -7718,7 +7843,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7730,7 +7855,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7743,7 +7868,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -7773,7 +7898,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7785,7 +7910,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7798,7 +7923,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -7869,7 +7994,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +8006,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +8019,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -7968,7 +8093,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7980,7 +8105,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7993,7 +8118,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -8040,7 +8165,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8052,7 +8177,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8065,7 +8190,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -8107,7 +8232,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8119,7 +8244,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8132,7 +8257,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -8172,7 +8297,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8184,7 +8309,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8197,7 +8322,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -8258,7 +8383,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8270,7 +8395,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8283,7 +8408,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 type Status struct {
@@ -8350,7 +8475,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8362,7 +8487,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8375,7 +8500,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Status) GetNode() string {
@@ -8642,7 +8767,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8654,7 +8779,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8667,7 +8792,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Distance) GetNode() string {
@@ -8703,7 +8828,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8715,7 +8840,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8728,7 +8853,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -8783,7 +8908,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8795,7 +8920,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8808,7 +8933,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Authority) GetId() string {
@@ -8859,7 +8984,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8871,7 +8996,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8884,7 +9009,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -8946,7 +9071,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8958,7 +9083,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8971,7 +9096,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 type BackupFrame struct {
@@ -8988,7 +9113,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9000,7 +9125,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9013,7 +9138,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -9083,7 +9208,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9095,7 +9220,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9108,7 +9233,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -9131,7 +9256,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9143,7 +9268,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9156,7 +9281,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -9209,7 +9334,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9221,7 +9346,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9234,7 +9359,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -9253,7 +9378,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9265,7 +9390,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9278,7 +9403,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -9297,7 +9422,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9309,7 +9434,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9322,7 +9447,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -9341,7 +9466,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9353,7 +9478,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9366,7 +9491,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -9385,7 +9510,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9397,7 +9522,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9410,7 +9535,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -9429,7 +9554,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9441,7 +9566,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9454,7 +9579,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -9473,7 +9598,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9485,7 +9610,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9498,7 +9623,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -9517,7 +9642,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9529,7 +9654,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9542,7 +9667,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -9561,7 +9686,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9573,7 +9698,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9586,7 +9711,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -9609,7 +9734,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9621,7 +9746,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9634,7 +9759,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -9691,7 +9816,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9703,7 +9828,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9716,7 +9841,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -9769,7 +9894,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9781,7 +9906,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9794,7 +9919,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -9813,7 +9938,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9825,7 +9950,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9838,7 +9963,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -9857,7 +9982,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9869,7 +9994,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9882,7 +10007,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -9901,7 +10026,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9913,7 +10038,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9926,7 +10051,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -9945,7 +10070,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9957,7 +10082,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9970,7 +10095,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -9989,7 +10114,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10001,7 +10126,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10014,7 +10139,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -10033,7 +10158,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10045,7 +10170,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10058,7 +10183,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -10077,7 +10202,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10089,7 +10214,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10102,7 +10227,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -10121,7 +10246,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10133,7 +10258,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10146,7 +10271,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -10165,7 +10290,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10177,7 +10302,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10190,7 +10315,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -10209,7 +10334,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10221,7 +10346,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10234,7 +10359,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -10253,7 +10378,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10265,7 +10390,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10278,7 +10403,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -10297,7 +10422,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10309,7 +10434,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10322,7 +10447,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -10341,7 +10466,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10353,7 +10478,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10366,7 +10491,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -10385,7 +10510,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10397,7 +10522,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10410,7 +10535,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -10429,7 +10554,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10441,7 +10566,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10454,7 +10579,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -10473,7 +10598,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10485,7 +10610,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10498,7 +10623,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -10517,7 +10642,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10529,7 +10654,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10542,7 +10667,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -10561,7 +10686,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10573,7 +10698,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10586,7 +10711,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -10605,7 +10730,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10617,7 +10742,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10630,7 +10755,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -10650,7 +10775,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10662,7 +10787,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -11212,7 +11337,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"lock_delay\x18\x06 \x01(\v2\x16.lockstep.v1.LockDelayR\tlockDelay\x12)\n" +
 	"\x05ahead\x18\a \x01(\v2\x13.lockstep.v1.WaiterR\x05ahead\"D\n" +
 	"\x06GetACL\x12:\n" +
-	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xc4\x02\n" +
+	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\"\xf9\x02\n" +
 	"\x03ACL\x12-\n" +
 	"\x05rules\x18\x01 \x03(\v2\x17.lockstep.v1.AccessRuleR\x05rules\x12*\n" +
 	"\x06quotas\x18\x02 \x03(\v2\x12.lockstep.v1.QuotaR\x06quotas\x129\n" +
@@ -11221,7 +11346,8 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\tprincipal\x18\x05 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\boperator\x18\x06 \x01(\bR\boperator\x12)\n" +
 	"\x04info\x18\a \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12(\n" +
-	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\"\xce\x02\n" +
+	"\x05usage\x18n \x03(\v2\x12.lockstep.v1.UsageR\x05usage\x123\n" +
+	"\tpasswords\x18o \x03(\v2\x15.lockstep.v1.PasswordR\tpasswords\"\xce\x02\n" +
 	"\x05Usage\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x1a\n" +
 	"\bsessions\x18\x02 \x01(\rR\bsessions\x12\x14\n" +
@@ -11277,12 +11403,22 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x12RevokedCertificate\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x16\n" +
 	"\x06serial\x18\x02 \x01(\tR\x06serial\x12\x16\n" +
-	"\x06before\x18\x03 \x01(\x03R\x06before\"\x8e\x01\n" +
+	"\x06before\x18\x03 \x01(\x03R\x06before\"\xc6\x01\n" +
+	"\bPassword\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
+	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\x12\x16\n" +
+	"\x06issued\x18\x04 \x01(\x03R\x06issued\x12\x18\n" +
+	"\aexpires\x18\x05 \x01(\x03R\aexpires\x12\x1a\n" +
+	"\bnetworks\x18\x06 \x03(\tR\bnetworks\x12\x12\n" +
+	"\x04hash\x18\a \x01(\fR\x04hash\x12\x16\n" +
+	"\x06revoke\x18\b \x01(\bR\x06revoke\"\xc1\x01\n" +
 	"\x06SetACL\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\"\n" +
 	"\x03acl\x18\x02 \x01(\v2\x10.lockstep.v1.ACLR\x03acl\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12\x12\n" +
-	"\x04sure\x18\x04 \x01(\bR\x04sure\"\r\n" +
+	"\x04sure\x18\x04 \x01(\bR\x04sure\x121\n" +
+	"\bpassword\x18\x05 \x01(\v2\x15.lockstep.v1.PasswordR\bpassword\"\r\n" +
 	"\vListMembers\"\xfc\x02\n" +
 	"\fChangeMember\x128\n" +
 	"\x06change\x18\x01 \x01(\x0e2 .lockstep.v1.ChangeMember.ChangeR\x06change\x12\x12\n" +
@@ -11552,7 +11688,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 133)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -11642,75 +11778,76 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*AccessRule)(nil),              // 85: lockstep.v1.AccessRule
 	(*Quota)(nil),                   // 86: lockstep.v1.Quota
 	(*RevokedCertificate)(nil),      // 87: lockstep.v1.RevokedCertificate
-	(*SetACL)(nil),                  // 88: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 89: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 90: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 91: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 92: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 93: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 94: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 95: lockstep.v1.History
-	(*HistorySource)(nil),           // 96: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 97: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 98: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 99: lockstep.v1.Status
-	(*Distance)(nil),                // 100: lockstep.v1.Distance
-	(*Certificates)(nil),            // 101: lockstep.v1.Certificates
-	(*Authority)(nil),               // 102: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 103: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 104: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 105: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 106: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 107: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 108: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 109: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 110: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 111: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 112: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 113: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 114: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 115: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 116: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 117: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 118: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 119: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 120: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 121: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 122: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 123: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 124: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 125: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 126: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 127: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 128: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 129: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 130: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 131: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 132: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 133: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 134: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 135: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 136: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 137: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 138: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 139: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 140: lockstep.v1.Member
-	(*Problem)(nil),                 // 141: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 142: lockstep.v1.Refusal
-	(*Position)(nil),                // 143: lockstep.v1.Position
-	(Mode)(0),                       // 144: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 145: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 146: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 147: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 148: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 149: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 150: lockstep.v1.Event
-	(*Lock)(nil),                    // 151: lockstep.v1.Lock
-	(Policy)(0),                     // 152: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 153: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 154: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 155: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 156: lockstep.v1.LockDelay
+	(*Password)(nil),                // 88: lockstep.v1.Password
+	(*SetACL)(nil),                  // 89: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 90: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 91: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 92: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 93: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 94: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 95: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 96: lockstep.v1.History
+	(*HistorySource)(nil),           // 97: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 98: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 99: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 100: lockstep.v1.Status
+	(*Distance)(nil),                // 101: lockstep.v1.Distance
+	(*Certificates)(nil),            // 102: lockstep.v1.Certificates
+	(*Authority)(nil),               // 103: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 104: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 105: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 106: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 107: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 108: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 109: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 110: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 111: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 112: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 113: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 114: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 115: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 116: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 117: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 118: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 119: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 120: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 121: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 122: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 123: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 124: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 125: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 126: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 127: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 128: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 129: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 130: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 131: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 132: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 133: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 134: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 135: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 136: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 137: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 138: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 139: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 140: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 141: lockstep.v1.Member
+	(*Problem)(nil),                 // 142: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 143: lockstep.v1.Refusal
+	(*Position)(nil),                // 144: lockstep.v1.Position
+	(Mode)(0),                       // 145: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 146: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 147: lockstep.v1.Grant
+	(*SessionInfo)(nil),             // 148: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 149: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 150: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 151: lockstep.v1.Event
+	(*Lock)(nil),                    // 152: lockstep.v1.Lock
+	(Policy)(0),                     // 153: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 154: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 155: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 156: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 157: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -11718,9 +11855,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	140, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	140, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	141, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	141, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	141, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	142, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -11735,7 +11872,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	64,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
 	66,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
 	68,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	98,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	99,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
 	70,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
@@ -11747,18 +11884,18 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	40,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
 	41,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
 	49,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	89,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	90,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	93,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	88,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	90,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	91,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	94,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	89,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
 	79,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
 	82,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
 	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
 	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	141, // 44: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	142, // 45: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	142, // 44: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	143, // 45: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
 	16,  // 46: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
 	18,  // 47: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
 	20,  // 48: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
@@ -11772,7 +11909,7 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	65,  // 56: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
 	67,  // 57: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
 	69,  // 58: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	99,  // 59: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	100, // 59: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
 	60,  // 60: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
 	72,  // 61: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
 	74,  // 62: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
@@ -11780,243 +11917,245 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	37,  // 64: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
 	39,  // 65: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
 	51,  // 66: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	91,  // 67: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	95,  // 68: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	92,  // 67: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	96,  // 68: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
 	80,  // 69: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
 	83,  // 70: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
 	35,  // 71: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	143, // 72: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	139, // 73: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	143, // 74: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	143, // 75: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	143, // 76: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	144, // 72: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	140, // 73: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	144, // 74: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	144, // 75: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	144, // 76: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
 	14,  // 77: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 78: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	143, // 79: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	144, // 79: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
 	14,  // 80: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	144, // 81: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	145, // 82: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	146, // 83: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	146, // 84: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	143, // 85: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	143, // 86: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	145, // 81: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	146, // 82: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	147, // 83: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	147, // 84: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	144, // 85: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	144, // 86: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
 	14,  // 87: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	143, // 88: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	144, // 88: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
 	14,  // 89: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	144, // 90: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	145, // 90: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
 	14,  // 91: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	144, // 92: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	145, // 93: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	146, // 94: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	146, // 95: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	143, // 96: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	145, // 92: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	146, // 93: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	147, // 94: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	147, // 95: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	144, // 96: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
 	14,  // 97: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	143, // 98: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	144, // 98: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
 	14,  // 99: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	143, // 100: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	144, // 100: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
 	14,  // 101: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 102: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
 	14,  // 103: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
 	2,   // 104: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	146, // 105: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	146, // 106: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	143, // 107: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	147, // 108: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	147, // 105: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	147, // 106: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	144, // 107: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	148, // 108: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
 	46,  // 109: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	148, // 110: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	149, // 111: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	143, // 112: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	149, // 110: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	150, // 111: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	144, // 112: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
 	13,  // 113: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	146, // 114: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	146, // 115: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	143, // 116: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	147, // 114: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	147, // 115: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	144, // 116: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
 	50,  // 117: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
 	52,  // 118: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
 	3,   // 119: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	143, // 120: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	144, // 120: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
 	54,  // 121: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
 	55,  // 122: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	143, // 123: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	144, // 123: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
 	57,  // 124: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
 	65,  // 125: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
 	58,  // 126: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
 	59,  // 127: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	143, // 128: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	150, // 129: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	143, // 130: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	144, // 128: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	151, // 129: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	144, // 130: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
 	4,   // 131: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	143, // 132: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	150, // 133: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	143, // 134: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	144, // 132: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	151, // 133: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	144, // 134: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
 	63,  // 135: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
 	61,  // 136: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	151, // 137: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	152, // 137: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
 	62,  // 138: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
 	61,  // 139: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	147, // 140: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	148, // 140: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
 	62,  // 141: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
 	61,  // 142: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	148, // 143: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	149, // 143: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
 	62,  // 144: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
 	14,  // 145: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	152, // 146: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	153, // 147: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	153, // 146: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	154, // 147: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
 	61,  // 148: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	154, // 149: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	155, // 149: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
 	62,  // 150: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
 	61,  // 151: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	155, // 152: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	156, // 152: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
 	62,  // 153: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
 	61,  // 154: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	151, // 155: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	154, // 156: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	152, // 155: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	155, // 156: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
 	77,  // 157: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	147, // 158: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	148, // 158: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
 	62,  // 159: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	148, // 160: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	149, // 160: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
 	78,  // 161: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	144, // 162: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	146, // 163: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	156, // 164: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	148, // 165: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	145, // 162: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	147, // 163: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	157, // 164: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	149, // 165: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
 	61,  // 166: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
 	85,  // 167: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
 	86,  // 168: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
 	87,  // 169: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
 	62,  // 170: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
 	81,  // 171: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	61,  // 172: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	84,  // 173: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	84,  // 174: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	62,  // 175: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 176: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
-	14,  // 177: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	80,  // 178: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	6,   // 179: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	92,  // 180: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	140, // 181: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	94,  // 182: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	94,  // 183: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	97,  // 184: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	96,  // 185: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	94,  // 186: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	94,  // 187: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	140, // 188: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	140, // 189: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	143, // 190: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	103, // 191: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	101, // 192: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	100, // 193: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	102, // 194: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	141, // 195: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	45,  // 196: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	60,  // 197: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	16,  // 198: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 199: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 200: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 201: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 202: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	51,  // 203: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 204: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	45,  // 205: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 206: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 207: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 208: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 209: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 210: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 211: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 212: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	43,  // 213: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	48,  // 214: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	37,  // 215: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	39,  // 216: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 217: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 218: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	72,  // 219: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	65,  // 220: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	69,  // 221: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	83,  // 222: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	74,  // 223: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	76,  // 224: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	95,  // 225: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	99,  // 226: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	91,  // 227: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	91,  // 228: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	80,  // 229: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 230: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 231: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 232: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 233: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 234: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 235: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	49,  // 236: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	41,  // 237: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	44,  // 238: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	66,  // 239: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	106, // 240: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 241: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 242: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 243: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 244: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	42,  // 245: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	47,  // 246: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	36,  // 247: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	38,  // 248: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	40,  // 249: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	70,  // 250: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	71,  // 251: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	64,  // 252: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	68,  // 253: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	82,  // 254: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	73,  // 255: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	75,  // 256: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	93,  // 257: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	54,  // 258: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	98,  // 259: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	89,  // 260: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	90,  // 261: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	79,  // 262: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	88,  // 263: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	104, // 264: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	108, // 265: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	109, // 266: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	110, // 267: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	111, // 268: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	112, // 269: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	113, // 270: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	114, // 271: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	115, // 272: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	116, // 273: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	107, // 274: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	117, // 275: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	118, // 276: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	119, // 277: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	120, // 278: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	121, // 279: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	122, // 280: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	123, // 281: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	124, // 282: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	125, // 283: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	126, // 284: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	127, // 285: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	128, // 286: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	129, // 287: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	130, // 288: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	131, // 289: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	132, // 290: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	133, // 291: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	56,  // 292: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	134, // 293: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	135, // 294: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	136, // 295: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	137, // 296: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	138, // 297: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	105, // 298: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	265, // [265:299] is the sub-list for method output_type
-	231, // [231:265] is the sub-list for method input_type
-	231, // [231:231] is the sub-list for extension type_name
-	231, // [231:231] is the sub-list for extension extendee
-	0,   // [0:231] is the sub-list for field type_name
+	88,  // 172: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	61,  // 173: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
+	84,  // 174: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
+	84,  // 175: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
+	62,  // 176: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 177: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
+	14,  // 178: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	80,  // 179: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	88,  // 180: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	6,   // 181: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	93,  // 182: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	141, // 183: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	95,  // 184: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	95,  // 185: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	98,  // 186: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	97,  // 187: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	95,  // 188: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	95,  // 189: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	141, // 190: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	141, // 191: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	144, // 192: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	104, // 193: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	102, // 194: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	101, // 195: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	103, // 196: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	142, // 197: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	45,  // 198: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	60,  // 199: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	16,  // 200: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 201: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 202: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 203: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 204: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	51,  // 205: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 206: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	45,  // 207: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	67,  // 208: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 209: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 210: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 211: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 212: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 213: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 214: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	43,  // 215: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	48,  // 216: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	37,  // 217: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	39,  // 218: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 219: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 220: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	72,  // 221: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	65,  // 222: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	69,  // 223: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	83,  // 224: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	74,  // 225: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	76,  // 226: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	96,  // 227: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	100, // 228: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	92,  // 229: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	92,  // 230: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	80,  // 231: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 232: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 233: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 234: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 235: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 236: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 237: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	49,  // 238: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	41,  // 239: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	44,  // 240: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	66,  // 241: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	107, // 242: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 243: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 244: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 245: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 246: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	42,  // 247: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	47,  // 248: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	36,  // 249: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	38,  // 250: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	40,  // 251: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	70,  // 252: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	71,  // 253: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	64,  // 254: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	68,  // 255: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	82,  // 256: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	73,  // 257: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	75,  // 258: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	94,  // 259: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	54,  // 260: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	99,  // 261: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	90,  // 262: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	91,  // 263: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	79,  // 264: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	89,  // 265: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	105, // 266: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	109, // 267: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	110, // 268: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	111, // 269: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	112, // 270: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	113, // 271: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	114, // 272: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	115, // 273: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	116, // 274: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	117, // 275: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	108, // 276: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	118, // 277: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	119, // 278: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	120, // 279: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	121, // 280: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	122, // 281: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	123, // 282: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	124, // 283: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	125, // 284: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	126, // 285: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	127, // 286: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	128, // 287: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	129, // 288: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	130, // 289: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	131, // 290: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	132, // 291: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	133, // 292: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	134, // 293: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	56,  // 294: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	135, // 295: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	136, // 296: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	137, // 297: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	138, // 298: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	139, // 299: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	106, // 300: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	267, // [267:301] is the sub-list for method output_type
+	233, // [233:267] is the sub-list for method input_type
+	233, // [233:233] is the sub-list for extension type_name
+	233, // [233:233] is the sub-list for extension extendee
+	0,   // [0:233] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -12106,20 +12245,20 @@ func file_lockstep_v1_client_proto_init() {
 	}
 	file_lockstep_v1_client_proto_msgTypes[54].OneofWrappers = []any{}
 	file_lockstep_v1_client_proto_msgTypes[63].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[98].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[99].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[100].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[110].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[112].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -12129,7 +12268,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   133,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -1,0 +1,140 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport/password"
+)
+
+// Password describes a password, with which a caller of the HTTP API acts as a principal. It does not contain the password.
+type Password struct {
+	// ID is the public part of the password.
+	ID        string    `json:"id"`
+	Principal string    `json:"principal"`
+	Note      string    `json:"note,omitempty"`
+	Issued    time.Time `json:"issued"`
+	PasswordLimits
+}
+
+// PasswordLimits says until when and from where a password may be used. The zero value limits nothing.
+type PasswordLimits struct {
+	// Expires is rounded down to seconds. Each node compares it with its own time of day.
+	Expires time.Time `json:"expires,omitzero"`
+	// Networks has up to 16 networks. The caller's address must be in one of them, if there are any.
+	Networks []netip.Prefix `json:"networks,omitempty"`
+}
+
+// IssuePassword draws a password for a principal, and returns it with its description. The cluster only gets its hash, so nobody
+// can show it again. The note is for operators, and has up to 256 bytes. Client.Access lists the passwords.
+//
+// Errors are ErrNotPermitted, ErrInvalid, ErrUnavailable, ErrOutcomeUnknown and ErrSessionExpired. After the last
+// three, the list may have a password that nobody knows.
+func (a *Admin) IssuePassword(ctx context.Context, principal, note string, limits PasswordLimits) (string, Password, error) {
+	const op = "issue password"
+	if wrong := wrongText("the principal and the note", principal+" "+note); wrong != "" {
+		return "", Password{}, &Error{Op: op, Err: ErrInvalid, Detail: wrong}
+	}
+	text, id := password.New()
+	hash, m := password.Hash(text), limits.change(id)
+	m.Principal, m.Note, m.Hash, m.Issued = principal, note, hash[:], a.client.deps.Clocks.Wall().Unix()
+	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
+		return "", Password{}, err
+	}
+	now, err := a.client.Access(ctx)
+	if err != nil {
+		return "", Password{}, err
+	}
+	issued, err := now.password(op, id)
+	if err != nil { // a leader of an earlier version ignores the field
+		return "", Password{}, &Error{
+			Op: op, Err: ErrInvalid, Reason: ReasonVersion, Detail: "the cluster has not kept the password: upgrade all its members first",
+		}
+	}
+	return text, issued, nil
+}
+
+// LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if somebody else
+// changes the access control list meanwhile. Callers that the new limits exclude are cut off. Errors are those of IssuePassword;
+// an unknown ID is ErrInvalid.
+func (a *Admin) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
+	const op = "limit password"
+	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
+		if p, err = now.password(op, id); err != nil {
+			return nil, err
+		}
+		edit(&p.PasswordLimits)
+		m := p.change(id)
+		p.PasswordLimits = passwordOf(m).PasswordLimits
+		return m, nil
+	})
+	return p, err
+}
+
+// RevokePassword removes a password for ever, and returns its description. Its callers are cut off. Their sessions and leases
+// go on until their time ends. Errors are those of LimitPassword.
+func (a *Admin) RevokePassword(ctx context.Context, id string) (p Password, err error) {
+	const op = "revoke password"
+	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
+		p, err = now.password(op, id)
+		return &lockstepv1.Password{Id: id, Revoke: true}, err
+	})
+	return p, err
+}
+
+// changePassword sends the present access control list with one change. It starts over if somebody else was faster.
+func (a *Admin) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
+	for {
+		now, err := a.client.Access(ctx)
+		if err != nil {
+			return err
+		}
+		m, err := changeOf(now)
+		if err != nil {
+			return err
+		}
+		// The rest of the list stays as it is, so there is nothing to confirm.
+		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, Sure: true, Password: m})
+		if !errors.Is(err, ReasonValueChanged) {
+			return err
+		}
+	}
+}
+
+// password returns the password with an ID. Its errors do not repeat a text that may be a secret.
+func (a *Access) password(op, id string) (Password, error) {
+	switch i := slices.IndexFunc(a.Passwords, func(p Password) bool { return p.ID == id }); {
+	case i >= 0:
+		return a.Passwords[i], nil
+	case !a.Operator:
+		return Password{}, &Error{Op: op, Err: ErrNotPermitted, Reason: ReasonForbidden, Detail: "only operators manage passwords: ask one"}
+	case !password.IsID(id):
+		return Password{}, &Error{Op: op, Err: ErrInvalid, Detail: "the ID of a password is the 12 digits after " + password.Prefix}
+	default:
+		return Password{}, &Error{Op: op, Err: ErrInvalid, Detail: "no password has the ID " + id + ": `lockstep passwords` lists them"}
+	}
+}
+
+// change returns the change that gives these limits to a password.
+func (l PasswordLimits) change(id string) *lockstepv1.Password {
+	m := &lockstepv1.Password{Id: id}
+	if !l.Expires.IsZero() {
+		m.Expires = max(l.Expires.Unix(), 1) // 0 would mean never
+	}
+	for _, network := range l.Networks {
+		m.Networks = append(m.Networks, network.Masked().String())
+	}
+	return m
+}
+
+func finishPasswordOf(p *Password, m *lockstepv1.Password) {
+	p.Expires = wallTime(m.GetExpires())
+	for _, text := range m.GetNetworks() {
+		network, _ := netip.ParsePrefix(text) // the cluster has checked it
+		p.Networks = append(p.Networks, network)
+	}
+}

@@ -1,0 +1,144 @@
+package serve
+
+import (
+	"context"
+	"crypto/subtle"
+	"fmt"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine/rights"
+	"lockstep/nodes/wire"
+	"lockstep/transport"
+	"lockstep/transport/password"
+)
+
+const (
+	// byPassword stands before the password's ID in the Serial of a peer that has shown one. No certificate has such a serial number.
+	byPassword = "password:"
+	// proofPause is how long after a proof of freshness a refused password may cause the next one.
+	proofPause = 50 * time.Millisecond
+	// expiryGlance is how late a caller ends at most if the time of day jumps past the expiry of its password.
+	expiryGlance = time.Minute
+
+	wrongPassword = "the password is wrong, revoked, or not that of this user: ask an operator for one (`lockstep passwords issue`)"
+)
+
+// Authenticate returns the peer that a password stands for. nodes.Node.Authenticate has the contract.
+func (s *Server) Authenticate(ctx context.Context, user, text, address string) (transport.Peer, error) {
+	id, ok := password.ID(text)
+	if !ok {
+		return transport.Peer{}, notPermitted(wrongPassword)
+	}
+	shown := credentials{user: user, id: id, address: address, hash: password.Hash(text)}
+	// Before its first proof, a node may have the list of an old snapshot, with passwords that were revoked long ago.
+	if since, _ := s.fresh.last(); !since.mono.IsZero() {
+		if peer, err := s.recognize(shown); err == nil {
+			return peer, nil
+		}
+	}
+	if err := s.learnPasswords(ctx); err != nil {
+		return transport.Peer{}, err
+	}
+	return s.recognize(shown)
+}
+
+// credentials is what a caller has shown, and from where.
+type credentials struct {
+	user, id, address string
+	hash              [32]byte
+}
+
+// recognize compares credentials with the list that this node has. Only a caller that knows the password learns of its limits.
+func (s *Server) recognize(shown credentials) (transport.Peer, error) {
+	list := s.ACL()
+	p := list.Password(shown.id)
+	if p == nil {
+		p = new(rights.Password) // no text has this hash
+	}
+	if subtle.ConstantTimeCompare(p.Hash[:], shown.hash[:]) != 1 || shown.user != "" && shown.user != p.Principal {
+		return transport.Peer{}, notPermitted(wrongPassword)
+	}
+	peer := transport.Peer{
+		Principal: p.Principal, Address: shown.address, Transport: transport.TCP, Serial: byPassword + p.ID, Issued: time.Unix(p.Issued, 0),
+	}
+	if why := s.unusable(list, p.ID, peer); why != "" {
+		return transport.Peer{}, notPermitted(why)
+	}
+	return peer, nil
+}
+
+func notPermitted(why string) error {
+	return &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
+}
+
+// learnPasswords returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
+// so the leader's work does not grow with the number of strangers.
+func (s *Server) learnPasswords(ctx context.Context) error {
+	began := s.clocks.Mono.Now()
+	if since, _ := s.fresh.last(); began.Sub(since.mono) < proofPause {
+		s.sleep(ctx, proofPause-began.Sub(since.mono))
+	}
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
+	if since, _ := s.fresh.last(); since.mono.After(began) {
+		return nil
+	}
+	s.prove()
+	if since, _ := s.fresh.last(); since.mono.Before(began) {
+		// The caller may be a stranger, so the problem names no node.
+		return &ProblemError{&lockstepv1.Problem{
+			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause),
+			Detail: "this node cannot check the password, because it reaches no leader: try again, or use another node",
+		}}
+	}
+	return nil
+}
+
+// passwordOf returns the ID of the password that a peer has shown, if it has shown one.
+func passwordOf(peer transport.Peer) (id string, shown bool) {
+	return strings.CutPrefix(peer.Serial, byPassword)
+}
+
+// unusable returns why a peer may not use the password that it has shown, or "".
+func (s *Server) unusable(list *rights.List, id string, peer transport.Peer) string {
+	var why string
+	switch p := list.Password(id); {
+	case p == nil || p.Principal != peer.Principal || p.Issued != peer.Issued.Unix():
+		why = "is revoked"
+	case p.Expired(s.clocks.Wall().Unix()):
+		why = "has expired at " + time.Unix(p.Expires, 0).UTC().Format(time.RFC3339)
+	case !p.UsableFrom(peer.Address):
+		why = "may not be used from " + peer.Address
+	default:
+		if _, revoked := list.Revokes(p.Principal, "", p.Issued); !revoked {
+			return ""
+		}
+		why = "is revoked together with the certificates of its principal"
+	}
+	return fmt.Sprintf("the password %s of %q %s: ask an operator for another one", id, peer.Principal, why)
+}
+
+// endWithPassword ends an admitted caller as soon as it may no longer use its password. It returns when the caller has ended.
+func (s *Server) endWithPassword(in *inbox, id string) {
+	for in.ctx.Err() == nil {
+		known := s.acl.Load()
+		if why := s.unusable(&known.List, id, in.peer); why != "" {
+			in.Close(why)
+			return
+		}
+		wait := expiryGlance
+		if expires := known.Password(id).Expires; expires != 0 {
+			wait = min(wait, time.Unix(expires, 0).Sub(s.clocks.Wall()))
+		}
+		timer := s.clocks.Mono.NewTimer(wait)
+		select {
+		case <-timer.Chan():
+		case <-known.replaced:
+		case <-in.ctx.Done():
+		}
+		timer.Stop()
+	}
+}

@@ -1,0 +1,42 @@
+package password
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"strings"
+)
+
+const (
+	// Prefix is how every password begins, so that people and scanners recognise one that has leaked.
+	Prefix = "lockstep_"
+
+	idDigits     = 12
+	secretDigits = 32
+	length       = len(Prefix) + idDigits + len("_") + secretDigits
+)
+
+// New draws a password. It consists of Prefix, the ID, "_" and a secret of 128 bits, and needs no quoting in a URL or a shell.
+func New() (password, id string) {
+	var random [(idDigits + secretDigits) / 2]byte
+	_, _ = rand.Read(random[:]) // it never fails
+	digits := hex.EncodeToString(random[:])
+	return Prefix + digits[:idDigits] + "_" + digits[idDigits:], digits[:idDigits]
+}
+
+// ID returns the public part of a password, or false if the text does not have the form of one. It does not look at the secret.
+func ID(password string) (id string, ok bool) {
+	rest, ok := strings.CutPrefix(password, Prefix)
+	if !ok || len(password) != length || rest[idDigits] != '_' || !IsID(rest[:idDigits]) {
+		return "", false
+	}
+	return rest[:idDigits], true
+}
+
+// IsID reports whether a text has the form of an ID.
+func IsID(text string) bool {
+	return len(text) == idDigits && strings.Trim(text, "0123456789abcdef") == ""
+}
+
+// Hash returns what a cluster keeps of a password. A slow hash would add nothing, because nobody can try 128 random bits.
+func Hash(password string) [sha256.Size]byte { return sha256.Sum256([]byte(password)) }
