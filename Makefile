@@ -106,6 +106,21 @@ native: ## compile the simulated world for this processor: several times as fast
 run: service ## start a cluster on loopback in DATA (./data), NODES=3; Ctrl-C stops it
 	@exec $(BIN)/lockstepd dev --data '$(DATA)' --nodes $(NODES)
 
+CLIENTS := $(BIN)/clients
+.PHONY: wheel
+wheel: ## pack the Python client into bin/clients (needs flit)
+	@mkdir -p '$(CLIENTS)'; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
+	  cp -r LICENSE client/python/{README.md,pyproject.toml,lockstep} "$$source"; \
+	  (cd "$$source" && FLIT_NO_NETWORK=1 flit build --format wheel); cp "$$source"/dist/*.whl '$(CLIENTS)'
+
+TYPESCRIPT := client/typescript/node_modules/.package-lock.json
+$(TYPESCRIPT): client/typescript/package.json client/typescript/package-lock.json
+	cd client/typescript && npm ci --no-audit --no-fund
+.PHONY: npm
+npm: $(TYPESCRIPT) ## compile the TypeScript client, and pack it into bin/clients
+	@mkdir -p '$(CLIENTS)'
+	cd client/typescript && npm pack --loglevel warn --pack-destination '$(abspath $(CLIENTS))'
+
 ##@ Check it
 
 .PHONY: test

@@ -1,0 +1,118 @@
+"""Decides which cluster a client uses, with which credentials, by the rules of internal/locate."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from ._errors import ConfigError
+from ._files import Cluster, Files, read, split_address
+
+
+@dataclass(frozen=True)
+class Config:
+    """How to reach a cluster. `ca`, `cert` and `key` name PEM files. The nodes must confirm `cluster`, unless it is empty."""
+
+    endpoints: Sequence[str]
+    cluster: str
+    ca: str
+    cert: str
+    key: str
+    password: str = field(repr=False)
+
+
+def _env(name: str) -> str:
+    return os.environ.get("LOCKSTEP_" + name, "")
+
+
+class Finder:
+    """Completes the options of the caller. The first source that has a value counts."""
+
+    def __init__(self, asked: Config, data: str, file: str) -> None:
+        self._asked, self._data, self._file = asked, data, file
+        self._name = asked.cluster
+        self._password = (asked.password or ("" if asked.cert else _env("PASSWORD"))).strip()
+        self._endpoints: list[str] = []
+        self._certificates: list[str] = []
+
+    def find(self) -> Config:
+        if not re.fullmatch("[!-~]*", self._password):
+            raise ConfigError("the password has spaces or unusual characters: use it as `lockstep passwords` has printed it")
+        sources = [self._options, self._named, self._variables, self._files, self._development]
+        if self._file:
+            sources.insert(2, self._files)
+        try:
+            for source in sources:
+                if not (self._endpoints and self._certificates):
+                    source()
+        except OSError as error:
+            raise ConfigError(f"cannot read the configuration: {error}") from None
+        ca, cert, key = map(os.path.abspath, self._certificates)
+        if self._password:
+            cert = key = ""
+        return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password)
+
+    def _options(self) -> None:
+        self._addresses(self._asked.endpoints, "endpoints")
+        self._three(self._asked.ca, self._asked.cert, self._asked.key)
+        self._directory(self._data)
+
+    def _named(self) -> None:
+        if self._name and (cluster := Files(self._file or _env("CONFIG")).clusters.get(self._name)):
+            self._use(cluster)
+
+    def _variables(self) -> None:
+        self._name = self._name or _env("CLUSTER")
+        self._addresses(_env("ENDPOINTS"), "LOCKSTEP_ENDPOINTS")
+        self._three(_env("CA"), _env("CERT"), _env("KEY"))
+        self._directory(_env("DATA"))
+
+    def _files(self) -> None:
+        self._name = self._name or _env("CLUSTER")
+        files = Files(self._file or _env("CONFIG"))
+        if files.names:
+            self._use(files.choose(self._name))
+
+    def _development(self) -> None:
+        if self._endpoints and not os.path.exists("data/client/ca.pem"):
+            raise ConfigError("no certificates: set LOCKSTEP_CA with LOCKSTEP_CERT and LOCKSTEP_KEY, or with LOCKSTEP_PASSWORD")
+        self._directory("data")
+
+    def _use(self, cluster: Cluster) -> None:
+        self._name = self._name or cluster.name
+        self._endpoints = self._endpoints or cluster.endpoints
+        self._certificates = self._certificates or cluster.certificates
+
+    def _addresses(self, addresses: Sequence[str], at: str) -> None:
+        if not self._endpoints:
+            listed = re.split("[,\n]", addresses) if isinstance(addresses, str) else addresses
+            self._endpoints = [address.strip() for address in listed if address.strip()]
+            for address in self._endpoints:
+                split_address(address, at)
+
+    def _three(self, *given: str) -> None:
+        if self._certificates or not any(given):
+            return
+        for file, name in zip(given, ("CA", "CERT", "KEY")):
+            self._certificates.append(file or _env(name))
+            if not self._certificates[-1] and (name == "CA" or not self._password):
+                raise ConfigError(f"name all three files (ca, cert, key), or ca and a password: LOCKSTEP_{name} is not set")
+
+    def _directory(self, data: str) -> None:
+        if not data:
+            return
+        file, *certificates = (os.path.join(data, "client", name) for name in ("endpoints", "ca.pem", "client.pem", "client-key.pem"))
+        self._certificates = self._certificates or certificates
+        if self._endpoints:
+            return
+        try:
+            self._addresses(read(file), file)
+        except FileNotFoundError:
+            raise ConfigError(
+                f"no cluster is known, and there is no {file}: name its nodes with `lockstep config add`, "
+                "or start one with `lockstepd dev` and name its data directory (LOCKSTEP_DATA)"
+            ) from None
+        if not self._endpoints:
+            raise ConfigError(f"{file} names no endpoint")

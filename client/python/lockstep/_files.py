@@ -1,0 +1,121 @@
+"""Reads the configuration files of clients, by the rules of internal/clientfile."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import NamedTuple
+
+from ._errors import ConfigError
+from ._yaml import Node, parse
+
+SYSTEM = "/etc/lockstep/client.yaml"
+_MAX_FILE = 1 << 20
+
+
+class Cluster(NamedTuple):
+    name: str
+    endpoints: list[str]
+    certificates: list[str]  # ca, cert, key
+
+
+class Files:
+    """The clusters of the chosen file, or else of the system's and the user's file."""
+
+    def __init__(self, chosen: str) -> None:
+        self.names: list[str] = []
+        self.clusters: dict[str, Cluster] = {}
+        self._default: Node | None = None
+        if not chosen:
+            self._add_usual()
+        elif chosen != os.devnull:
+            self._add(chosen)
+
+    def _add_usual(self) -> None:
+        folder = os.environ.get("XDG_CONFIG_HOME", "")
+        if not os.path.isabs(folder):
+            home = os.environ.get("USERPROFILE" if os.name == "nt" else "HOME", "")
+            folder = home and os.path.join(home, ".config")
+        user = os.path.join(folder, "lockstep", "client.yaml")
+        has_own = folder and os.path.exists(user)
+        try:
+            self._add(SYSTEM)
+        except FileNotFoundError:
+            pass
+        except PermissionError:
+            if not has_own:
+                raise
+        if has_own:
+            self._add(user)
+
+    def _add(self, file: str) -> None:
+        root = parse(file, read(file))
+        if root.value is None:
+            raise root.wrong("the file names no cluster: add one with `lockstep config add`, or remove the file")
+        options = _options(root, "default", "clusters")
+        self.names.append(file)
+        if "default" in options:
+            self._default = options["default"]
+            _text(self._default)
+        if "clusters" in options:
+            for name, node in _options(options["clusters"]).items():
+                self.clusters[name] = _cluster(name, node, os.path.dirname(file))
+
+    def choose(self, name: str) -> Cluster:
+        """Returns the named cluster, or else the default one, or else the only one."""
+        at, known = " and ".join(self.names), ", ".join(sorted(self.clusters)) or "none"
+        if not name and self._default:
+            at, name = self._default.at, _text(self._default)
+        if not name and len(self.clusters) == 1:
+            (name,) = self.clusters
+        if not name:
+            raise ConfigError(f"{at}: there are several clusters ({known}): choose one with LOCKSTEP_CLUSTER or `lockstep config use`")
+        if name not in self.clusters:
+            raise ConfigError(f'{at}: there is no cluster "{name}"; the clusters are: {known}')
+        return self.clusters[name]
+
+
+def read(name: str) -> str:
+    with open(name, encoding="utf-8-sig", errors="replace") as file:
+        text = file.read(_MAX_FILE + 1)
+    if len(text) > _MAX_FILE:
+        raise ConfigError(f"{name} is too large for a configuration file")
+    return text
+
+
+def split_address(address: str, at: str = "endpoints") -> tuple[str, int]:
+    match = re.fullmatch(r"(?:\[([^\[\]]*)\]|([^:\[\]]*)):([0-9]{1,5})", address)
+    if not match or not 0 < int(match[3]) < 65536:
+        raise ConfigError(f'{at}: "{address}" is not an address: write host:port, such as 10.0.0.1:7411')
+    return match[1] or match[2] or "localhost", int(match[3])
+
+
+def _cluster(name: str, node: Node, folder: str) -> Cluster:
+    required = ("endpoints", "ca", "cert", "key")
+    options = _options(node, *required, "transport")
+    for option in required:
+        if option not in options:
+            raise node.wrong(f"{option} is missing")
+    if "transport" in options and _text(options["transport"]) not in ("auto", "quic", "tcp"):
+        raise options["transport"].wrong("write auto, quic or tcp")
+    items = options["endpoints"].value
+    if not isinstance(items, list) or not items:
+        raise options["endpoints"].wrong("write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
+    for item in items:
+        split_address(_text(item), item.at)
+    return Cluster(name, [_text(item) for item in items], [os.path.join(folder, _text(options[o])) for o in required[1:]])
+
+
+def _options(node: Node, *known: str) -> dict[str, Node]:
+    if not isinstance(node.value, dict):
+        raise node.wrong("write `name: value` on a line for each of its options")
+    for name, option in node.value.items():
+        if known and name not in known:
+            raise option.wrong(f"{name}: no such option; the options are: {', '.join(known)}")
+    return node.value
+
+
+def _text(node: Node) -> str:
+    if not isinstance(node.value, str) or not node.value:
+        raise node.wrong("this needs a single value")
+    return node.value

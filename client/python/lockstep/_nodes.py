@@ -1,0 +1,148 @@
+"""Chooses a node for each request, and repeats the request at another one. It runs in the background thread."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import random
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from time import monotonic
+
+from . import _background
+from ._background import within
+from ._clock import Stopwatch
+from ._config import Config
+from ._errors import ConfigError, Unavailable
+from ._http import Connection, Json, connect, load_tls
+
+# A frozen node is as silent as a long queue. So a waiting request is repeated after PATIENCE, if the node still tells its status.
+# The service keeps the place for 10 s: enough for two requests and one question for the status.
+PATIENCE = 3.0
+_STATUS_PATIENCE = 2.0
+_STATUS_LASTS = 5.0
+_AVOID_SILENT = 60.0
+_IDLE_LASTS = 20.0
+_MAX_IDLE = 32
+
+
+class _Node:
+    def __init__(self, address: str) -> None:
+        self.address = address
+        self.idle: list[Connection] = []
+        self._timer: asyncio.TimerHandle | None = None
+        self.failed_at = self.silent_at = self.status_at = -math.inf
+
+    def take(self) -> Connection | None:
+        while self.idle and not self.idle[-1].usable():
+            self.idle.pop().close()
+        return self.idle.pop() if self.idle else None
+
+    def keep(self, connection: Connection) -> None:
+        if not connection.usable() or len(self.idle) == _MAX_IDLE:
+            connection.close()
+            return
+        self.idle.append(connection)
+        if self._timer:
+            self._timer.cancel()
+        self._timer = asyncio.get_running_loop().call_later(_IDLE_LASTS, self.close)
+
+    def close(self) -> None:
+        while self.idle:
+            self.idle.pop().close()
+
+
+class Nodes:
+    def __init__(self, config: Config, timeout: float) -> None:
+        self._timeout = timeout
+        self._config, self._tls = config, load_tls(config)
+        self._all = {address: _Node(address) for address in config.endpoints}
+        self._leader = ""
+        self.loop = _background.loop()
+
+    async def call(
+        self, method: str, request: Callable[[], Json], patience: float, *, limit: float = math.inf, waits: bool = False
+    ) -> tuple[Json, Stopwatch]:
+        """Returns the answer, and the time since its request was sent. It gives up after `limit` seconds, or a long outage."""
+        end, served, pause = monotonic() + limit, monotonic(), 0.05
+        failures: dict[str, Exception] = {}
+        tried: set[_Node] = set()
+        while (left := min(end, served + self._timeout) - monotonic()) > 0:
+            node = min((node for node in self._all.values() if node not in tried), key=self._rank, default=None)
+            if node is None:
+                if all(_is_mismatch(error) for error in failures.values()):
+                    raise ConfigError(f"check the endpoints and the certificates: {_describe(failures)}")
+                await asyncio.sleep(min(left, pause * random.uniform(0.5, 1)))
+                tried, pause = set(), min(2 * pause, patience / 3)
+                continue
+            try:
+                if answered := await self._attempt(node, method, request, min(patience, left), waits):
+                    return answered
+                tried, served = set(), monotonic()
+            except (OSError, EOFError, ValueError, asyncio.LimitOverrunError, ConfigError, Unavailable) as error:
+                tried.add(node)
+                failures[node.address] = error
+                self._failed(node, error)
+        raise Unavailable(f"no node has served the request; see `lockstep status`: {_describe(failures) or 'no answer in time'}")
+
+    def _rank(self, node: _Node) -> tuple[bool, bool, float]:
+        return monotonic() - node.silent_at < _AVOID_SILENT, node.address != self._leader, node.failed_at
+
+    def _failed(self, node: _Node, error: Exception) -> None:
+        node.failed_at, node.status_at = monotonic(), -math.inf
+        if node.address == self._leader:
+            self._leader = ""
+        if isinstance(error, TimeoutError):
+            node.silent_at = monotonic()
+        if not isinstance(error, Unavailable):
+            node.close()
+
+    async def _attempt(
+        self, node: _Node, method: str, request: Callable[[], Json], patience: float, waits: bool
+    ) -> tuple[Json, Stopwatch] | None:
+        """Returns None if the request seems to wait in a queue."""
+        connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node))
+        try:
+            sent = Stopwatch()
+            answer = await within(patience, connection.post("LeaseService/" + method, request()))
+            node.silent_at = -math.inf
+            return answer, sent
+        except TimeoutError:
+            if not waits:
+                raise
+            node.status_at = -math.inf
+            return None
+        finally:
+            node.keep(connection)
+
+    async def _connection(self, node: _Node) -> Connection:
+        connection = node.take()
+        if connection is None:
+            with suppress(ConfigError):  # somebody is renewing the files
+                self._tls = load_tls(self._config)
+            connection = await connect(node.address, self._tls, self._config.password, PATIENCE)
+        elif monotonic() - node.status_at < _STATUS_LASTS:
+            return connection
+        try:
+            self._learn((await connection.post("ClusterService/GetStatus", {})).get("status", {}), node)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _learn(self, status: Json, source: _Node) -> None:
+        if self._config.cluster not in ("", status.get("cluster")):
+            raise ConfigError(f"the node belongs to cluster {status.get('cluster')}, not to {self._config.cluster}")
+        source.status_at = monotonic()
+        self._leader = source.address if status.get("serving") else (status.get("leader") or {}).get("address", "")
+        if members := [member["address"] for member in status.get("members", [])]:
+            self._all = {address: self._all.get(address) or _Node(address) for address in (*self._config.endpoints, *members)}
+
+
+def _is_mismatch(error: Exception) -> bool:
+    return isinstance(error, (ConfigError, ssl.SSLCertVerificationError)) or (isinstance(error, ssl.SSLError) and "ALERT" in str(error))
+
+
+def _describe(failures: dict[str, Exception]) -> str:
+    return "; ".join(f"{at}: {'the connection ended' if isinstance(error, EOFError) else error}" for at, error in failures.items())

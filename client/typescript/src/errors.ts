@@ -1,0 +1,42 @@
+/** The base of all errors. */
+export class LockstepError extends Error {
+  /** The service's word for the error, such as "timed_out", or empty. */
+  readonly reason: string;
+
+  constructor(message: string, reason = "") {
+    super(message);
+    this.name = new.target.name;
+    this.reason = reason;
+  }
+}
+
+/** Options, variables, files or certificates are unusable, or belong to another cluster. */
+export class ConfigError extends LockstepError {}
+
+/** No node has served the request in time. */
+export class UnavailableError extends LockstepError {}
+
+/** The program must not rely on the lock any longer. */
+export class LockLostError extends LockstepError {}
+
+/** The service has refused the request. */
+export class RefusedError extends LockstepError {}
+
+/** Others have the lock, and the wait is over. A later attempt may succeed. */
+export class NotAcquiredError extends RefusedError {}
+
+/** The credentials are not valid, or their principal lacks a right. */
+export class DeniedError extends RefusedError {}
+
+/** The request exceeds a quota or a limit. */
+export class ExhaustedError extends RefusedError {}
+
+/**
+ * Returns the loss that an error reports, if any. If a block with `await using` throws after a loss, JavaScript wraps the errors of
+ * the block and of the release in a SuppressedError, which `instanceof` does not see through.
+ */
+export function lossIn(error: unknown): LockLostError | undefined {
+  if (error instanceof LockLostError) return error;
+  if (!(error instanceof Error)) return undefined;
+  return "error" in error && "suppressed" in error ? (lossIn(error.error) ?? lossIn(error.suppressed)) : lossIn(error.cause);
+}

@@ -1,0 +1,131 @@
+// Reads the configuration files of clients, by the rules of internal/clientfile.
+
+import { existsSync, readFileSync, statSync } from "node:fs";
+import { devNull } from "node:os";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import { isMap, isNode, isScalar, isSeq, LineCounter, parseDocument } from "yaml";
+import { ConfigError } from "./errors.js";
+
+const SYSTEM = "/etc/lockstep/client.yaml";
+const MAX_FILE = 1 << 20;
+
+export interface Cluster {
+  name: string;
+  endpoints: string[];
+  /** ca, cert, key. */
+  certificates: string[];
+}
+
+/** The clusters of the chosen file, or else of the system's and the user's file. */
+export class Files {
+  readonly names: string[] = [];
+  readonly clusters = new Map<string, Cluster>();
+  #default?: { name: string; at: string };
+
+  constructor(chosen: string) {
+    if (!chosen) this.#addUsual();
+    else if (chosen !== devNull) this.#add(chosen);
+  }
+
+  #addUsual(): void {
+    const home = process.env[process.platform === "win32" ? "USERPROFILE" : "HOME"];
+    const xdg = process.env.XDG_CONFIG_HOME ?? "";
+    const folder = isAbsolute(xdg) ? xdg : home && join(home, ".config");
+    const user = folder ? join(folder, "lockstep", "client.yaml") : "";
+    try {
+      this.#add(SYSTEM);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code !== "ENOENT" && !(code === "EACCES" && existsSync(user))) throw error;
+    }
+    if (existsSync(user)) this.#add(user);
+  }
+
+  #add(file: string): void {
+    const lineCounter = new LineCounter();
+    const place = (offset: number) => `${file}:${lineCounter.linePos(offset).line}`;
+    const { contents, errors } = parseDocument(read(file), { lineCounter, prettyErrors: false });
+    if (errors[0]) throw new ConfigError(`${place(errors[0].pos[0])}: ${errors[0].message}`);
+    const root = new Entry(contents, file, place);
+    const options = contents ? root.options("default", "clusters") : undefined;
+    const [chosen, clusters] = [options?.get("default"), options?.get("clusters")?.options()];
+    if (!chosen && !clusters?.size) root.wrong("the file names no cluster: add one with `lockstep config add`, or remove the file");
+    this.names.push(file);
+    if (chosen) this.#default = { name: chosen.text(), at: chosen.at };
+    clusters?.forEach((entry, name) => this.clusters.set(name, cluster(name, entry, dirname(file))));
+  }
+
+  /** Returns the named cluster, or else the default one, or else the only one. */
+  choose(asked: string): Cluster {
+    const names = [...this.clusters.keys()].sort();
+    const known = names.join(", ") || "none";
+    const { name, at } = (!asked && this.#default) || { name: asked || (names.length === 1 && names[0]), at: this.names.join(" and ") };
+    if (!name) {
+      throw new ConfigError(`${at}: there are several clusters (${known}): choose one with LOCKSTEP_CLUSTER or \`lockstep config use\``);
+    }
+    const found = this.clusters.get(name);
+    if (!found) throw new ConfigError(`${at}: there is no cluster "${name}"; the clusters are: ${known}`);
+    return found;
+  }
+}
+
+export function read(file: string): string {
+  const info = statSync(file);
+  if (info.size > MAX_FILE || info.isCharacterDevice()) throw new ConfigError(`${file} is too large for a configuration file`);
+  return readFileSync(file, "utf8");
+}
+
+export function splitAddress(address: string, at = "endpoints"): { host: string; port: number } {
+  const match = /^(?:\[([^[\]]*)\]|([^:[\]]*)):(\d{1,5})$/.exec(address);
+  const port = Number(match?.[3]);
+  if (!match || port < 1 || port > 65535) {
+    throw new ConfigError(`${at}: "${address}" is not an address: write host:port, such as 10.0.0.1:7411`);
+  }
+  return { host: match[1] || match[2] || "localhost", port };
+}
+
+function cluster(name: string, entry: Entry, folder: string): Cluster {
+  const options = entry.options("endpoints", "ca", "cert", "key", "transport");
+  const required = (option: string) => options.get(option) ?? entry.wrong(`${option} is missing`);
+  const transport = options.get("transport");
+  if (transport && !["auto", "quic", "tcp"].includes(transport.text())) transport.wrong("write auto, quic or tcp");
+  const certificates = ["ca", "cert", "key"].map((option) => resolve(folder, required(option).text()));
+  return { name, endpoints: required("endpoints").addresses(), certificates };
+}
+
+/** A value, and its place as FILE:LINE. */
+class Entry {
+  constructor(
+    readonly node: unknown,
+    readonly at: string,
+    readonly place: (offset: number) => string,
+  ) {}
+
+  wrong(detail: string): never {
+    throw new ConfigError(`${this.at}: ${detail}`);
+  }
+
+  #child(node: unknown, start = node): Entry {
+    return new Entry(node, isNode(start) && start.range ? this.place(start.range[0]) : this.at, this.place);
+  }
+
+  text(): string {
+    return (isScalar(this.node) && this.node.value !== null && this.node.source) || this.wrong("this needs a single value");
+  }
+
+  options(...known: string[]): Map<string, Entry> {
+    if (!isMap(this.node)) this.wrong("write `name: value` on a line for each of its options");
+    const options = new Map(this.node.items.map(({ key, value }) => [this.#child(key).text(), this.#child(value, key)]));
+    for (const [name, option] of options) {
+      if (known.length && !known.includes(name)) option.wrong(`${name}: no such option; the options are: ${known.join(", ")}`);
+    }
+    return options;
+  }
+
+  addresses(): string[] {
+    if (!isSeq(this.node) || !this.node.items.length) this.wrong("write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]");
+    const items = this.node.items.map((item) => this.#child(item));
+    for (const item of items) splitAddress(item.text(), item.at);
+    return items.map((item) => item.text());
+  }
+}

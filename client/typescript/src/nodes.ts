@@ -1,0 +1,155 @@
+// Chooses a node for each request, and repeats the request at another one.
+
+import { setTimeout as sleep } from "node:timers/promises";
+import type { SecureContext } from "node:tls";
+import { stopwatch } from "./clock.js";
+import type { Config } from "./config.js";
+import { ConfigError, RefusedError, UnavailableError } from "./errors.js";
+import { Connections, loadTLS, Silence } from "./http.js";
+
+// A frozen node is as silent as a long queue. So a waiting request is repeated after PATIENCE_MS, if the node still tells its status.
+// The service keeps the place for 10 s: enough for two requests and one question for the status.
+export const PATIENCE_MS = 3000;
+const STATUS_PATIENCE_MS = 2000;
+const STATUS_LASTS_MS = 5000;
+const AVOID_SILENT_MS = 60_000;
+
+interface Node {
+  address: string;
+  connections: Connections;
+  failedAt: number;
+  avoidUntil: number;
+  statusUntil: number;
+}
+
+interface Status {
+  cluster?: string;
+  serving?: boolean;
+  leader?: { address?: string };
+  members?: { address: string }[];
+}
+
+interface Call {
+  method: string;
+  request: () => object;
+  /** The time for one attempt. */
+  patienceMs: number;
+  /** The time for all attempts. */
+  limitMs?: number;
+  waits?: boolean;
+  signal?: AbortSignal;
+}
+
+export interface Answered<T> {
+  answer: T;
+  /** Tells the time since the request was sent. */
+  elapsedMs: () => number;
+}
+
+const now = () => performance.now();
+
+export class Nodes {
+  readonly #config: Config;
+  readonly #timeoutMs: number;
+  #tls: SecureContext;
+  #all: Node[] = [];
+  #leader?: string;
+
+  constructor(config: Config, timeoutMs: number) {
+    this.#config = config;
+    this.#timeoutMs = timeoutMs;
+    this.#tls = loadTLS(config);
+    this.#know([]);
+  }
+
+  async call<T>(call: Call): Promise<Answered<T>> {
+    const end = now() + (call.limitMs ?? Infinity);
+    const failures = new Map<string, Error>();
+    const tried = new Set<Node>();
+    let [served, pause] = [now(), 50];
+    for (let left; (left = Math.min(end, served + this.#timeoutMs) - now()) > 0; ) {
+      const node = this.#best(tried);
+      if (!node) {
+        if ([...failures.values()].every(isMismatch)) {
+          throw new ConfigError(`check the endpoints and the certificates: ${describe(failures)}`);
+        }
+        await sleep(Math.min(left, (pause * (1 + Math.random())) / 2), undefined, { signal: call.signal });
+        pause = Math.min(2 * pause, call.patienceMs / 3);
+        tried.clear();
+        continue;
+      }
+      try {
+        const answered = await this.#attempt<T>(node, call, Math.min(call.patienceMs, left));
+        if (answered) return answered;
+        served = now();
+        tried.clear();
+      } catch (error) {
+        if (error instanceof RefusedError || call.signal?.aborted) throw error;
+        tried.add(node);
+        failures.set(node.address, error as Error);
+        this.#failed(node, error);
+      }
+    }
+    throw new UnavailableError(`no node has served the request; see \`lockstep status\`: ${describe(failures) || "no answer in time"}`);
+  }
+
+  #best(tried: Set<Node>): Node | undefined {
+    const rank = (node: Node) => (now() < node.avoidUntil ? 2 : 0) + (node.address === this.#leader ? 0 : 1);
+    return this.#all.filter((node) => !tried.has(node)).sort((a, b) => rank(a) - rank(b) || a.failedAt - b.failedAt)[0];
+  }
+
+  #failed(node: Node, error: unknown): void {
+    [node.failedAt, node.statusUntil] = [now(), 0];
+    if (node.address === this.#leader) this.#leader = undefined;
+    if (error instanceof Silence) node.avoidUntil = now() + AVOID_SILENT_MS;
+    if (!(error instanceof UnavailableError)) node.connections.closeIdle();
+  }
+
+  /** Returns nothing if the request seems to wait in a queue. */
+  async #attempt<T>(node: Node, call: Call, patienceMs: number): Promise<Answered<T> | undefined> {
+    if (!node.connections.hasIdle() || now() > node.statusUntil) {
+      await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal);
+    }
+    try {
+      const elapsedMs = stopwatch();
+      const answer = await node.connections.post<T>(`LeaseService/${call.method}`, call.request(), patienceMs, call.signal);
+      node.avoidUntil = 0;
+      return { answer, elapsedMs };
+    } catch (error) {
+      if (!(call.waits && error instanceof Silence)) throw error;
+      node.statusUntil = 0;
+      return undefined;
+    }
+  }
+
+  async #learn(node: Node, patienceMs: number, signal?: AbortSignal): Promise<void> {
+    try {
+      if (!node.connections.hasIdle()) this.#tls = loadTLS(this.#config);
+    } catch {
+      // Somebody is renewing the files.
+    }
+    node.connections.use(this.#tls);
+    const { status } = await node.connections.post<{ status: Status }>("ClusterService/GetStatus", {}, patienceMs, signal);
+    if (this.#config.cluster && this.#config.cluster !== status.cluster) {
+      throw new ConfigError(`the node belongs to cluster ${status.cluster}, not to ${this.#config.cluster}`);
+    }
+    node.statusUntil = now() + STATUS_LASTS_MS;
+    this.#leader = status.serving ? node.address : status.leader?.address;
+    if (status.members?.length) this.#know(status.members.map((member) => member.address));
+  }
+
+  #know(members: string[]): void {
+    this.#all = [...new Set([...this.#config.endpoints, ...members])].map((address) => {
+      const known = this.#all.find((node) => node.address === address);
+      return known ?? { address, connections: new Connections(address, this.#config.password), failedAt: 0, avoidUntil: 0, statusUntil: 0 };
+    });
+  }
+}
+
+function isMismatch(error: NodeJS.ErrnoException): boolean {
+  return error instanceof ConfigError || /CERT|SIGNATURE|ALERT/.test(error.code ?? "");
+}
+
+function describe(failures: Map<string, NodeJS.ErrnoException>): string {
+  return [...failures].map(([address, error]) => `${address}: ${error.message.trim() || error.code}`).join("; ");
+}
