@@ -64,6 +64,11 @@ var rules = []rule{
 	{"sim", []string{
 		"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe",
 	}, "the simulator needs no command"},
+	{
+		"gateway",
+		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs"},
+		"a gateway translates for Handle, and reaches neither the log nor a socket",
+	},
 	{"docs/examples", []string{"client"}, "examples import what users import"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},

@@ -31,7 +31,10 @@ it running until Ctrl-C.
 The first start creates everything below the data directory: certificates, a configuration for
 each node, and the endpoints and certificates for clients in DIR/client. If the default ports are
 in use, the cluster chooses others and keeps them. A node that crashes is restarted; a node that
-halted because its disk is full is not, and "lockstep status" says why it is down.`,
+halted because its disk is full is not, and "lockstep status" says why it is down.
+
+The command also serves the HTTP API on 127.0.0.1 without TLS and without credentials, and writes
+that address to DIR/client/http. Every user of this machine is an operator there.`,
 		Example: `  lockstepd dev
   lockstepd dev --data /tmp/play --nodes 5`,
 		Args: nothing,
@@ -46,6 +49,7 @@ halted because its disk is full is not, and "lockstep status" says why it is dow
 	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(client.EnvData), client.DefaultDataDir),
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
+	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.UsualHTTPPort, "port of the HTTP API without TLS; 0: none")
 	cmd.Flags().AddFlag(level)
 	return cmd
 }

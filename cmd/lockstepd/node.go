@@ -23,6 +23,7 @@ import (
 	"lockstep/cmd/lockstepd/metrics"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/version"
+	"lockstep/gateway/httpapi"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/disk"
@@ -110,6 +111,9 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		return &codedError{exits.Config, err}
 	}
 	gate.SetFollows(node.Follows)
+	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, logger)
+	defer api.Close()
+	gate.SetHost(func(v *secure.Visitor) { api.Serve(v) })
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{

@@ -60,9 +60,8 @@ func (l Layout) certify(p *Plan) error {
 	return nil
 }
 
-// Network returns a network with the certificate of the cluster's clients. It sends from the address
-// from, or from any if that is empty. The caller must close it.
-func (l Layout) Network(from string, via transport.Name) (*choice.Network, error) {
+// Credentials returns those of the cluster's clients.
+func (l Layout) Credentials() (*certs.Credentials, error) {
 	var files [3][]byte
 	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
 		var err error
@@ -70,7 +69,13 @@ func (l Layout) Network(from string, via transport.Name) (*choice.Network, error
 			return nil, err
 		}
 	}
-	own, err := certs.Load(files[0], certs.Pair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
+	return certs.Load(files[0], certs.Pair{Cert: files[1], Key: files[2]}, system.Clocks().Wall)
+}
+
+// Network returns a network with the certificate of the cluster's clients. It sends from the address
+// from, or from any if that is empty. The caller must close it.
+func (l Layout) Network(from string, via transport.Name) (*choice.Network, error) {
+	own, err := l.Credentials()
 	if err != nil {
 		return nil, err
 	}

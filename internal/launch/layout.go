@@ -81,6 +81,11 @@ func (l Layout) SetDown(node, why string) error {
 // ClientDir returns the directory with the endpoints and certificates for clients.
 func (l Layout) ClientDir() string { return filepath.Join(l.Root, "client") }
 
+// SetHTTP records for scripts at which URL the cluster serves the HTTP API without TLS.
+func (l Layout) SetHTTP(url string) error {
+	return write(filepath.Join(l.ClientDir(), "http"), []byte(url+"\n"), 0o644)
+}
+
 var (
 	// ErrPlan is returned if the data directory cannot be used as requested.
 	ErrPlan = errors.New("data directory")

@@ -22,11 +22,11 @@ func (q *request) translate() engine.Command {
 	case *engine.TakeOver:
 		c.SecretHash, c.Principal = hashSecret(q.frame.GetTakeOverSession().GetSecret()), q.Principal()
 	case *engine.AcquireLease:
-		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
+		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ExtendLease:
-		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
+		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ReleaseLease:
-		c.SecretHash, c.Principal = hashSecret(leaseSecret(q.frame)), q.Principal()
+		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	}
 	return c
 }

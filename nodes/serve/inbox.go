@@ -26,6 +26,8 @@ type inbox struct {
 	arrived chan struct{}
 	// held is told by how many bytes the events grow or shrink.
 	held func(change int)
+	// deaf is set if events are dropped.
+	deaf bool
 
 	mu      sync.Mutex
 	last    uint64
@@ -82,7 +84,7 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 		close(a.answered)
 	}
 	events := f.GetSessionEvents()
-	if events == nil {
+	if events == nil || in.deaf {
 		return nil
 	}
 	if in.bytes >= answerBytes {

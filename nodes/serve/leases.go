@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"sync"
@@ -37,6 +38,19 @@ func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	}
 }
 
+// OwnSecret begins the secrets of leases that count only for the principal that uses them. Others may know such a secret.
+const OwnSecret = "own:"
+
+// leaseHash returns the hash by which the engine knows the request's lease. No other secret has the hash of an own one: it would begin
+// with OwnSecret, too.
+func (q *request) leaseHash() [32]byte {
+	secret := leaseSecret(q.frame)
+	if bytes.HasPrefix(secret, []byte(OwnSecret)) {
+		secret = fmt.Appendf(nil, "%s%q%s", OwnSecret, q.Principal(), secret)
+	}
+	return hashSecret(secret)
+}
+
 func checkLease(f *lockstepv1.ClientFrame) string {
 	if n := len(leaseSecret(f)); n < minSecret || n > maxLeaseSecret {
 		return fmt.Sprintf("the lease's secret has %d bytes: it takes %d to %d random ones", n, minSecret, maxLeaseSecret)
@@ -57,7 +71,7 @@ type await struct {
 
 // awaitLease answers when the lease waits no longer, or after awaitFor.
 func awaitLease(q *request) {
-	hash := hashSecret(leaseSecret(q.frame))
+	hash := q.leaseHash()
 	q.frame = nil // nobody is charged for it
 	q.server.replica.Read(func(e *engine.Engine) {
 		if id, waits := e.WaitingLease(hash); !waits {

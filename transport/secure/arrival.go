@@ -2,7 +2,6 @@ package secure
 
 import (
 	"context"
-	"crypto/x509"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -98,8 +97,8 @@ func (a *Arrival) Withdraw() {
 	}
 }
 
-// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest.
-func (a *Arrival) accept(shown *x509.Certificate) {
+// accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest. node is from nodeOf.
+func (a *Arrival) accept(node string) {
 	h := a.all
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +106,7 @@ func (a *Arrival) accept(shown *x509.Certificate) {
 		return // End may have run
 	}
 	a.accepted = true
-	h.succeed(a.began, nodeOf(shown))
+	h.succeed(a.began, node)
 	h.advance(a.host)
 }
 

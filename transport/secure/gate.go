@@ -34,9 +34,12 @@ type Gate struct {
 	outdated   outdated
 	handshakes handshakes
 	follows    atomic.Pointer[func() bool]
+	host       atomic.Pointer[func(*Visitor)]
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
+	// visitors holds those that have a certificate.
+	visitors map[*Visitor]struct{}
 }
 
 // New returns a Gate.
@@ -48,7 +51,7 @@ func New(deps Deps) *Gate {
 		deps.Clock = clockwork.NewRealClock()
 	}
 	return &Gate{
-		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{},
+		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, visitors: map[*Visitor]struct{}{},
 		refusals: refusals{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
 	}
 }
@@ -98,7 +101,7 @@ func (g *Gate) Admit(a *Arrival, remote net.Addr, shown []*x509.Certificate) (*V
 	if err != nil {
 		return nil, err
 	}
-	a.accept(shown[0])
+	a.accept(nodeOf(shown[0]))
 	formerly := ""
 	if own.Former(issuer) {
 		formerly = issuer

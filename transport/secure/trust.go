@@ -12,13 +12,21 @@ import (
 )
 
 // Distrusted returns the connections to peers whose certificates no trusted authority has issued, because the
-// credentials have changed since the connections began. The caller closes them.
+// credentials have changed since the connections began. The caller closes them. Distrusted closes such Visitors itself.
 func (g *Gate) Distrusted() []transport.Conn {
 	own := g.deps.Credentials()
-	return g.which(func(c *Verified) bool {
+	distrusted := func(c *Verified) bool {
 		cert, err := x509.ParseCertificate(c.shown)
 		return err != nil || !own.Trusts(cert)
-	})
+	}
+	g.mu.Lock()
+	for v := range g.visitors {
+		if distrusted(v.certified) {
+			go v.Close() // TLS may wait for the peer
+		}
+	}
+	g.mu.Unlock()
+	return g.which(distrusted)
 }
 
 // Outdated returns the connections that this process has dialed with a certificate of another authority
@@ -49,6 +57,9 @@ func (g *Gate) Clients() map[string]int {
 		if !c.dialed && c.Node == "" {
 			count[c.issuer]++
 		}
+	}
+	for v := range g.visitors {
+		count[v.certified.issuer]++
 	}
 	return count
 }

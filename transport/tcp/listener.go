@@ -119,6 +119,10 @@ func (l *listener) admit(s *socket) {
 		return
 	}
 	keep()
+	if secured.Visit != nil {
+		secured.Visit()
+		return
+	}
 	c := n.newConn(l, s, secured)
 	l.mu.Lock()
 	defer l.mu.Unlock()

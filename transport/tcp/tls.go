@@ -101,6 +101,12 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 	stranger := &probation{Conn: socket, left: maxHandshake}
 	conn := tls.Server(stranger, m.serverConfig())
 	if err := handshake(conn); err != nil {
+		if state := conn.ConnectionState(); state.HandshakeComplete && m.gate.Hosts() {
+			return Secured{Visit: func() { m.gate.Visit(arrival, visitor(conn, stranger), state.PeerCertificates) }}, nil
+		}
+		if m.gate.Hosts() {
+			pointToTLS(socket, err)
+		}
 		if stranger.left == maxHandshake && ctx.Err() == nil || errors.Is(err, errFollows) {
 			arrival.Withdraw()
 		}

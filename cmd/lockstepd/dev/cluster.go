@@ -37,6 +37,8 @@ type Config struct {
 	Nodes int
 	// Ports are the first ports that a new cluster tries.
 	Ports launch.Ports
+	// HTTPPort is the port of the HTTP API without TLS, or 0 for none.
+	HTTPPort uint16
 	// Color prints the names of the nodes in color.
 	Color bool
 	// Verbose also shows what the nodes log while they stop cleanly.
@@ -77,7 +79,18 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	if err != nil {
 		return err
 	}
-	return newCluster(layout, plan, cfg, deps).run(ctx, hurry)
+	c := newCluster(layout, plan, cfg, deps)
+	if cfg.HTTPPort != 0 {
+		var plain io.Closer
+		if c.api, plain, err = servePlain(layout, plan, int(cfg.HTTPPort)); err != nil {
+			return err
+		}
+		defer plain.Close()
+	}
+	if err := layout.SetHTTP(c.api); err != nil {
+		return err
+	}
+	return c.run(ctx, hurry)
 }
 
 type cluster struct {
@@ -88,6 +101,8 @@ type cluster struct {
 	verbose  bool
 	out      sync.Mutex
 	given    atomic.Int32
+	// api is the URL of the HTTP API without TLS, or "".
+	api string
 }
 
 func newCluster(layout launch.Layout, plan *launch.Plan, cfg Config, deps Deps) *cluster {
@@ -232,7 +247,10 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 		where = " --data " + c.layout.Root
 	}
 	fmt.Fprintf(&b, "Try, in another terminal:\n"+
-		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\nCtrl-C stops the cluster.\n",
+		"  %s lock /demo%s -- sh -c 'echo \"holding with token $LOCKSTEP_TOKEN\"; sleep 30'\n  %s locks%s\n",
 		lockstep, where, lockstep, where)
-	return b.String()
+	if c.api != "" {
+		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", c.api)
+	}
+	return b.String() + "Ctrl-C stops the cluster.\n"
 }

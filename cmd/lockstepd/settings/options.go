@@ -26,6 +26,8 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.TLS.CA, "tls-ca", s.TLS.CA, "PEM file with the certificates of the cluster's authorities")
 	f.StringVar(&s.TLS.Certificate, "tls-certificate", s.TLS.Certificate, "PEM file of this node's certificate")
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
+	f.Var((*principals)(&s.HTTP.Origins), "http-origins",
+		"web pages that may use the HTTP API from a browser, such as https://tools.example.com; empty: none")
 	f.StringVar(&s.Admin.Listen, "admin-listen", s.Admin.Listen,
 		"TCP address of the admin HTTP server for probes and metrics; uses TLS unless it is a loopback address; empty: disabled")
 	f.StringVar(&s.Admin.Certificate, "admin-certificate", s.Admin.Certificate,

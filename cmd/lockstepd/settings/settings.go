@@ -24,6 +24,7 @@ type Settings struct {
 	Members   map[string]string
 	Operators []string
 	TLS       TLS
+	HTTP      struct{ Origins []string }
 	Admin     Admin
 	Log       struct {
 		Level  slog.Level

@@ -62,6 +62,8 @@ func CheckAddress(address string) error {
 
 var name = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,58}$`)
 
+var origin = regexp.MustCompile(`^https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]+)?$`)
+
 // Validate returns an error that lists every problem with the settings.
 func (l *Loaded) Validate() error {
 	c := checker{loaded: l}
@@ -69,6 +71,9 @@ func (l *Loaded) Validate() error {
 	c.addresses()
 	c.files()
 	c.raft()
+	for _, text := range l.HTTP.Origins {
+		c.check("http.origins", origin.MatchString(text), "%q is not an origin: write https://HOST or https://HOST:PORT, in lowercase", text)
+	}
 	c.check("disk.segment-size", l.Disk.SegmentSize >= 64<<10 && l.Disk.SegmentSize <= 1<<30,
 		"%v is not within 64KiB to 1GiB", &l.Disk.SegmentSize)
 	c.check("audit.size", l.Audit.Size == 0 || l.Audit.Size >= MinAudit,

@@ -1,0 +1,119 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+)
+
+const (
+	// leaderWithin is how long a request is repeated while the cluster has no leader, and repeatAfter the pause in between.
+	leaderWithin = 2 * time.Second
+	repeatAfter  = 25 * time.Millisecond
+)
+
+// call is one HTTP request of a known caller, and its context.
+type call struct {
+	context.Context //nolint:containedctx // a call travels through package connect as the context
+	visit           *visit
+	peer            transport.Peer
+	header          http.Header
+	out             writer
+	// charged pays for the request. It may end before the request does.
+	charged *serve.Caller
+	// sessions must be bound before each frame.
+	sessions []session
+	// counted is set once a frame has counted towards the principal's quota.
+	counted bool
+}
+
+type callKey struct{}
+
+// Value implements context.Context.
+func (c *call) Value(key any) any {
+	if key == (callKey{}) {
+		return c
+	}
+	return c.Context.Value(key)
+}
+
+func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
+
+// ask returns the answer to a frame. It repeats the frame through a change of the leader, which is safe for every request.
+// A refusal is a *refusalError.
+func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	var giveUp time.Time
+	doubtful := false
+	for {
+		answer, err := c.attempt(ctx, f)
+		code := codeOf(err)
+		lost := errors.Is(err, serve.ErrEnded) || code == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
+		if !lost && code == 0 {
+			return answer, err
+		}
+		if doubtful = doubtful || lost; giveUp.IsZero() {
+			giveUp = time.Now().Add(leaderWithin)
+		}
+		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && time.Now().Before(giveUp) && pause(ctx, repeatAfter) {
+			continue
+		}
+		if doubtful { // all other codes say that the request was not executed
+			err = problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, "the request may have taken effect: repeat it unchanged, at any node ("+err.Error()+")")
+		}
+		return nil, err
+	}
+}
+
+func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	from, err := c.visit.caller(c.peer)
+	if err != nil {
+		return nil, err
+	}
+	c.counted = true
+	answer, err := c.bindAndHandle(ctx, from, f)
+	if codeOf(err) == lockstepv1.Code_CODE_NOT_BOUND { // the leader forgets sessions that are gone: binding says why
+		from.forget()
+		return c.bindAndHandle(ctx, from, f)
+	}
+	return answer, err
+}
+
+func (c *call) bindAndHandle(ctx context.Context, from *caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	for _, s := range c.sessions {
+		if err := from.bind(ctx, s); err != nil && !s.leftOut(f, err) {
+			return nil, err
+		}
+	}
+	return handle(ctx, from.Caller, f)
+}
+
+// handle is serve.Handle with refusals as errors.
+func handle(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	answer, err := serve.Handle(ctx, from, f)
+	if refusal := answer.GetRefusal(); refusal != nil {
+		return nil, &refusalError{refusal}
+	}
+	return answer, err
+}
+
+// count lets a request that has led to no frame count towards the quota, like a malformed frame.
+func (c *call) count() {
+	if !c.counted {
+		_, _ = serve.Handle(c, c.charged, new(lockstepv1.ClientFrame))
+	}
+}
+
+// pause reports whether ctx has lasted for d.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,67 @@
+package httpapi
+
+import (
+	"bytes"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"lockstep/transport"
+)
+
+// input is a request before it is decoded. The methods decode it themselves, so that its errors are typed like all others.
+type input struct {
+	data []byte
+	json bool
+}
+
+// output is an answer before it is encoded.
+type output struct{ proto.Message }
+
+// codec has the name of its encoding.
+type codec string
+
+var _ connect.Codec = codec("")
+
+func (c codec) Name() string { return string(c) }
+
+func (c codec) Unmarshal(data []byte, into any) error {
+	*into.(*input) = input{bytes.Clone(data), c != "proto"}
+	return nil
+}
+
+func (c codec) Marshal(from any) ([]byte, error) { return c.MarshalAppend(nil, from) }
+
+// MarshalAppend takes an output, or the status of gRPC.
+func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
+	if c == "proto" {
+		return proto.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
+	}
+	dst, err := protojson.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
+	return append(dst, '\n'), err
+}
+
+// decode refuses unknown fields: a misspelled condition must not be ignored.
+func (c *call) decode(in *input, m proto.Message) (err error) {
+	c.charged.Decoding(c, len(in.data))
+	if len(in.data) == 0 {
+		return nil
+	}
+	if in.json {
+		err = protojson.Unmarshal(in.data, m)
+	} else if err = transport.DecodeMessage(in.data, m); err == nil && len(m.ProtoReflect().GetUnknown()) > 0 {
+		return invalid("the request has a field that this node does not know: is the client newer than the node?")
+	}
+	if err == nil {
+		return nil
+	}
+	fields := m.ProtoReflect().Descriptor().Fields()
+	names := make([]string, fields.Len())
+	for i := range names {
+		names[i] = fields.Get(i).JSONName()
+	}
+	return invalid("the body is malformed: %.200s; send an object with some of {%s}",
+		strings.TrimSpace(strings.TrimPrefix(err.Error(), "proto:")), strings.Join(names, ", "))
+}

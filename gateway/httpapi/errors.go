@@ -1,0 +1,137 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
+)
+
+const (
+	headerReason = "Lockstep-Reason"
+
+	reasonInvalid  = "invalid"
+	reasonTooLarge = "too_large"
+)
+
+// refusalError says that the log has decided a request, and that the request had no effect.
+type refusalError struct{ *lockstepv1.Refusal }
+
+func (e *refusalError) Error() string { return e.GetDetail() }
+
+// reasonOf returns the reason of a refusal, or 0 for other errors.
+func reasonOf(err error) lockstepv1.Reason {
+	if refused, is := errors.AsType[*refusalError](err); is {
+		return refused.GetReason()
+	}
+	return 0
+}
+
+// codeOf returns the code of a problem, or 0 for other errors.
+func codeOf(err error) lockstepv1.Code {
+	if failed, is := errors.AsType[*serve.ProblemError](err); is {
+		return failed.Problem.GetCode()
+	}
+	return 0
+}
+
+func problem(code lockstepv1.Code, detail string) error {
+	return &serve.ProblemError{Problem: &lockstepv1.Problem{Code: code, Detail: detail}}
+}
+
+func invalid(format string, args ...any) error {
+	return problem(lockstepv1.Code_CODE_INVALID, fmt.Sprintf(format, args...))
+}
+
+func unauthenticated(why string) error {
+	err := failure(connect.CodeUnauthenticated, "unauthenticated", "%s", why)
+	err.Meta().Set("WWW-Authenticate", `Basic realm="Lockstep"`)
+	return err
+}
+
+func failure(code connect.Code, reason, format string, args ...any) *connect.Error {
+	err := connect.NewError(code, errors.New(strings.ToValidUTF8(fmt.Sprintf(format, args...), "?")))
+	err.Meta().Set(headerReason, reason)
+	return err
+}
+
+// codes has the code of each reason. The others are a failed precondition. docs/http.md has the same table.
+var codes = func() map[string]connect.Code {
+	all := map[string]connect.Code{}
+	for code, reasons := range map[connect.Code]string{
+		connect.CodeInvalidArgument:   "invalid secret_reused sequence_reused sequence_window",
+		connect.CodePermissionDenied:  "forbidden not_yours not_permitted not_bound",
+		connect.CodeNotFound:          "lease_ended lease_unknown not_holder no_grant session_unknown session_expired session_superseded",
+		connect.CodeAborted:           "held timed_out version revoked cancelled deadlock died upgrade_conflict",
+		connect.CodeResourceExhausted: "quota resource_exhausted",
+		connect.CodeUnavailable:       "no_leader no_quorum unknown_outcome busy too_stale stopping no_member old_member",
+	} {
+		for reason := range strings.FieldsSeq(reasons) {
+			all[reason] = code
+		}
+	}
+	return all
+}()
+
+// renamed has the problems whose names are also those of refusals.
+var renamed = map[string]string{"resource_exhausted": "busy", "version": "old_member"}
+
+// typed returns the error that a caller gets. It returns nil for nil.
+func typed(err error) error {
+	if _, is := errors.AsType[*connect.Error](err); is || err == nil {
+		return err
+	}
+	if refused, is := errors.AsType[*refusalError](err); is {
+		return detailed(wordOf(refused.GetReason()), refused.Refusal)
+	}
+	if failed, is := errors.AsType[*serve.ProblemError](err); is {
+		word := wordOf(failed.Problem.GetCode())
+		return detailed(cmp.Or(renamed[word], word), failed.Problem)
+	}
+	code := connect.CodeUnavailable
+	if errors.Is(err, context.DeadlineExceeded) {
+		code = connect.CodeDeadlineExceeded
+	}
+	return failure(code, "unknown_outcome", "the request was interrupted: repeat it, at any node (%v)", err)
+}
+
+// wordOf turns REASON_NOT_HOLDER into not_holder.
+func wordOf(value fmt.Stringer) string {
+	_, word, _ := strings.Cut(strings.ToLower(value.String()), "_")
+	return word
+}
+
+// cause is a Refusal or a Problem.
+type cause interface {
+	proto.Message
+	GetDetail() string
+	GetRetryAfterNs() int64
+}
+
+func detailed(reason string, of cause) error {
+	err := failure(cmp.Or(codes[reason], connect.CodeFailedPrecondition), reason, "%s", of.GetDetail())
+	if detail, unfit := connect.NewErrorDetail(of); unfit == nil {
+		err.AddDetail(detail)
+	}
+	if wait := time.Duration(of.GetRetryAfterNs()); wait > 0 {
+		err.Meta().Set("Retry-After", strconv.Itoa(int((wait+time.Second-1)/time.Second)))
+	}
+	return err
+}
+
+var errorWriter = connect.NewErrorWriter()
+
+// writeError answers with an error, in the protocol of the request.
+func writeError(w http.ResponseWriter, r *http.Request, err error) {
+	_ = errorWriter.Write(w, r, typed(err)) // it fails if the caller has gone
+}

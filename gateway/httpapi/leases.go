@@ -1,0 +1,196 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"math"
+	"strings"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/engine/logtime"
+)
+
+const (
+	defaultTTL = 30 * time.Second
+	headerKey  = "Idempotency-Key"
+	// minKey is the length below which a key could be guessed.
+	minKey = 16
+)
+
+func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
+	request, err := c.leaseFor(m)
+	if err != nil {
+		return nil, err
+	}
+	drawn := len(request.GetSecret()) == 0
+	if drawn {
+		request.Secret = []byte(rand.Text())
+	}
+	lease, waited, err := c.claim(ctx, request)
+	if err != nil {
+		if drawn {
+			c.withdraw(ctx, request.GetSecret(), err)
+		}
+		return nil, err
+	}
+	g := lease.GetGrant()
+	return &lockstepv1.LeaseServiceAcquireResponse{
+		Secret: string(request.GetSecret()), Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
+		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), And: further(lease), Lease: lease.GetSession(),
+	}, nil
+}
+
+// leaseFor fills in the defaults. The secret stays empty if the caller has sent neither one nor a key.
+func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
+	key, wrongKey := c.key()
+	hold, wrongTTL := holdOf(m.TtlMs)
+	switch err := cmp.Or(wrongKey, wrongTTL); {
+	case err != nil:
+		return nil, err
+	case m.GetUntilReleased() && hold != 0:
+		return nil, invalid("the request has both ttlMs and untilReleased: leave one out")
+	case m.GetWaitMs() < -1:
+		return nil, invalid("waitMs is %d: write -1 to wait without a limit", m.GetWaitMs())
+	case !m.GetUntilReleased():
+		hold = cmp.Or(hold, defaultTTL)
+	}
+	request := &lockstepv1.AcquireLease{
+		Secret: []byte(cmp.Or(m.GetSecret(), hex.EncodeToString(key))), Label: m.GetLabel(), Path: m.GetPath(), Of: m.GetOf(),
+		WaitNs: max(-1, int64(m.GetWaitMs())*1e6), HoldNs: int64(hold), DelayNs: int64(m.GetDelayMs()) * 1e6,
+		Priority: m.GetPriority(), And: m.GetAnd(), Data: []byte(m.GetValue()), IfVersion: m.IfVersion,
+	}
+	if request.GetLabel() == "" {
+		request.Label = c.label(cmp.Or(c.header.Get("User-Agent"), "HTTP"))
+	}
+	request.Mode, request.Permits = modeOf(m.GetMode(), m.GetPermits(), m.GetOf())
+	for _, l := range request.GetAnd() {
+		l.Mode, l.Permits = modeOf(l.GetMode(), l.GetPermits(), l.GetOf())
+	}
+	return request, nil
+}
+
+// label names a program with its host.
+func (c *call) label(program string) string {
+	host := c.visit.address[:max(0, strings.LastIndexByte(c.visit.address, ':'))]
+	return strings.ToValidUTF8(program[:min(len(program), engine.MaxLabelBytes/2)], "") + " at " + host
+}
+
+func modeOf(mode lockstepv1.Mode, permits, of uint32) (lockstepv1.Mode, uint32) {
+	if of > 0 {
+		return cmp.Or(mode, lockstepv1.Mode_MODE_PERMIT), cmp.Or(permits, 1)
+	}
+	return cmp.Or(mode, lockstepv1.Mode_MODE_EXCLUSIVE), permits
+}
+
+// holdOf returns 0 if the TTL is unset.
+func holdOf(ttlMs *uint32) (time.Duration, error) {
+	if ttlMs == nil {
+		return 0, nil
+	}
+	hold := time.Duration(*ttlMs) * time.Millisecond
+	if hold < engine.MinHold || hold > engine.MaxHold {
+		return 0, invalid("ttlMs is %d: want 1 to %d", *ttlMs, engine.MaxHold.Milliseconds())
+	}
+	return hold, nil
+}
+
+// key returns 16 bytes that follow from the request's idempotency key and its principal, or nil if it has no key.
+func (c *call) key() ([]byte, error) {
+	keys := c.header[headerKey]
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	if len(keys[0]) < minKey {
+		return nil, invalid("the header %s has %d bytes: it takes at least %d random ones", headerKey, len(keys[0]), minKey)
+	}
+	sum := sha256.Sum256([]byte(c.peer.Principal + "\x00" + keys[0]))
+	return sum[:minKey], nil
+}
+
+// claim repeats a request until the lease has its grants. waited is the log time between the first answer and the last one.
+// If the caller or this node goes away, the repetitions end, and the engine withdraws the request.
+func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lease *lockstepv1.Leased, waited time.Duration, err error) {
+	var first *lockstepv1.Leased
+	for {
+		answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
+		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && pause(ctx, 10*repeatAfter) {
+			continue // other requests of its principal should not cost the caller its place
+		}
+		if err != nil {
+			return nil, 0, err
+		}
+		lease = answer.GetLeased()
+		if first = cmp.Or(first, lease); lease.GetWaiter() == 0 {
+			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
+		}
+		if _, err := c.ask(ctx, frameOf(&lockstepv1.AwaitLease{Secret: request.GetSecret()})); err != nil {
+			return nil, 0, err
+		}
+	}
+}
+
+// withdraw tries once to release a lease whose request has failed, and whose secret nobody else knows.
+func (c *call) withdraw(ctx context.Context, secret []byte, failed error) {
+	if code := codeOf(failed); reasonOf(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
+		return // no answer can have had its grants
+	}
+	own, err := c.visit.admit(c.peer) // the connection may have ended
+	if err != nil {
+		return
+	}
+	defer own.Close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	_, _ = handle(ctx, own, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
+}
+
+// validFor returns how long after sending its request a caller may act, or nil if the lease has no end. The service decided the
+// request after the caller had sent it, and the lease ends no earlier than the wait and the rest of the hold after that.
+func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
+	if lease.GetHoldRemainingNs() == 0 {
+		return nil
+	}
+	return milliseconds(logtime.Surely(waited + time.Duration(lease.GetHoldRemainingNs())))
+}
+
+func milliseconds(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }
+
+func further(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) {
+	for _, g := range lease.GetAnd() {
+		locks = append(locks, &lockstepv1.LeasedLock{Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor())})
+	}
+	return locks
+}
+
+func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
+	key, wrongKey := c.key()
+	hold, wrongTTL := holdOf(m.TtlMs)
+	if err := cmp.Or(wrongKey, wrongTTL); err != nil {
+		return nil, err
+	}
+	request := &lockstepv1.ExtendLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), HoldNs: int64(hold)}
+	if key != nil {
+		request.Nonce = binary.BigEndian.Uint64(key) | 1
+	}
+	answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
+	if err != nil {
+		return nil, err
+	}
+	lease, g := answer.GetLeased(), answer.GetLeased().GetGrant()
+	return &lockstepv1.LeaseServiceExtendResponse{
+		Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
+		ValidForMs: validFor(lease, 0 /* waited */), And: further(lease), Lease: lease.GetSession(),
+	}, nil
+}
+
+func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
+	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken()}
+	_, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
+	return new(lockstepv1.LeaseServiceReleaseResponse), err
+}

@@ -1,0 +1,160 @@
+package httpapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"io/fs"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const descriptionPath = "/openapi.json"
+
+// object is an object of JSON.
+type object = map[string]any
+
+// describe needs no credentials: the description is the same for all clusters.
+func describe(w http.ResponseWriter) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Connection", "close") // as in turnAway
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeWithin))
+	_, _ = w.Write(description()) // it fails if the caller has gone
+}
+
+// description returns the API in OpenAPI 3.0, with the mapping of https://protobuf.dev/programming-guides/json/.
+var description = sync.OnceValue(func() []byte {
+	text := object{"type": "string"}
+	d := describer{comments: comments(), schemas: object{"Error": object{"type": "object", "properties": object{
+		"code": text, "message": text, "details": object{"type": "array", "items": object{"type": "object"}},
+	}}}}
+	paths := object{}
+	for _, m := range methods() {
+		paths[pathOf(m)] = object{"post": d.operation(m)}
+	}
+	data, _ := json.Marshal(object{ // it has nothing but maps, lists and strings
+		"openapi": "3.0.3", "paths": paths, "security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
+		"info": object{"title": "Lockstep", "version": "1", "description": "A caller shows a client certificate or a password. See docs/http.md."},
+		"components": object{"schemas": d.schemas, "securitySchemes": object{
+			"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"},
+		}},
+	})
+	return data
+})
+
+type describer struct {
+	comments map[string]string
+	schemas  object
+}
+
+func nameOf(d protoreflect.Descriptor) string {
+	return strings.TrimPrefix(string(d.FullName()), "lockstep.v1.")
+}
+
+func reference(name string) object { return object{"$ref": "#/components/schemas/" + name} }
+
+func (d describer) operation(m protoreflect.MethodDescriptor) object {
+	media, header, text := "application/json", headerSession, object{"type": "string"}
+	if m.IsStreamingServer() {
+		media = "application/connect+json"
+	}
+	if m.Parent().Name() == "LeaseService" {
+		header = headerKey
+	}
+	return object{
+		"operationId": strings.ReplaceAll(nameOf(m), ".", "_"), "tags": []string{nameOf(m.Parent())},
+		"description": cmp.Or(d.comments[nameOf(m)], d.comments[nameOf(m.Input())]),
+		"parameters":  []object{{"name": header, "in": "header", "schema": text}},
+		"requestBody": object{"required": true, "content": object{media: object{"schema": d.message(m.Input())}}},
+		"responses": object{
+			"200": object{"description": "The answer.", "content": object{media: object{"schema": d.message(m.Output())}}},
+			"default": object{
+				"description": "An error.", "headers": object{headerReason: object{"schema": text}},
+				"content": object{"application/json": object{"schema": reference("Error")}},
+			},
+		},
+	}
+}
+
+// message adds the schema of a message, and returns a reference to it.
+func (d describer) message(m protoreflect.MessageDescriptor) object {
+	if d.schemas[nameOf(m)] != nil {
+		return reference(nameOf(m))
+	}
+	properties := object{}
+	d.schemas[nameOf(m)] = object{"type": "object", "description": d.comments[nameOf(m)], "properties": properties}
+	for i := range m.Fields().Len() {
+		f := m.Fields().Get(i)
+		schema := d.value(f)
+		if f.IsList() {
+			schema = object{"type": "array", "items": schema}
+		}
+		if comment := d.comments[nameOf(f)]; comment != "" && schema["$ref"] == nil {
+			schema["description"] = comment
+		}
+		properties[f.JSONName()] = schema
+	}
+	return reference(nameOf(m))
+}
+
+func (d describer) value(f protoreflect.FieldDescriptor) object {
+	switch kind := f.Kind().String(); {
+	case kind == "message":
+		return d.message(f.Message())
+	case kind == "enum":
+		names := make([]protoreflect.Name, f.Enum().Values().Len())
+		for i := range names {
+			names[i] = f.Enum().Values().Get(i).Name()
+		}
+		return object{"type": "string", "enum": names}
+	case kind == "bool":
+		return object{"type": "boolean"}
+	case kind == "bytes":
+		return object{"type": "string", "format": "byte"}
+	case kind == "string":
+		return object{"type": "string"}
+	case strings.HasSuffix(kind, "64"):
+		return object{"type": "string", "pattern": "^-?[0-9]+$"}
+	case strings.HasSuffix(kind, "32"):
+		return object{"type": "integer", "format": "int64"}
+	default:
+		return object{"type": "number"}
+	}
+}
+
+// comments returns the comments of messages, fields and methods by their names. It relies on one declaration in each line.
+func comments() map[string]string {
+	declaration := regexp.MustCompile(`^(?:message|enum|service|rpc) (\w+)|(\w+) = \d+;`)
+	all := map[string]string{}
+	files, _ := fs.Glob(lockstepv1.Sources, "*") // they are part of the program
+	for _, file := range files {
+		source, _ := lockstepv1.Sources.ReadFile(file)
+		scopes, comment := []string{""}, ""
+		for line := range strings.Lines(string(source)) {
+			line = strings.TrimSpace(line)
+			if text, is := strings.CutPrefix(line, "//"); is {
+				if !strings.HasPrefix(text, " buf:") {
+					comment += text
+				}
+				continue
+			}
+			scope := scopes[len(scopes)-1]
+			if names := declaration.FindStringSubmatch(line); names != nil {
+				all[scope+names[1]+names[2]] = strings.TrimSpace(comment)
+				scope += names[1] + "."
+			}
+			if comment = ""; strings.HasSuffix(line, "{") {
+				scopes = append(scopes, scope)
+			} else if line == "}" {
+				scopes = scopes[:len(scopes)-1]
+			}
+		}
+	}
+	return all
+}

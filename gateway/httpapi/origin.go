@@ -1,0 +1,37 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"connectrpc.com/connect"
+)
+
+// servesOrigin reports whether a request goes on. It refuses web pages that are not configured, and answers the preflights of the others.
+// Browsers send an Origin with every method that changes something, and add their users' credentials.
+func (s *Server) servesOrigin(w http.ResponseWriter, r *http.Request) bool {
+	origins := r.Header["Origin"]
+	if len(origins) == 0 {
+		return true
+	}
+	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
+		turnAway(w, r, failure(connect.CodePermissionDenied, "not_permitted",
+			"web pages of %.100q may not use this API: an operator can add them to http.origins", origins[0]))
+		return false
+	}
+	h := w.Header()
+	h.Set("Access-Control-Allow-Origin", origins[0])
+	h.Set("Access-Control-Allow-Credentials", "true")
+	h.Set("Access-Control-Expose-Headers",
+		"Lockstep-Reason, Lockstep-Session, Retry-After, Grpc-Status, Grpc-Message, Grpc-Status-Details-Bin")
+	h.Set("Vary", "Origin")
+	if r.Method != http.MethodOptions {
+		return true
+	}
+	h.Set("Access-Control-Allow-Methods", "GET, POST")
+	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
+	h.Set("Access-Control-Max-Age", "3600")
+	h.Set("Connection", "close") // as in turnAway
+	w.WriteHeader(http.StatusNoContent)
+	return false
+}

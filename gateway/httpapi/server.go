@@ -1,0 +1,209 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"runtime/debug"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/group/watch"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+)
+
+const (
+	// readWithin is how long a caller may take to send a request, and writeWithin to read an answer or a message of a stream.
+	readWithin  = 10 * time.Second
+	writeWithin = 30 * time.Second
+	// idleFor is how long a connection stays open without requests.
+	idleFor = 2 * time.Minute
+	// maxHeader bounds the bytes of a request's headers, and maxBody those of its body. An access control list may have maxList.
+	maxHeader = 16 << 10
+	maxBody   = 64 << 10
+	maxList   = 1 << 20
+	// overhead is about what a request takes beside its body: a stack, headers and buffers.
+	overhead = 16 << 10
+	// farewell is how long a server that stops waits for its last answers to be written.
+	farewell = 250 * time.Millisecond
+)
+
+// Node is the node whose API a Server serves. *nodes.Node implements it.
+type Node interface {
+	Authenticate(ctx context.Context, user, password, address string) (transport.Peer, error)
+	Admit(peer transport.Peer) (*serve.Caller, error)
+	Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error
+}
+
+// Conn is a connection after its TLS handshake. *secure.Visitor implements it.
+type Conn interface {
+	net.Conn
+	Certified() (transport.Peer, error)
+	Vouch()
+	Report(why error)
+}
+
+// Config configures a Server.
+type Config struct {
+	// Origins lists the web pages that may send requests, such as "https://tools.example.com". Empty: none may.
+	Origins []string
+}
+
+// Server serves HTTP/1.1 and HTTP/2. Its methods may be called from any goroutine.
+type Server struct {
+	cfg    Config
+	node   Node
+	routes map[string]route
+	http   *http.Server
+	door   door
+}
+
+// route is what a path leads to.
+type route struct {
+	http.Handler
+	// most bounds the bytes of a body.
+	most    int64
+	streams bool
+}
+
+// New starts a Server. Close must follow.
+func New(cfg Config, node Node, logger *slog.Logger) *Server {
+	s := &Server{cfg: cfg, node: node, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	s.http = &http.Server{
+		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
+		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
+		HTTP2: &http.HTTP2Config{MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: 2 * maxBody, MaxReceiveBufferPerStream: maxBody},
+		// Anybody can cause these lines.
+		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, v net.Conn) context.Context { return context.WithValue(ctx, visitKey{}, v) },
+	}
+	s.http.Protocols.SetHTTP1(true)
+	s.http.Protocols.SetUnencryptedHTTP2(true) // a Conn has decrypted it
+	go func() { _ = s.http.Serve(&s.door) }()  // it fails only after Close
+	return s
+}
+
+// Serve begins to serve a connection, and closes it in the end.
+func (s *Server) Serve(conn Conn) {
+	select {
+	case s.door.conns <- &visit{Conn: conn, node: s.node, address: conn.RemoteAddr().String()}:
+	case <-s.door.closed:
+		_ = conn.Close()
+	}
+}
+
+// Close ends all connections. If the node has stopped before, their requests are told so.
+func (s *Server) Close() {
+	ctx, cancel := context.WithTimeout(context.Background(), farewell)
+	defer cancel()
+	if s.http.Shutdown(ctx) != nil {
+		_ = s.http.Close()
+	}
+}
+
+func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	if !s.servesOrigin(w, r) {
+		return
+	}
+	if r.URL.Path == descriptionPath && r.Method == http.MethodGet {
+		describe(w)
+		return
+	}
+	c, err := r.Context().Value(visitKey{}).(*visit).call(w, r)
+	if err != nil {
+		turnAway(w, r, err)
+		return
+	}
+	defer c.count()
+	to, err := s.route(r)
+	if err != nil {
+		turnAway(w, r, err)
+		return
+	}
+	bytes := r.ContentLength
+	if bytes < 0 {
+		bytes, r.Body = to.most, http.MaxBytesReader(w, r.Body, to.most)
+	}
+	if err := c.charged.Begin(int(bytes) + overhead); err != nil {
+		turnAway(w, r, err)
+		return
+	}
+	defer c.charged.End(int(bytes) + overhead)
+	to.ServeHTTP(&c.out, r.WithContext(c))
+}
+
+// route returns where a request goes, or what is wrong with its first line or its headers.
+func (s *Server) route(r *http.Request) (route, error) {
+	to, found := s.routes[r.URL.Path]
+	media := r.Header.Get("Content-Type")
+	grpc := strings.HasPrefix(media, "application/grpc")
+	switch {
+	case r.Method == "LOCK" || r.Method == "UNLOCK":
+		to = route{Handler: http.HandlerFunc(terraform), most: maxBody}
+	case !found && grpc:
+		return to, failure(connect.CodeUnimplemented, "unknown_method", "there is no method %.100q: server reflection lists them", r.URL.Path)
+	case !found:
+		return to, failure(connect.CodeNotFound, "unknown_method", "there is no method %.100q: GET %s lists them", r.URL.Path, descriptionPath)
+	case r.Method != http.MethodPost:
+		return to, invalid("the method is %.20q: use POST, with a JSON object as the body", r.Method)
+	case grpc, to.streams && strings.HasPrefix(media, "application/connect+"):
+	case to.streams:
+		return to, invalid("this method answers with a stream: use gRPC, gRPC-Web, or the content type application/connect+json")
+	case media != "application/json" && media != "application/proto":
+		r.Header.Set("Content-Type", "application/json") // curl -d calls everything a form
+	}
+	if r.ContentLength > to.most {
+		return to, failure(connect.CodeResourceExhausted, reasonTooLarge, "the body has %d bytes: send at most %d", r.ContentLength, to.most)
+	}
+	return to, nil
+}
+
+// turnAway answers with an error and ends the connection. The node bounds handshakes, and so also requests that no quota counts.
+func turnAway(w http.ResponseWriter, r *http.Request, err error) {
+	w.Header().Set("Connection", "close")
+	writeError(w, r, err)
+}
+
+// surviving logs a panic as an error. It ends only its request.
+func surviving(next http.Handler, logger *slog.Logger) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer func() {
+			if bug := recover(); bug != nil {
+				if bug != http.ErrAbortHandler { //nolint:errorlint // net/http compares it likewise
+					logger.Error("a bug has ended an HTTP request; please report it", "bug", bug, "stack", string(debug.Stack()))
+				}
+				panic(http.ErrAbortHandler)
+			}
+		}()
+		next.ServeHTTP(w, r)
+	})
+}
+
+// door is the net.Listener through which connections reach net/http.
+type door struct {
+	conns  chan net.Conn
+	closed chan struct{}
+	once   sync.Once
+}
+
+func (d *door) Accept() (net.Conn, error) {
+	select {
+	case conn := <-d.conns:
+		return conn, nil
+	case <-d.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (d *door) Close() error {
+	d.once.Do(func() { close(d.closed) })
+	return nil
+}
+
+func (*door) Addr() net.Addr { return new(net.TCPAddr) }

@@ -1,0 +1,146 @@
+package httpapi
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/serve"
+)
+
+// This file has the lock half of Terraform's backend "http": https://developer.hashicorp.com/terraform/language/backend/http.
+//
+// Terraform knows a lock by an ID that it shows to others, and uses the same ID for all its attempts. So the ID cannot be the secret.
+// Each attempt draws one that counts only for its principal, and stores it in the lock's value.
+
+// lockInfo is how Terraform describes a holder.
+type lockInfo struct {
+	ID, Operation, Info, Who, Version string
+	Created                           time.Time
+	Path                              string
+}
+
+// stateLock is the value of a lock that Terraform holds. The secret is empty for other holders.
+type stateLock struct {
+	lockInfo
+	Secret string
+	token  uint64
+}
+
+// lockedError says that somebody else holds the lock.
+type lockedError struct{ lockInfo }
+
+func (l *lockedError) Error() string { return "locked by " + l.Who }
+
+func terraform(w http.ResponseWriter, r *http.Request) {
+	c := callOf(r.Context())
+	var info lockInfo
+	body, err := io.ReadAll(r.Body)
+	c.charged.Decoding(c, len(body))
+	anyID := r.Method == "UNLOCK" && len(body) == 0 // `terraform force-unlock` does not send the ID
+	switch {
+	case err != nil || !anyID && (json.Unmarshal(body, &info) != nil || info.ID == ""):
+		err = invalid("the body is not Terraform's description of a lock: send a JSON object with an ID")
+	case r.Method == "LOCK":
+		err = c.lockState(r.URL.Path, info)
+	default:
+		err = c.unlockState(r.URL.Path, info.ID)
+	}
+	if locked, is := errors.AsType[*lockedError](err); is {
+		w.Header().Set("Content-Type", "application/json")
+		w.Header().Set(headerReason, "held")
+		w.WriteHeader(http.StatusLocked)
+		_ = json.NewEncoder(w).Encode(locked.lockInfo) // it fails if the caller has gone
+	} else if err != nil {
+		writeError(w, r, err)
+	}
+}
+
+func (c *call) lockState(path string, info lockInfo) error {
+	secret := serve.OwnSecret + rand.Text()
+	value, err := json.Marshal(stateLock{lockInfo: info, Secret: secret})
+	if err != nil {
+		return invalid("the description of the lock is malformed: %v", err)
+	}
+	_, _, err = c.claim(c, &lockstepv1.AcquireLease{
+		Secret: []byte(secret), Label: c.label("Terraform of " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
+	})
+	if err == nil {
+		return nil
+	}
+	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
+		c.withdraw(c, []byte(secret), err)
+		return err
+	}
+	holder, err := c.stateHolder(path)
+	if err != nil {
+		return err
+	}
+	if holder.Secret != "" && holder.ID == info.ID { // the answer to an earlier attempt was lost, or another principal has copied the ID
+		if _, err := c.ask(c, frameOf(&lockstepv1.ExtendLease{Secret: []byte(holder.Secret), Token: holder.token})); reasonOf(err) == 0 {
+			return err
+		}
+	}
+	return &lockedError{holder.lockInfo}
+}
+
+// unlockState frees the lock with an ID, or with any if id is empty. The latter, and the lock of another principal, need the right force.
+func (c *call) unlockState(path, id string) error {
+	holder, err := c.stateHolder(path)
+	switch {
+	case err != nil || holder.token == 0: // a repetition finds the lock free
+		return err
+	case holder.Secret == "" || id != "" && id != holder.ID:
+		return &lockedError{holder.lockInfo}
+	case id != "":
+		_, err := c.ask(c, frameOf(&lockstepv1.ReleaseLease{Secret: []byte(holder.Secret), Token: holder.token}))
+		if reasonOf(err) != lockstepv1.Reason_REASON_LEASE_UNKNOWN {
+			return err
+		}
+	}
+	return c.force(path, holder.token)
+}
+
+// force ends a grant at once. Only a session can do that.
+func (c *call) force(path string, token uint64) error {
+	secret := rand.Text()
+	answer, err := c.ask(c, frameOf(&lockstepv1.OpenSession{
+		Secret: []byte(secret), TtlNs: int64(engine.DefaultTTL), GraceNs: int64(time.Second), Label: c.label("Terraform"),
+	}))
+	if err != nil {
+		return err
+	}
+	c.sessions = []session{{answer.GetSessionOpened().GetSession(), 1, secret}}
+	header := &lockstepv1.RequestHeader{Session: c.sessions[0].id, Incarnation: 1, Sequence: 1}
+	_, err = c.ask(c, frameOf(&lockstepv1.Revoke{Header: header, Path: path, Token: token, Now: true, Reason: "force-unlock"}))
+	header.Sequence++
+	_, _ = c.ask(c, frameOf(&lockstepv1.EndSession{Header: header})) // otherwise it expires
+	return err
+}
+
+// stateHolder describes the holder of a lock. The token is 0 if it has none. The ID is never empty, or Terraform would not try again.
+func (c *call) stateHolder(path string) (holder stateLock, err error) {
+	answer, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
+	lock := answer.GetExplanation().GetLock()
+	if value := lock.GetValue(); value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && holder.ID != "" {
+		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
+		return holder, nil
+	}
+	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
+	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
+		holder.token, holder.Created = g.GetToken(), time.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
+		for _, s := range answer.GetExplanation().GetSessions() {
+			if s.GetSession() == g.GetSession() {
+				holder.Who = s.GetPrincipal() + " (" + s.GetLabel() + ")"
+			}
+		}
+	}
+	return holder, err
+}

@@ -1,0 +1,122 @@
+package httpapi
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+// visit is a connection with its callers. A proxy may send the requests of several principals over one connection.
+type visit struct {
+	Conn
+	node    Node
+	address string
+
+	mu      sync.Mutex
+	callers map[transport.Peer]*caller
+	closed  bool
+}
+
+type visitKey struct{}
+
+// caller is a serve.Caller with the sessions that it has bound.
+type caller struct {
+	*serve.Caller
+	mu    sync.Mutex
+	bound map[session]bool
+}
+
+// call finds out who sends a request.
+func (v *visit) call(w http.ResponseWriter, r *http.Request) (*call, error) {
+	peer, err := v.identify(r)
+	if err != nil {
+		return nil, err
+	}
+	first, err := v.caller(peer)
+	if err != nil {
+		return nil, err
+	}
+	c := &call{Context: r.Context(), visit: v, peer: peer, header: r.Header, charged: first.Caller}
+	c.out = writer{ResponseWriter: w, charged: first.Caller, multiplexed: r.ProtoMajor > 1}
+	return c, nil
+}
+
+func (v *visit) identify(r *http.Request) (transport.Peer, error) {
+	authorization := r.Header.Get("Authorization")
+	if authorization == "" {
+		peer, err := v.Certified()
+		if errors.Is(err, certs.ErrNoCertificate) {
+			return peer, unauthenticated("the request has no credentials: show a client certificate, or send a password of `lockstep passwords`")
+		} else if err != nil {
+			return peer, unauthenticated(err.Error())
+		}
+		return peer, nil
+	}
+	user, password, basic := r.BasicAuth()
+	if !basic {
+		var scheme string
+		if scheme, password, _ = strings.Cut(authorization, " "); !strings.EqualFold(scheme, "Bearer") {
+			return transport.Peer{}, unauthenticated("the header Authorization is malformed: send a password as Basic or as Bearer")
+		}
+	}
+	peer, err := v.node.Authenticate(r.Context(), user, password, v.address)
+	if codeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
+		v.Report(err)
+		return peer, unauthenticated(err.Error())
+	}
+	return peer, err
+}
+
+// caller returns the caller of a peer on this connection. It replaces one that has ended, as all do when the leader changes.
+func (v *visit) caller(peer transport.Peer) (*caller, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.closed {
+		return nil, net.ErrClosed
+	}
+	if c := v.callers[peer]; c != nil && !c.Ended() {
+		return c, nil
+	}
+	admitted, err := v.admit(peer)
+	if err != nil {
+		return nil, err
+	}
+	admitted.IgnoreEvents()
+	v.Vouch()
+	if v.callers == nil {
+		v.callers = map[transport.Peer]*caller{}
+	}
+	v.callers[peer] = &caller{Caller: admitted}
+	return v.callers[peer], nil
+}
+
+// admit returns a new caller. Its Close must follow.
+func (v *visit) admit(peer transport.Peer) (*serve.Caller, error) {
+	admitted, err := v.node.Admit(peer)
+	switch code := codeOf(err); {
+	case code == lockstepv1.Code_CODE_NOT_PERMITTED:
+		v.Report(err)
+		return nil, unauthenticated(err.Error())
+	case err != nil && code == 0:
+		return nil, problem(lockstepv1.Code_CODE_STOPPING, "this node does not serve now: use another one")
+	}
+	return admitted, err
+}
+
+// Close implements net.Conn.
+func (v *visit) Close() error {
+	v.mu.Lock()
+	v.closed = true
+	for _, c := range v.callers {
+		c.Close()
+	}
+	v.mu.Unlock()
+	return v.Conn.Close()
+}

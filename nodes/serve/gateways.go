@@ -1,0 +1,60 @@
+package serve
+
+import (
+	"context"
+	"time"
+
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// A gateway holds requests before Handle and answers after it. These methods charge that to a caller from Admit.
+
+// encodingByte is about how long a byte of JSON takes to write.
+const encodingByte = 20 * time.Nanosecond
+
+// Begin counts a request of so many bytes as a stream of the principal, until End. The error is a *ProblemError.
+func (c *Caller) Begin(bytes int) error {
+	account := c.conn.account
+	if err := account.Take(share.Streams, 1); err != nil {
+		return &ProblemError{exhausted(err)}
+	}
+	if err := account.Take(share.Frames, int64(bytes)); err != nil {
+		account.Add(share.Streams, -1)
+		return &ProblemError{exhausted(err)}
+	}
+	return nil
+}
+
+// End follows a Begin with the same bytes, also if the caller has ended.
+func (c *Caller) End(bytes int) {
+	c.conn.account.Add(share.Frames, -int64(bytes))
+	c.conn.account.Add(share.Streams, -1)
+}
+
+// Decoding delays a large request before it is decoded, as a stream would.
+func (c *Caller) Decoding(ctx context.Context, bytes int) {
+	if bytes > transport.OrdinaryFrame {
+		c.server.sleep(ctx, c.conn.account.Arrive(bytes, c.server.clocks.Mono.Now()))
+	}
+}
+
+// Sending counts an encoded answer while send runs. It returns a *ProblemError without calling send if the principal leaves too
+// much unread.
+func (c *Caller) Sending(bytes int, send func()) error {
+	if account := c.conn.account; bytes > transport.OrdinaryFrame {
+		account.Worked(time.Duration(bytes)*encodingByte, 0, c.server.clocks.Mono.Now())
+		if err := account.Take(share.Answers, int64(bytes)); err != nil {
+			return &ProblemError{exhausted(err)}
+		}
+		defer account.Add(share.Answers, -int64(bytes))
+	}
+	send()
+	return nil
+}
+
+// IgnoreEvents says that nobody will call Next. It must be called before the first request.
+func (c *Caller) IgnoreEvents() { c.inbox.deaf = true }
+
+// Ended reports whether the caller has ended.
+func (c *Caller) Ended() bool { return c.inbox.ctx.Err() != nil }
