@@ -1,0 +1,173 @@
+//go:build linux
+
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/launch"
+)
+
+// BenchmarkHTTPCost compares the processor time of all nodes for an acquire and a release: by JSON over HTTP/1.1, and by the own
+// protocol. Each client has its own connection to the leader and its own lock. Each protocol has its own cluster, so that neither
+// pays for what the other has left. They take turns, once in each iteration. The figures are medians.
+func BenchmarkHTTPCost(b *testing.B) {
+	for _, clients := range []int{1, 16, 64, 256} {
+		b.Run(fmt.Sprint("clients=", clients), func(b *testing.B) {
+			ownCluster, httpCluster := harness.StartCluster(b, harness.Options{}), harness.StartCluster(b, harness.Options{})
+			leader := httpCluster.WaitLeader(b)
+			var ownPairs, httpPairs []func() error
+			for i := range clients {
+				path := fmt.Sprint("/bench/", i)
+				ownPairs = append(ownPairs, ownPair(b, ownCluster, path))
+				httpPairs = append(httpPairs, dialLeases(b, httpCluster, leader).pair(path))
+				require.NoError(b, httpPairs[i]())
+			}
+			figures := map[string][]float64{}
+			for b.Loop() {
+				own, _ := costOf(b, ownCluster, ownPairs)
+				byJSON, rate := costOf(b, httpCluster, httpPairs)
+				for unit, value := range map[string]float64{"own-µs/pair": own, "json-µs/pair": byJSON, "json/own": byJSON / own, "json-pairs/s": rate} {
+					figures[unit] = append(figures[unit], value)
+				}
+			}
+			b.ReportMetric(0, "ns/op")
+			for unit, values := range figures {
+				slices.Sort(values)
+				b.ReportMetric(values[len(values)/2], unit)
+			}
+		})
+	}
+}
+
+// BenchmarkIdleLeases measures the processor time of all nodes while nobody sends a request, with more and more leases.
+func BenchmarkIdleLeases(b *testing.B) {
+	c := harness.StartCluster(b, harness.Options{})
+	leader, held := c.WaitLeader(b), int64(0)
+	for _, leases := range []int64{0, 1, 100_000} {
+		var all errgroup.Group
+		var next atomic.Int64
+		next.Store(held)
+		for range min(64, leases) {
+			conn := dialLeases(b, c, leader)
+			all.Go(func() (err error) {
+				defer conn.Close()
+				for n := next.Add(1); n <= leases && err == nil; n = next.Add(1) {
+					_, err = conn.post("Acquire", fmt.Sprintf(`{"path":"/idle/%d","ttlMs":3600000}`, n))
+				}
+				return err
+			})
+		}
+		require.NoError(b, all.Wait())
+		held = leases
+		require.EqualValues(b, leases, c.Status(leader).Leases)
+		time.Sleep(15 * time.Second) // for snapshots and the audit log
+		before, began := processorTime(c), time.Now()
+		time.Sleep(20 * time.Second)
+		b.ReportMetric(100*float64(processorTime(c)-before)/float64(time.Since(began)), fmt.Sprintf("%%core/%d-leases", leases))
+	}
+	b.ReportMetric(0, "ns/op")
+}
+
+// costOf runs all clients for three seconds. It returns the microseconds that the nodes spend on a pair, and the pairs in a second.
+func costOf(b *testing.B, c *harness.Cluster, pairs []func() error) (cost, rate float64) {
+	b.Helper()
+	var all errgroup.Group
+	var done atomic.Int64
+	before, began := processorTime(c), time.Now()
+	for _, pair := range pairs {
+		all.Go(func() (err error) {
+			for ; time.Since(began) < 3*time.Second && err == nil; done.Add(1) {
+				err = pair()
+			}
+			return err
+		})
+	}
+	require.NoError(b, all.Wait())
+	return float64((processorTime(c) - before).Microseconds()) / float64(done.Load()), float64(done.Load()) / time.Since(began).Seconds()
+}
+
+// processorTime reads the nodes' clocks as after clock_getcpuclockid(3).
+func processorTime(c *harness.Cluster) (sum time.Duration) {
+	for _, n := range c.Nodes {
+		var t unix.Timespec
+		_ = unix.ClockGettime(int32(^n.Process.Pid()<<3|2), &t) // requests fail, too, if the node has ended
+		sum += time.Duration(t.Nano())
+	}
+	return sum
+}
+
+func ownPair(b *testing.B, c *harness.Cluster, path string) func() error {
+	b.Helper()
+	s, err := c.Client(b).NewSession(b.Context())
+	require.NoError(b, err)
+	lock := s.Lock(path)
+	return func() error {
+		g, err := lock.Acquire(context.Background())
+		if err != nil {
+			return err
+		}
+		return g.Release(context.Background())
+	}
+}
+
+// leaseConn is a kept connection to the LeaseService.
+type leaseConn struct {
+	*tls.Conn
+	answers *bufio.Reader
+}
+
+func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
+	tb.Helper()
+	own, err := launch.Layout{Root: c.Data}.Credentials()
+	require.NoError(tb, err)
+	conn, err := tls.Dial("tcp", n.Address, own.ClientTLS("http/1.1"))
+	require.NoError(tb, err)
+	tb.Cleanup(func() { _ = conn.Close() })
+	return leaseConn{conn, bufio.NewReader(conn)}
+}
+
+// post sends the headers that curl sends.
+func (c leaseConn) post(method, body string) ([]byte, error) {
+	_, _ = fmt.Fprintf(c, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
+		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body) // reading fails, too
+	response, err := http.ReadResponse(c.answers, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	answer, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", response.Header.Get("Lockstep-Reason"), answer)
+	}
+	return answer, err
+}
+
+func (c leaseConn) pair(path string) func() error {
+	return func() error {
+		var lease struct{ Secret string }
+		answer, err := c.post("Acquire", `{"path":"`+path+`","ttlMs":30000}`)
+		if err == nil {
+			err = json.Unmarshal(answer, &lease)
+		}
+		if err == nil {
+			_, err = c.post("Release", `{"secret":"`+lease.Secret+`"}`)
+		}
+		return err
+	}
+}

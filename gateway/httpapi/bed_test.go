@@ -1,0 +1,198 @@
+package httpapi
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/nodestest"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+const friend = "https://tools.example.com"
+
+// bed is a cluster with a Server on each node. Time is simulated.
+type bed struct {
+	*nodestest.Cluster
+	t       *testing.T
+	servers map[string]*Server
+}
+
+func inBed(t *testing.T, f func(t *testing.T, b *bed)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		b := &bed{nodestest.Start(t, nodestest.Config{}), t, map[string]*Server{}}
+		defer func() {
+			b.Stop()
+			for _, s := range b.servers {
+				s.Close()
+			}
+			time.Sleep(time.Minute)
+		}()
+		for _, name := range b.Names() {
+			b.serve(name)
+		}
+		b.Leader()
+		time.Sleep(2 * time.Second)
+		f(t, b)
+	})
+}
+
+func (b *bed) serve(node string) {
+	b.servers[node] = New(Config{Origins: []string{friend}}, b.Node(node), slog.New(slog.NewTextHandler(b, nil)))
+}
+
+// Write gets what a Server logs about bugs.
+func (b *bed) Write(line []byte) (int, error) {
+	b.t.Errorf("%s", line)
+	return len(line), nil
+}
+
+func (b *bed) crash(node string) {
+	_ = b.servers[node].http.Close()
+	b.Crash(node)
+}
+
+// pipe is a connection whose peer has shown the certificate of a principal, or none.
+type pipe struct {
+	net.Conn
+	principal string
+}
+
+func (p pipe) Certified() (transport.Peer, error) {
+	if p.principal == "" {
+		return transport.Peer{}, certs.ErrNoCertificate
+	}
+	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
+}
+
+func (pipe) Vouch()       {}
+func (pipe) Report(error) {}
+
+func dial(s *Server, principal string) net.Conn {
+	near, far := net.Pipe()
+	s.Serve(pipe{far, principal})
+	return near
+}
+
+// user sends the requests of a principal to one node.
+type user struct {
+	*http.Client
+	t      *testing.T
+	header http.Header
+}
+
+func (b *bed) user(principal, node string) user {
+	s := b.servers[node]
+	return user{t: b.t, header: http.Header{}, Client: &http.Client{Transport: &http.Transport{
+		DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(s, principal), nil },
+	}}}
+}
+
+func (u user) overHTTP2() user {
+	protocols := new(http.Protocols)
+	protocols.SetUnencryptedHTTP2(true)
+	u.Transport.(*http.Transport).Protocols = protocols
+	return u
+}
+
+func (u user) with(name, value string) user {
+	u.header = u.header.Clone()
+	u.header.Add(name, value)
+	return u
+}
+
+// leavingAfter returns a user that disconnects if it has no answer by then.
+func (u user) leavingAfter(d time.Duration) user {
+	u.Client = &http.Client{Transport: u.Transport, Timeout: d}
+	return u
+}
+
+// reply is an answer. Its outcome is "200", a status with its reason, or "none".
+type reply struct {
+	outcome, body string
+	header        http.Header
+}
+
+// field returns the text of a field in the body, by its path.
+func (r reply) field(path ...any) string {
+	var v any
+	decoder := json.NewDecoder(strings.NewReader(r.body))
+	decoder.UseNumber()
+	_ = decoder.Decode(&v)
+	for _, step := range path {
+		if list, is := v.([]any); is {
+			v = list[step.(int)]
+		} else if fields, is := v.(object); is {
+			v = fields[step.(string)]
+		}
+	}
+	return fmt.Sprint(v)
+}
+
+func (u user) send(verb, path string, body io.Reader) reply {
+	request, err := http.NewRequestWithContext(u.t.Context(), verb, "http://node"+path, body)
+	if !assert.NoError(u.t, err) {
+		return reply{}
+	}
+	request.Header = u.header.Clone()
+	response, err := u.Do(request)
+	if err != nil {
+		return reply{outcome: "none", body: err.Error()}
+	}
+	defer response.Body.Close()
+	text, _ := io.ReadAll(response.Body)
+	return reply{strings.TrimSpace(fmt.Sprint(response.StatusCode, " ", response.Header.Get(headerReason))), string(text), response.Header}
+}
+
+// post calls a method such as "Lease/Acquire".
+func (u user) post(method, format string, args ...any) reply {
+	path := "/lockstep.v1." + strings.Replace(method, "/", "Service/", 1)
+	return u.send(http.MethodPost, path, strings.NewReader(fmt.Sprintf(format, args...)))
+}
+
+func (u user) want(outcome, method, format string, args ...any) reply {
+	u.t.Helper()
+	r := u.post(method, format, args...)
+	require.Equal(u.t, outcome, r.outcome, r.body)
+	return r
+}
+
+// begin sends a request, and returns when it has arrived.
+func (u user) begin(method, format string, args ...any) <-chan reply {
+	done := make(chan reply, 1)
+	go func() { done <- u.post(method, format, args...) }()
+	time.Sleep(100 * time.Millisecond)
+	return done
+}
+
+// open returns a user with a new session, and a function that numbers its requests.
+func (u user) open() (_ user, id string, header func(sequence int) string) {
+	u.t.Helper()
+	r := u.want("200", "Session/OpenSession", `{"secret":%q,"ttlNs":10e9,"graceNs":1e9}`, rand.Text()[:24])
+	id = r.field("sessionOpened", "session")
+	return u.with(headerSession, r.header.Get(headerSession)), id, func(sequence int) string {
+		return fmt.Sprintf(`"header":{"session":%s,"incarnation":1,"sequence":%d}`, id, sequence)
+	}
+}
+
+// allow makes "root" the operator, and lets "a" and "b" use /open, with values.
+func (b *bed) allow(quotas string) {
+	root, _, header := b.user("root", b.Leader()).open()
+	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","rights":16},
+		{"principal":"a","path":"/open","rights":6},{"principal":"b","path":"/open","rights":6}]}}`, header(1), quotas)
+	time.Sleep(time.Second)
+}

@@ -1,0 +1,183 @@
+package httpapi
+
+import (
+	"crypto/rand"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/share"
+)
+
+const (
+	bySecret = `{"secret":%q}`
+	forever  = `{"path":"/x","waitMs":-1,"untilReleased":true,"secret":%q}`
+)
+
+func TestALeaseBelongsToItsSecretAtEveryNode(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		lease := b.user("a", "n1").want("200", "Lease/Acquire", `{"path":"/x","value":"v","and":[{"path":"/a","of":3}]}`)
+		require.Equal(t, []string{"/x", "2", "29405", "0", "/a", "1"}, []string{
+			lease.field("path"), lease.field("token"), lease.field("validForMs"), lease.field("waitedMs"),
+			lease.field("and", 0, "path"), lease.field("and", 0, "token"),
+		})
+		for _, name := range b.Names() {
+			b.crash(name)
+		}
+		time.Sleep(time.Hour)
+		for _, name := range b.Names() {
+			b.Restart(name)
+			b.serve(name)
+		}
+		b.Leader()
+		other, secret := b.user("b", "n2"), lease.field("secret")
+		require.Equal(t, "2", other.want("409 held", "Lease/Acquire", `{"path":"/x"}`).field("details", 0, "debug", "holder", "token"))
+		require.Equal(t, "dg==", other.want("200", "Lock/ListLocks", `{"prefix":"/x"}`).field("lockList", "locks", 0, "value", "data"))
+		require.Equal(t, "58811", other.want("200", "Lease/Extend", `{"secret":%q,"ttlMs":60000}`, secret).field("validForMs"))
+		for range 2 {
+			b.user("c", "n3").want("200", "Lease/Release", bySecret, secret)
+		}
+		other.want("200", "Lease/Acquire", `{"path":"/x","ifVersion":0}`)
+	})
+}
+
+func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"b","locks":1}`)
+		a, other, stranger := b.user("a", "n1"), b.user("b", "n2"), b.user("c", "n3")
+		old := a.want("200", "Lease/Acquire", `{"path":"/open/x","ttlMs":1000}`).field("secret")
+		time.Sleep(time.Second)
+		a.want("404 lease_ended", "Lease/Extend", bySecret, old)
+		own := other.want("200", "Lease/Acquire", `{"path":"/open/x","secret":"own:0123456789abcdef"}`).field("secret")
+		a.want("404 lease_ended", "Lease/Release", bySecret, old)
+		a.want("404 lease_unknown", "Lease/Release", bySecret, own)
+		mine := a.want("200", "Lease/Acquire", `{"path":"/open/y"}`).field("secret")
+		a.want("404 not_holder", "Lease/Release", `{"secret":%q,"path":"/open/x"}`, mine)
+		a.want("400 secret_reused", "Lease/Acquire", `{"secret":%q,"path":"/open/z"}`, mine)
+		require.NotContains(t, stranger.want("403 forbidden", "Lease/Release", bySecret, mine).body, "/open")
+		stranger.want("403 forbidden", "Lease/Acquire", `{"path":"/open/x"}`)
+		other.want("429 quota", "Lease/Acquire", `{"path":"/open/z"}`)
+		other.want("200", "Lease/Extend", bySecret, own)
+		a.want("200", "Lease/Extend", bySecret, mine)
+	})
+}
+
+func TestAKeyLetsARequestTakeEffectOnce(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		key := rand.Text()
+		first, second := b.user("a", "n1").with(headerKey, key), b.user("a", "n2").with(headerKey, key)
+		secret := first.want("200", "Lease/Acquire", `{"path":"/x"}`).field("secret")
+		first.want("200", "Lease/Extend", bySecret, secret)
+		time.Sleep(10 * time.Second)
+		again := second.want("200", "Lease/Acquire", `{"path":"/x"}`)
+		require.Equal(t, secret, again.field("secret"))
+		require.InDelta(t, 19_600, number(again.field("validForMs")), 50)
+		require.InDelta(t, 19_600, number(second.want("200", "Lease/Extend", bySecret, secret).field("validForMs")), 50)
+		b.user("b", "n1").with(headerKey, key).want("409 held", "Lease/Acquire", `{"path":"/x"}`)
+		first.want("200", "Lease/Release", bySecret, secret)
+		second.want("404 lease_ended", "Lease/Acquire", `{"path":"/x"}`)
+	})
+}
+
+func number(text string) int {
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+func TestAWaitOutlastsTheLeaderAndCountsTowardsValidity(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u, holder := b.user("a", b.Followers()[0]), rand.Text()
+		u.want("200", "Lease/Acquire", forever, holder)
+		u.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":10000}`)
+		sent := time.Now()
+		waiter := u.begin("Lease/Acquire", `{"path":"/x","waitMs":-1,"ttlMs":5000}`)
+		next := u.begin("Lease/Acquire", forever, rand.Text())
+		time.Sleep(20 * time.Second)
+		b.crash(b.Leader())
+		time.Sleep(21 * time.Second)
+		u.want("200", "Lease/Release", bySecret, holder)
+		released, lease := time.Now(), <-waiter
+		require.Equal(t, "200", lease.outcome, lease.body)
+		require.Less(t, time.Since(released), 50*time.Millisecond)
+		waited, valid := number(lease.field("waitedMs")), number(lease.field("validForMs"))
+		require.InDelta(t, 40_000, waited, 1500)
+		require.InDelta(t, (waited+5000)*99/101, valid, 20)
+		require.Equal(t, "200", (<-next).outcome)
+		require.Greater(t, time.Since(sent), time.Duration(valid)*time.Millisecond)
+	})
+}
+
+func TestACallerThatDisconnects(t *testing.T) {
+	for name, test := range map[string]struct {
+		secret  string
+		returns bool
+		blocks  time.Duration
+	}{
+		"keeps its place for a repetition": {secret: rand.Text(), returns: true},
+		"is withdrawn if it stays away":    {secret: rand.Text(), blocks: 4 * time.Second},
+		"is withdrawn at once without key": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				u, holder := b.user("a", "n1"), rand.Text()
+				u.want("200", "Lease/Acquire", forever, holder)
+				u.leavingAfter(time.Second).want("none", "Lease/Acquire", forever, test.secret)
+				next := u.begin("Lease/Acquire", forever, rand.Text())
+				time.Sleep(5 * time.Second)
+				u.want("200", "Lease/Release", bySecret, holder)
+				released := time.Now()
+				if test.returns {
+					require.Equal(t, "2", b.user("a", "n2").want("200", "Lease/Acquire", forever, test.secret).field("token"))
+					u.want("200", "Lease/Release", bySecret, test.secret)
+				}
+				require.Equal(t, "200", (<-next).outcome)
+				require.InDelta(t, test.blocks, time.Since(released), float64(200*time.Millisecond))
+			})
+		})
+	}
+}
+
+func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		var answers []<-chan reply
+		b.user("a", "n1").want("200", "Lease/Acquire", forever, rand.Text())
+		for _, name := range b.Names() {
+			answers = append(answers, b.user("a", name).begin("Lease/Acquire", forever, rand.Text()))
+		}
+		for _, name := range b.Names() {
+			b.Isolate(name)
+		}
+		cut := time.Now()
+		for _, answer := range answers {
+			require.Equal(t, "503 unknown_outcome", (<-answer).outcome)
+		}
+		require.Less(t, time.Since(cut), 6*time.Second, "a caller must learn of it while it has its place")
+		b.user("a", "n1").want("503 no_leader", "Lease/Acquire", `{"path":"/y"}`)
+	})
+}
+
+func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Leader()
+		greedy, other := b.user("a", node), b.user("b", node)
+		other.want("200", "Lease/Acquire", forever, rand.Text())
+		outcomes, counts := make(chan string, 10_000), map[string]int{}
+		for i := range cap(outcomes) {
+			go func() { outcomes <- greedy.post("Lease/Acquire", `{"path":"/x","waitMs":2000}`).outcome }()
+			if i%500 == 0 {
+				time.Sleep(20 * time.Millisecond)
+			}
+		}
+		other.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":100}`)
+		for range cap(outcomes) {
+			counts[<-outcomes]++
+		}
+		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
+		time.Sleep(2 * idleFor)
+		for _, kind := range share.Kinds() {
+			require.Zero(t, b.Node(node).Usage(kind).Used, kind)
+		}
+	})
+}

@@ -1,0 +1,136 @@
+package httpapi
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/share"
+)
+
+const acquirePath = "/lockstep.v1.LeaseService/Acquire"
+
+func TestBadInputGetsATypedError(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u, huge := b.user("a", "n1"), strings.Repeat(" ", 2*maxBody)
+		for i, test := range []struct {
+			got           reply
+			outcome, says string
+		}{
+			{u.post("Lease/Acquire", `{"path":`), "400 invalid", "malformed"},
+			{u.post("Lease/Acquire", `{"path":"/x","ttl":5}`), "400 invalid", `unknown field "ttl"; send an object with some of {path, ttlMs,`},
+			{u.post("Lease/Acquire", "{\"path\":\"/\xff\"}"), "400 invalid", "UTF-8"},
+			{u.post("Lease/Acquire", ``), "400 invalid", "path"},
+			{u.post("Lease/Acquire", `{"path":"/x","ttlMs":0}`), "400 invalid", "ttlMs is 0"},
+			{u.post("Lease/Acquire", `{"path":"/x","waitMs":-2}`), "400 invalid", "waitMs is -2"},
+			{u.post("Lease/Acquire", `{"path":"/x","ttlMs":1,"untilReleased":true}`), "400 invalid", "leave one out"},
+			{u.post("Lease/Acquire", `{"path":"/x","secret":"short"}`), "400 invalid", "5 bytes"},
+			{u.with(headerKey, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
+			{u.with("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x78\x01"), "400 invalid", "does not know"},
+			{u.post("Lock/Acquire", `{"path":"/x"}`), "400 invalid", "LeaseService"},
+			{u.post("Lock/Watch", `{}`), "400 invalid", "stream"},
+			{u.post("Lease/Take", `{}`), "404 unknown_method", descriptionPath},
+			{u.send(http.MethodGet, acquirePath, nil), "400 invalid", "use POST"},
+			{u.send(http.MethodPost, acquirePath, strings.NewReader(huge)), "429 too_large", "65536"},
+			{u.send(http.MethodPost, acquirePath, io.MultiReader(strings.NewReader(huge))), "429 too_large", "65536"},
+			{b.user("", "n1").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "no credentials"},
+			{u.with("Authorization", "Digest x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "Basic"},
+			{u.with("Authorization", "Bearer x").post("Lease/Acquire", `{"path":"/x"}`), "401 unauthenticated", "password"},
+			{u.with("Origin", "null").post("Lease/Acquire", `{"path":"/x"}`), "403 not_permitted", "http.origins"},
+			{u.with("Origin", "http://node").send("LOCK", "/x", strings.NewReader(`{"ID":"1"}`)), "403 not_permitted", "http.origins"},
+		} {
+			assert.Equal(t, test.outcome, test.got.outcome, "row %d: %s", i, test.got.body)
+			assert.Contains(t, test.got.field("message"), test.says, "row %d", i)
+		}
+		require.Equal(t, "204", b.user("", "n1").with("Origin", friend).send(http.MethodOptions, acquirePath, nil).outcome)
+		allowed := u.with("Origin", friend).want("200", "Lease/Acquire", `{"path":"/x"}`)
+		require.Equal(t, friend, allowed.header.Get("Access-Control-Allow-Origin"))
+	})
+}
+
+func TestSlowCallersAreCutOff(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		head := "POST " + acquirePath + " HTTP/1.1\r\nHost: n\r\n"
+		for sent, told := range map[string]string{"": "", head: "", head + "Content-Length: 9\r\n\r\n{": "Lockstep-Reason: too_slow"} {
+			conn, began := dial(b.servers["n1"], "a"), time.Now()
+			_, _ = io.WriteString(conn, sent)
+			answer, _ := io.ReadAll(conn)
+			assert.Contains(t, string(answer), told)
+			assert.Less(t, time.Since(began), 2*readWithin+time.Second)
+		}
+	})
+}
+
+func TestMalformedRequestsCountTowardsTheQuota(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`{"principal":"a","requests":3}`)
+		u := b.user("a", "n1")
+		for range 3 {
+			u.want("400 invalid", "Lease/Acquire", "{")
+		}
+		require.Equal(t, "1", u.want("503 busy", "Lease/Acquire", `{"path":"/open/x"}`).header.Get("Retry-After"))
+	})
+}
+
+func TestTheDescriptionHasEveryMethodAndEachIsServed(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		d := b.user("", "n1").send(http.MethodGet, descriptionPath, nil)
+		require.Contains(t, d.field("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
+		for _, name := range regexp.MustCompile(`#/components/schemas/([\w.]+)`).FindAllStringSubmatch(d.body, -1) {
+			require.Contains(t, d.body, `"`+name[1]+`":{`)
+		}
+		for _, m := range methods() {
+			require.Contains(t, d.body, `"`+pathOf(m)+`"`)
+			if !m.IsStreamingServer() && m.Parent().Name() != "LeaseService" {
+				require.NotNil(t, frameOf(typeOf(m.Input()).New().Interface()).GetBody(), m.Name())
+			}
+			require.Regexp(t, "^(200|400 )", b.user("a", "n1").send(http.MethodPost, pathOf(m), nil).outcome, m.Name())
+		}
+	})
+}
+
+func TestTheDocumentationHasEveryCode(t *testing.T) {
+	page, err := os.ReadFile("../../docs/http.md")
+	require.NoError(t, err)
+	for reason, code := range codes {
+		assert.True(t, regexp.MustCompile(fmt.Sprintf("\\| `%v` \\| [^|]*`%s`", code, reason)).Match(page), reason)
+	}
+}
+
+// FuzzConnection sends any bytes to a node. They must cause no panic, leave nothing charged, and touch no lease of another principal.
+func FuzzConnection(f *testing.F) {
+	seed := func(line, headers, body string) { f.Add(line+" HTTP/1.1\r\nHost: n\r\n"+headers, body) }
+	seed("POST "+acquirePath, "Idempotency-Key: 0123456789abcdef\r\n", `{"path":"/open/x","waitMs":9,"value":"v","and":[{"path":"/open","of":2}]}`)
+	seed("POST "+acquirePath, "Content-Type: application/grpc-web\r\n", "\x00\x00\x00\x00\x04\x0a\x02/x")
+	seed("POST /lockstep.v1.LeaseService/Release", "Authorization: Basic YTpi\r\n", `{"secret":"0123456789abcdef","token":1}`)
+	seed("POST /lockstep.v1.SessionService/SendHeartbeats", "Lockstep-Session: 1.1.00, 2.1.00\r\n", `{"heartbeats":[{"session":1},{"session":2}]}`)
+	seed("POST /lockstep.v1.LockService/Watch", "Content-Type: application/connect+json\r\n", "\x00\x00\x00\x00\x02{}")
+	seed("LOCK /open/y", "", `{"ID":"1","Created":"2026-12-28T01:02:03Z"}`)
+	seed("UNLOCK /open/x", "", "")
+	f.Add("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00", "")
+	f.Fuzz(func(t *testing.T, head, body string) {
+		inBed(t, func(t *testing.T, b *bed) {
+			b.allow("")
+			victim, node := b.user("b", b.Leader()), b.Followers()[0]
+			secret := victim.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
+			conn := dial(b.servers[node], "a")
+			_ = conn.SetDeadline(time.Now().Add(time.Second))
+			go fmt.Fprintf(conn, "%sContent-Length: %d\r\n\r\n%s", head, len(body), body)
+			_, _ = io.Copy(io.Discard, conn)
+			require.NoError(t, conn.Close())
+			time.Sleep(3 * time.Second)
+			victim.want("200", "Lease/Extend", bySecret, secret)
+			for _, kind := range share.Kinds() {
+				require.Zero(t, b.Node(node).Usage(kind).Used, kind)
+			}
+		})
+	})
+}

@@ -1,0 +1,132 @@
+package httpapi
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"connectrpc.com/grpcreflect"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const exclusive = `{%s,"owner":1,"path":"/x","mode":"MODE_EXCLUSIVE","waitNs":-1}`
+
+func streamOf[Response, Request any](u user, method string, m *Request, via connect.ClientOption) *connect.ServerStreamForClient[Response] {
+	request := connect.NewRequest(m)
+	request.Header()[headerSession] = u.header[headerSession]
+	stream, err := connect.NewClient[Request, Response](u, "http://node/lockstep.v1."+method, via).CallServerStream(u.t.Context(), request)
+	require.NoError(u.t, err)
+	return stream
+}
+
+func next[Response any](t *testing.T, stream *connect.ServerStreamForClient[Response]) *Response {
+	t.Helper()
+	require.True(t, stream.Receive(), "%v", stream.Err())
+	return stream.Msg()
+}
+
+func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
+	for name, via := range map[string]connect.ClientOption{
+		"gRPC": connect.WithGRPC(), "gRPC-Web": connect.WithGRPCWeb(), "JSON": connect.WithProtoJSON(),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBed(t, func(t *testing.T, b *bed) {
+				u, id, header := b.user("a", "n1").open()
+				at := func(node string) user { return b.user("a", node).with(headerSession, u.header.Get(headerSession)) }
+				streaming := at("n2")
+				if name == "gRPC" {
+					streaming = streaming.overHTTP2()
+				}
+				u.want("200", "Lease/Acquire", `{"path":"/x","ttlMs":40000}`)
+				events := streamOf[lockstepv1.FollowResponse](streaming, "SessionService/Follow",
+					&lockstepv1.FollowRequest{Session: uint64(number(id))}, via)
+				defer events.Close()
+				require.Equal(t, "a", next(t, events).GetSessionState().GetSession().GetPrincipal())
+				watch := streamOf[lockstepv1.WatchFrame](streaming, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/y"}, via)
+				defer watch.Close()
+				require.NotNil(t, next(t, watch).GetStarted())
+				for range 7 {
+					for _, node := range b.Names() {
+						require.Equal(t, "1", at(node).want("200", "Lock/Acquire", exclusive, header(1)).field("queued", "waiter"))
+						beat := at(node).want("200", "Session/SendHeartbeats", `{"heartbeats":[{"session":%s,"incarnation":1}]}`, id)
+						require.Equal(t, "STATE_ALIVE", beat.field("heartbeatReply", "results", 0, "state"))
+						time.Sleep(2 * time.Second)
+					}
+				}
+				require.EqualValues(t, 2, next(t, events).GetSessionEvents().GetEvents()[0].GetToken())
+				u.want("200", "Lease/Acquire", `{"path":"/y"}`)
+				for len(next(t, watch).GetEvents().GetEvents()) == 0 {
+					t.Log("the watch reports its position")
+				}
+				require.Equal(t, "/y", watch.Msg().GetEvents().GetEvents()[0].GetPath())
+				u.want("200", "Session/EndSession", "{%s}", header(2))
+				next(t, events)
+				require.False(t, events.Receive())
+				require.NoError(t, events.Err())
+			})
+		})
+	}
+}
+
+func TestEachRequestOfASessionShowsItsSecret(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		proxy := b.user("a", b.Followers()[0])
+		u, id, header := proxy.open()
+		second, secondID, _ := proxy.open()
+		wrong := id + ".1." + strings.Repeat("ab", 18)
+		proxy.want("403 not_bound", "Lock/Acquire", exclusive, header(1))
+		second.want("403 not_bound", "Session/GetSession", `{"session":%s}`, id)
+		u.want("200", "Lock/Acquire", exclusive, header(1))
+		proxy.with(headerSession, wrong).want("403 not_yours", "Lock/Acquire", exclusive, header(1))
+		proxy.with(headerSession, "7").want("400 invalid", "Lock/Acquire", exclusive, header(1))
+		beats := second.with(headerSession, wrong).want("200", "Session/SendHeartbeats",
+			`{"heartbeats":[{"session":%s,"incarnation":1},{"session":%s,"incarnation":1}]}`, id, secondID)
+		require.Regexp(t, "STATE_NOT_BOUND.*STATE_ALIVE", beats.body)
+		lease := u.want("200", "Lease/Acquire", `{"path":"/y"}`)
+		proxy.with(headerSession, session{uint64(number(lease.field("lease"))), 1, lease.field("secret")}.String()).
+			want("404 session_unknown", "Session/GetSession", `{"session":%s}`, lease.field("lease"))
+
+		b.crash(b.Leader())
+		require.Equal(t, "1", u.want("200", "Lock/Acquire", exclusive, header(1)).field("granted", "grant", "count"))
+	})
+}
+
+func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u := b.user("a", "n1").overHTTP2()
+		acquire := connect.NewClient[lockstepv1.LeaseServiceAcquireRequest, lockstepv1.LeaseServiceAcquireResponse](
+			u, "http://node/lockstep.v1.LeaseService/Acquire", connect.WithGRPC())
+		lease, err := acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
+		require.NoError(t, err)
+		_, err = acquire.CallUnary(t.Context(), connect.NewRequest(&lockstepv1.LeaseServiceAcquireRequest{Path: "/x"}))
+		var refused *connect.Error
+		require.ErrorAs(t, err, &refused)
+		require.Equal(t, "held", refused.Meta().Get(headerReason))
+		detail, err := refused.Details()[0].Value()
+		require.NoError(t, err)
+		require.Equal(t, lease.Msg.GetToken(), detail.(*lockstepv1.Refusal).GetHolder().GetToken())
+
+		reflection := grpcreflect.NewClient(u, "http://node", connect.WithGRPC()).NewStream(t.Context())
+		defer reflection.Close()
+		services, err := reflection.ListServices()
+		require.NoError(t, err)
+		require.Len(t, services, 4)
+
+		backup := streamOf[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connect.WithGRPC())
+		defer backup.Close()
+		var file bytes.Buffer
+		for !next(t, backup).GetDone() {
+			file.Write(backup.Msg().GetData())
+		}
+		require.Greater(t, file.Len(), 100)
+		b.allow("")
+		denied := streamOf[lockstepv1.BackupFrame](u, "ClusterService/Backup", &lockstepv1.BackupRequest{}, connect.WithGRPC())
+		defer denied.Close()
+		require.False(t, denied.Receive())
+		require.Equal(t, connect.CodePermissionDenied, connect.CodeOf(denied.Err()))
+	})
+}

@@ -1,0 +1,53 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// state sends what Terraform sends for a lock with this ID. Without one, it sends no body.
+func (u user) state(outcome, verb, id string) reply {
+	u.t.Helper()
+	body := ""
+	if id != "" {
+		body = fmt.Sprintf(`{"ID":%q,"Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
+			`"Created":"2026-12-28T01:02:03.456789Z","Path":""}`, id)
+	}
+	r := u.with("Content-Type", "application/json").send(verb, "/open/prod", strings.NewReader(body))
+	require.Equal(u.t, outcome, r.outcome, r.body)
+	return r
+}
+
+func TestTerraformLocksAState(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("")
+		a, other, root := b.user("a", "n1"), b.user("b", "n2"), b.user("root", "n3")
+		a.state("200", "LOCK", "one")
+		a.state("200", "LOCK", "one")
+		time.Sleep(time.Minute)
+		holder := a.state("423 held", "LOCK", "two")
+		require.JSONEq(t, `{"ID":"one","Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
+			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod"}`, holder.body)
+		a.state("423 held", "UNLOCK", "two")
+		a.state("403 forbidden", "UNLOCK", "")
+		other.state("423 held", "LOCK", "one")
+		other.state("403 forbidden", "UNLOCK", "one")
+		b.user("c", "n1").state("403 forbidden", "UNLOCK", "two")
+		a.state("200", "UNLOCK", "one")
+		a.state("200", "UNLOCK", "one")
+
+		a.state("200", "LOCK", "two")
+		root.state("200", "UNLOCK", "two")
+		a.state("200", "LOCK", "three")
+		root.state("200", "UNLOCK", "")
+
+		other.want("200", "Lease/Acquire", `{"path":"/open/prod","label":"a script"}`)
+		require.Equal(t, "b (a script)", a.state("423 held", "LOCK", "four").field("Who"))
+		root.state("423 held", "UNLOCK", "")
+		a.state("400 invalid", "LOCK", "")
+	})
+}
