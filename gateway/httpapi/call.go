@@ -23,6 +23,7 @@ type call struct {
 	visit           *visit
 	peer            transport.Peer
 	header          http.Header
+	body            []byte
 	out             writer
 	// charged pays for the request. It may end before the request does.
 	charged *serve.Caller

@@ -44,8 +44,7 @@ func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 }
 
 // decode refuses unknown fields: a misspelled condition must not be ignored.
-func (c *call) decode(in *input, m proto.Message) (err error) {
-	c.charged.Decoding(c, len(in.data))
+func (in *input) decode(m proto.Message) (err error) {
 	if len(in.data) == 0 {
 		return nil
 	}

@@ -17,12 +17,7 @@ import (
 	"lockstep/nodes/serve"
 )
 
-const (
-	headerReason = "Lockstep-Reason"
-
-	reasonInvalid  = "invalid"
-	reasonTooLarge = "too_large"
-)
+const headerReason = "Lockstep-Reason"
 
 // refusalError says that the log has decided a request, and that the request had no effect.
 type refusalError struct{ *lockstepv1.Refusal }

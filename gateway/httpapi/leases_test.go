@@ -177,7 +177,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
 		time.Sleep(2 * idleFor)
 		for _, kind := range share.Kinds() {
-			require.Zero(t, b.Node(node).Usage(kind).Used, kind)
+			require.Zero(t, b.Node(node).Stats().Peers.Shares[kind].Used, kind)
 		}
 	})
 }

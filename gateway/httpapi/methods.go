@@ -44,9 +44,9 @@ func routes() map[string]route {
 	}
 	reflector := grpcreflect.NewStaticReflector(services...)
 	path, handler := grpcreflect.NewHandlerV1(reflector, bounded(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{handler, maxReflection, true}
+	all[path+"ServerReflectionInfo"] = route{Handler: handler, most: maxReflection, streams: true, talks: true}
 	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, bounded(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{handler, maxReflection, true}
+	all[path+"ServerReflectionInfo"] = route{Handler: handler, most: maxReflection, streams: true, talks: true}
 	return all
 }
 
@@ -65,7 +65,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	if to.streams {
 		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
 			c, request := callOf(ctx), requests.New().Interface()
-			if err := c.decode(in, request); err != nil {
+			if err := in.decode(request); err != nil {
 				return typed(err)
 			}
 			return typed(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
@@ -74,7 +74,7 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	}
 	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), func(ctx context.Context, in *input) (*output, error) {
 		c, request := callOf(ctx), requests.New().Interface()
-		if err := c.decode(in, request); err != nil {
+		if err := in.decode(request); err != nil {
 			return nil, typed(err)
 		}
 		response, err := c.answer(ctx, request, responses)

@@ -1,10 +1,14 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
+	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -68,8 +72,9 @@ type Server struct {
 type route struct {
 	http.Handler
 	// most bounds the bytes of a body.
-	most    int64
-	streams bool
+	most int64
+	// streams is set if the answer is a stream, and talks if the request is one, too.
+	streams, talks bool
 }
 
 // New starts a Server. Close must follow.
@@ -126,16 +131,50 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		turnAway(w, r, err)
 		return
 	}
-	bytes := r.ContentLength
-	if bytes < 0 {
-		bytes, r.Body = to.most, http.MaxBytesReader(w, r.Body, to.most)
+	size := r.ContentLength
+	if size < 0 {
+		size, r.Body = to.most, http.MaxBytesReader(w, r.Body, to.most)
 	}
-	if err := c.charged.Begin(int(bytes) + overhead); err != nil {
+	if err := c.charged.Begin(int(size) + overhead); err != nil {
 		turnAway(w, r, err)
 		return
 	}
-	defer c.charged.End(int(bytes) + overhead)
-	to.ServeHTTP(&c.out, r.WithContext(c))
+	defer c.charged.End(int(size) + overhead)
+	if !to.talks {
+		if c.body, err = readBody(r); err != nil {
+			turnAway(w, r, err)
+			return
+		}
+		c.charged.Decoding(c, len(c.body))
+	}
+	r = r.WithContext(c)
+	if !to.talks {
+		r.Body = io.NopCloser(bytes.NewReader(c.body))
+	}
+	to.ServeHTTP(&c.out, r)
+}
+
+// readBody reads a body whose size is bounded.
+func readBody(r *http.Request) (body []byte, err error) {
+	if r.ContentLength < 0 {
+		body, err = io.ReadAll(r.Body)
+	} else {
+		body = make([]byte, r.ContentLength)
+		_, err = io.ReadFull(r.Body, body)
+	}
+	switch large, is := errors.AsType[*http.MaxBytesError](err); {
+	case is:
+		return nil, tooLarge(large.Limit)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return nil, failure(connect.CodeInvalidArgument, "too_slow", "the request was not complete after %v: send it at once", readWithin)
+	case err != nil:
+		return nil, invalid("the body is incomplete: %v", err)
+	}
+	return body, nil
+}
+
+func tooLarge(most int64) error {
+	return failure(connect.CodeResourceExhausted, "too_large", "the body is too large: send at most %d bytes", most)
 }
 
 // route returns where a request goes, or what is wrong with its first line or its headers.
@@ -159,7 +198,7 @@ func (s *Server) route(r *http.Request) (route, error) {
 		r.Header.Set("Content-Type", "application/json") // curl -d calls everything a form
 	}
 	if r.ContentLength > to.most {
-		return to, failure(connect.CodeResourceExhausted, reasonTooLarge, "the body has %d bytes: send at most %d", r.ContentLength, to.most)
+		return to, tooLarge(to.most)
 	}
 	return to, nil
 }

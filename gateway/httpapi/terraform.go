@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 
@@ -42,11 +41,10 @@ func (l *lockedError) Error() string { return "locked by " + l.Who }
 func terraform(w http.ResponseWriter, r *http.Request) {
 	c := callOf(r.Context())
 	var info lockInfo
-	body, err := io.ReadAll(r.Body)
-	c.charged.Decoding(c, len(body))
-	anyID := r.Method == "UNLOCK" && len(body) == 0 // `terraform force-unlock` does not send the ID
+	var err error
+	anyID := r.Method == "UNLOCK" && len(c.body) == 0 // `terraform force-unlock` does not send the ID
 	switch {
-	case err != nil || !anyID && (json.Unmarshal(body, &info) != nil || info.ID == ""):
+	case !anyID && (json.Unmarshal(c.body, &info) != nil || info.ID == ""):
 		err = invalid("the body is not Terraform's description of a lock: send a JSON object with an ID")
 	case r.Method == "LOCK":
 		err = c.lockState(r.URL.Path, info)

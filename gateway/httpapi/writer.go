@@ -18,10 +18,7 @@ type writer struct {
 // WriteHeader adds a reason to the errors that package connect finds itself.
 func (w *writer) WriteHeader(status int) {
 	if h := w.Header(); status >= http.StatusBadRequest && h.Get(headerReason) == "" {
-		h.Set(headerReason, reasonInvalid)
-		if status == http.StatusTooManyRequests {
-			h.Set(headerReason, reasonTooLarge)
-		}
+		h.Set(headerReason, "invalid")
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
