@@ -20,7 +20,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lockstep/e2e/harness"
-	"lockstep/internal/launch"
 )
 
 // BenchmarkHTTPCost compares the processor time of all nodes for an acquire and a release: by JSON over HTTP/1.1, and by the own
@@ -77,9 +76,9 @@ func BenchmarkIdleLeases(b *testing.B) {
 		held = leases
 		require.EqualValues(b, leases, c.Status(leader).Leases)
 		time.Sleep(15 * time.Second) // for snapshots and the audit log
-		before, began := processorTime(c), time.Now()
+		before, began := timeOfNodes(c), time.Now()
 		time.Sleep(20 * time.Second)
-		b.ReportMetric(100*float64(processorTime(c)-before)/float64(time.Since(began)), fmt.Sprintf("%%core/%d-leases", leases))
+		b.ReportMetric(100*float64(timeOfNodes(c)-before)/float64(time.Since(began)), fmt.Sprintf("%%core/%d-leases", leases))
 	}
 	b.ReportMetric(0, "ns/op")
 }
@@ -89,7 +88,7 @@ func costOf(b *testing.B, c *harness.Cluster, pairs []func() error) (cost, rate 
 	b.Helper()
 	var all errgroup.Group
 	var done atomic.Int64
-	before, began := processorTime(c), time.Now()
+	before, began := timeOfNodes(c), time.Now()
 	for _, pair := range pairs {
 		all.Go(func() (err error) {
 			for ; time.Since(began) < 3*time.Second && err == nil; done.Add(1) {
@@ -99,11 +98,11 @@ func costOf(b *testing.B, c *harness.Cluster, pairs []func() error) (cost, rate 
 		})
 	}
 	require.NoError(b, all.Wait())
-	return float64((processorTime(c) - before).Microseconds()) / float64(done.Load()), float64(done.Load()) / time.Since(began).Seconds()
+	return float64((timeOfNodes(c) - before).Microseconds()) / float64(done.Load()), float64(done.Load()) / time.Since(began).Seconds()
 }
 
-// processorTime reads the nodes' clocks as after clock_getcpuclockid(3).
-func processorTime(c *harness.Cluster) (sum time.Duration) {
+// timeOfNodes reads the nodes' clocks as after clock_getcpuclockid(3).
+func timeOfNodes(c *harness.Cluster) (sum time.Duration) {
 	for _, n := range c.Nodes {
 		var t unix.Timespec
 		_ = unix.ClockGettime(int32(^n.Process.Pid()<<3|2), &t) // requests fail, too, if the node has ended
@@ -134,7 +133,7 @@ type leaseConn struct {
 
 func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
 	tb.Helper()
-	own, err := launch.Layout{Root: c.Data}.Credentials()
+	own, err := c.Credentials()
 	require.NoError(tb, err)
 	conn, err := tls.Dial("tcp", n.Address, own.ClientTLS("http/1.1"))
 	require.NoError(tb, err)

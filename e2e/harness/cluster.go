@@ -23,6 +23,7 @@ import (
 	"lockstep/client"
 	"lockstep/internal/launch"
 	"lockstep/internal/point"
+	"lockstep/transport/certs"
 )
 
 const (
@@ -120,6 +121,9 @@ func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) 
 }
 
 func (c *Cluster) layout() launch.Layout { return launch.Layout{Root: c.Data} }
+
+// Credentials returns those of the cluster's clients.
+func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.layout().Credentials() }
 
 // Spare creates a node that belongs to no cluster and has no list of members. It does not start the
 // node.

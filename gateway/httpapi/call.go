@@ -7,6 +7,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
@@ -15,6 +16,8 @@ const (
 	// leaderWithin is how long a request is repeated while the cluster has no leader, and repeatAfter the pause in between.
 	leaderWithin = 2 * time.Second
 	repeatAfter  = 25 * time.Millisecond
+	// answerWithin ends the repetitions while a waiting lease still has its place, so that its caller can go to another node.
+	answerWithin = engine.ClaimWithin - 3*time.Second
 )
 
 // call is one HTTP request of a known caller, and its context.
@@ -49,7 +52,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // A refusal is a *refusalError.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	var giveUp time.Time
-	doubtful := false
+	began, doubtful := time.Now(), false
 	for {
 		answer, err := c.attempt(ctx, f)
 		code := codeOf(err)
@@ -58,7 +61,7 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 			return answer, err
 		}
 		if doubtful = doubtful || lost; giveUp.IsZero() {
-			giveUp = time.Now().Add(leaderWithin)
+			giveUp = time.Now().Add(min(leaderWithin, answerWithin-time.Since(began)))
 		}
 		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && time.Now().Before(giveUp) && pause(ctx, repeatAfter) {
 			continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/engine"
 	"lockstep/nodes/share"
 )
 
@@ -141,19 +142,20 @@ func TestACallerThatDisconnects(t *testing.T) {
 
 func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
+		asked := time.Now()
 		var answers []<-chan reply
 		b.user("a", "n1").want("200", "Lease/Acquire", forever, rand.Text())
 		for _, name := range b.Names() {
 			answers = append(answers, b.user("a", name).begin("Lease/Acquire", forever, rand.Text()))
 		}
+		time.Sleep(3600 * time.Millisecond) // the first repetition is almost due
 		for _, name := range b.Names() {
 			b.Isolate(name)
 		}
-		cut := time.Now()
 		for _, answer := range answers {
 			require.Equal(t, "503 unknown_outcome", (<-answer).outcome)
 		}
-		require.Less(t, time.Since(cut), 6*time.Second, "a caller must learn of it while it has its place")
+		require.Less(t, time.Since(asked), engine.ClaimWithin-500*time.Millisecond, "a caller must learn of it while it has its place")
 		b.user("a", "n1").want("503 no_leader", "Lease/Acquire", `{"path":"/y"}`)
 	})
 }
@@ -177,7 +179,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
 		time.Sleep(2 * idleFor)
 		for _, kind := range share.Kinds() {
-			require.Zero(t, b.Node(node).Stats().Peers.Shares[kind].Used, kind)
+			require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 		}
 	})
 }

@@ -129,7 +129,7 @@ func FuzzConnection(f *testing.F) {
 			time.Sleep(3 * time.Second)
 			victim.want("200", "Lease/Extend", bySecret, secret)
 			for _, kind := range share.Kinds() {
-				require.Zero(t, b.Node(node).Stats().Peers.Shares[kind].Used, kind)
+				require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 			}
 		})
 	})

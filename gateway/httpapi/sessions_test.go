@@ -60,7 +60,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				require.EqualValues(t, 2, next(t, events).GetSessionEvents().GetEvents()[0].GetToken())
 				u.want("200", "Lease/Acquire", `{"path":"/y"}`)
 				for len(next(t, watch).GetEvents().GetEvents()) == 0 {
-					t.Log("the watch reports its position")
+					require.NotNil(t, watch.Msg().GetEvents().GetThrough())
 				}
 				require.Equal(t, "/y", watch.Msg().GetEvents().GetEvents()[0].GetPath())
 				u.want("200", "Session/EndSession", "{%s}", header(2))
