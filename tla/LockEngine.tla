@@ -22,7 +22,7 @@
 (* is why actions end with Settled.                                        *)
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Answers and retries (ExactlyOnce), the reasons why *)
-(* sessions end (SessionLease), several locks at once and deadlocks        *)
+(* sessions end (SessionExpiry), several locks at once and deadlocks       *)
 (* (MultiLock), revocations (Revocation), permits, values and              *)
 (* limits.  Tokens rise with every grant of the partition, including       *)
 (* grants in other namespaces: GrantElsewhere.                             *)

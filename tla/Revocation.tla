@@ -9,7 +9,7 @@
 (* the validity of its grant, then reports that it has seen it, and       *)
 (* only this report frees the grant.  The end of the session frees it,     *)
 (* too, but never comes while the client considers its session valid       *)
-(* (SessionLease).  Events of grants, answers and requests are delayed     *)
+(* (SessionExpiry).  Events of grants, answers and requests are delayed    *)
 (* without bound, arrive in any order, and may arrive repeatedly.  A       *)
 (* client that reconnects asks for the state of its session, and that      *)
 (* answer may also be late.  Each change to the session's grants has a     *)
@@ -17,7 +17,7 @@
 (* has heard of, and ignores earlier ones.  So revocations are safe even   *)
 (* without the order that SessionEvents specifies.                         *)
 (*                                                                         *)
-(* WHAT IT LEAVES OUT.  Time: SessionLease shows that validity in a        *)
+(* WHAT IT LEAVES OUT.  Time: SessionExpiry shows that validity in a       *)
 (* session ends before the service ends the session.  The client that      *)
 (* revokes, and its reasons.  The time that a client may take before it    *)
 (* ends the validity of its grant.                                         *)
@@ -165,7 +165,7 @@ Release ==
     /\ requests' = requests \cup {[kind |-> "release", number |-> 0, token |-> valid]}
     /\ UNCHANGED << position, token, held, revocations, count, alive, events, heard, seen, trusts >>
 
-\* The client's lease on the session has expired, so the client ignores all messages.
+\* The client no longer considers its session valid, so it ignores all messages.
 LoseTrust ==
     /\ trusts
     /\ trusts' = FALSE

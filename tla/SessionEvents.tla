@@ -12,7 +12,7 @@
 (* new one, fetches the state and repeats its requests.  Requests and      *)
 (* bindings of earlier streams may take effect at any later time.          *)
 (*                                                                         *)
-(* WHAT IT LEAVES OUT.  Time and validity (SessionLease), releases and     *)
+(* WHAT IT LEAVES OUT.  Time and validity (SessionExpiry), releases and    *)
 (* revocations (Revocation), and when the engine forgets answers           *)
 (* (ExactlyOnce).  Repeated requests have no effect, so they are no step.  *)
 (*                                                                         *)

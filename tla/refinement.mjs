@@ -1,6 +1,6 @@
-// Checks that SessionLease refines SessionView. A recorded run shows the steps of SessionView, but
-// not those of SessionLease. Replaying it is evidence for SessionLease only if SessionView allows
-// everything that SessionLease does. Therefore each step of SessionLease is also taken in
+// Checks that SessionExpiry refines SessionView. A recorded run shows the steps of SessionView, but
+// not those of SessionExpiry. Replaying it is evidence for SessionExpiry only if SessionView allows
+// everything that SessionExpiry does. Therefore each step of SessionExpiry is also taken in
 // SessionView, in all states of both.
 
 import { compile } from './checker/compile.mjs';
@@ -63,7 +63,7 @@ function viewer(constants, unit) {
   };
 }
 
-// refining takes the compiled SessionLease and returns a module for the explorer that executes both
+// refining takes the compiled SessionExpiry and returns a module for the explorer that executes both
 // specifications at once. A step that SessionView does not allow leads to a broken state, which has
 // the event.
 export function refining({ variables }, { code, constants }) {

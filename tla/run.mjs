@@ -5,7 +5,7 @@
 //   - Each mutant must violate the invariant that mutants.json names for it. Only this invariant is
 //     checked.
 //   - In the small configurations of small.json, a second checker must find as many states.
-//   - SessionLease must refine SessionView.
+//   - SessionExpiry must refine SessionView.
 //
 // The program ends with a table. The exit code is 1 if a check failed, and 64 for wrong usage.
 

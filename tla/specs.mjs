@@ -17,7 +17,7 @@ export const configurations = (large = false) => readdirSync(here).filter((f) =>
 export const moduleOf = (configuration) => configuration.replace(/_.*/, '');
 
 // viewOf maps a module to the module that describes its visible behaviour, which it must refine.
-export const viewOf = { SessionLease: 'SessionView' };
+export const viewOf = { SessionExpiry: 'SessionView' };
 
 // modules returns the modules that have a configuration.
 export const modules = () => [...new Set(configurations().map(moduleOf))];

@@ -1,8 +1,8 @@
----------------------------- MODULE SessionLease ----------------------------
+--------------------------- MODULE SessionExpiry ----------------------------
 (***************************************************************************)
 (* When may the service give the locks of a session to others?  Not while  *)
 (* the session's client considers it valid.  This module specifies how     *)
-(* leaders comply with this rule, although their expiry tables are in       *)
+(* leaders comply with this rule, although their expiry tables are in      *)
 (* memory and messages may be delayed without bound.                       *)
 (*                                                                         *)
 (* WHAT IT MODELS.  One session, and its client, which opened it at time   *)
@@ -31,7 +31,7 @@
 (* there is one committed log, as Raft guarantees, and its relevant        *)
 (* content is `session'.                                                   *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/group/leadership, nodes/group/expiry,                 *)
+(* STANDS FOR.  nodes/group/leadership, nodes/group/expiry,                *)
 (* nodes/group/quorum, client/validity, and of the engine: leadership.go,  *)
 (* open.go.                                                                *)
 (***************************************************************************)
