@@ -12,11 +12,13 @@
 (***************************************************************************)
 EXTENDS LockEngine, Sequences
 
-CONSTANT Trace
+CONSTANTS Trace, ClaimWithin
 
-VARIABLE at \* the number of records played
+VARIABLES
+    at,    \* the number of records played
+    leases \* the number and the secret of each lease, and when it must be claimed
 
-TraceInit == Init /\ at = 0
+TraceInit == Init /\ at = 0 /\ leases = {}
 
 \* All grants that a step has made or converted.
 Seen(g) == [session |-> g.session, owner |-> g.owner, lock |-> g.lock, mode |-> g.mode, token |-> g.token,
@@ -88,11 +90,39 @@ Match(e) ==
     \/ e.action = "EndSession" /\ EndSession(e.session, e.how)
     \/ e.action = "Forget" /\ Forget(e.session)
 
+\* To LockEngine, a lease is a session. These steps add the rules of module Lease for secrets and
+\* claims. They are the answers to a secret, and the causes of an end.
+Living == {l \in leases : \E x \in book.grants \cup book.waiters : x.session = l.session}
+Lease(e, claimBy) == [session |-> e.session, secret |-> e.secret, claimBy |-> claimBy]
+
+Answered(e, claimBy) ==
+    /\ \A l \in Living : (l.session = e.session) = (l.secret = e.secret)
+    /\ leases' = {l \in Living : l.session # e.session} \cup {Lease(e, claimBy)}
+
+Remains(e) == \E g \in Named(e) : ~Passed(g.until) /\ g.until = After(e.remaining)
+
+MatchLease(e) ==
+    \/ e.action = "LeaseWaits" /\ Queued(e) # {} /\ Answered(e, time + ClaimWithin)
+    \/ e.action = "LeaseClaimed" /\ Remains(e) /\ Answered(e, Never)
+    \/ /\ e.action = "LeaseExtended"
+       /\ Lease(e, Never) \in leases
+       /\ Remains(e)
+       /\ e.remaining = Never \/ e.remaining >= e.hold
+       /\ UNCHANGED leases
+    \/ /\ e.action = "LeaseReleased"
+       /\ \E l \in leases : l.session = e.session /\ l.secret \in e.secrets
+       /\ UNCHANGED leases
+    \* Its time for a claim is over, or its claim was refused.
+    \/ /\ e.action = "LeaseAbandoned"
+       /\ \E l \in leases : l.session = e.session /\ l.claimBy # Never /\ (Passed(l.claimBy) \/ l.secret \in e.secrets)
+       /\ UNCHANGED leases
+
 TraceNext ==
     /\ at < Len(Trace)
     /\ at' = at + 1
-    /\ Match(Trace[at + 1])
+    /\ \/ Match(Trace[at + 1]) /\ UNCHANGED leases
+       \/ MatchLease(Trace[at + 1]) /\ UNCHANGED vars
 
-TraceSpec == TraceInit /\ [][TraceNext]_<< vars, at >>
+TraceSpec == TraceInit /\ [][TraceNext]_<< vars, at, leases >>
 
 =============================================================================

@@ -1,10 +1,13 @@
 // Extracts a trace for each namespace from the log of a recorded run. It uses the recorded commands
 // and changes of each entry, and no code of the engine.
 
+import { Leases, claimWithin } from './leasetrace.mjs';
 import { beyond, elsewhere, ends, inTheWay, of, refusals, unknownIn, waitEnds } from './projection.mjs';
 
 export const name = 'LockTrace';
 export const base = 'LockEngine';
+// own lists the steps that LockTrace adds to those of LockEngine.
+export const own = ['LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseReleased', 'LeaseAbandoned'];
 export const invariants = [
   'HoldersCompatible', 'TokensStrictlyIncrease', 'FloorsCoverTheIncompatible', 'OwnersHoldOnce', 'NoOvertaking',
   'NoWaiterForgotten', 'ConversionsOfHolders', 'LocksOfTheLiving', 'NothingToTheDead', 'NothingEndsEarly', 'DelaysAreKept',
@@ -35,33 +38,40 @@ const place = (position) => Number(`${position}`.split('.')[1]);
 // request identifies a request. Retries have the same name.
 const request = (c) => `${c.session} ${c.sequence}`;
 
+const refusalOf = (about) => (about.kind === 'acquire' ? { about, action: 'AcquireRefused' }
+  : { about, action: 'ConvertRefused', more: { token: Number(about.token) } });
+
 // asked returns the commands of an entry that request a lock, a conversion or an extension. answered maps the name
-// of the request and the position of the answer to the command. refused lists those that were refused
-// because of other holders or waiters. Waits are found by request, because a new wait may end other
+// of the request and the position of the answer to the command. answers lists the steps that no change shows: refusals
+// because of other holders or waiters, and answers about leases. Waits are found by request, because a new wait may end other
 // waits, or itself, before it is answered.
-function asked(entry) {
+function asked(entry, leases, now) {
   const answered = new Map();
-  const refused = [];
+  const answers = [];
   (entry.commands ?? []).forEach((command, i) => {
     const result = entry.results[i];
-    if (command.kind === 'extend' && !answered.has(`${result.position}`)) answered.set(`${result.position}`, command);
+    if (command.kind === 'acquire-lease' || command.kind === 'extend-lease') {
+      const step = leases.answer(command, result, now);
+      if (step) answers.push({ ...step, at: place(result.position) });
+    }
+    if (['extend', 'extend-lease'].includes(command.kind) && !answered.has(`${result.position}`)) answered.set(`${result.position}`, command);
     if (command.kind !== 'acquire' && command.kind !== 'convert') return;
     answered.set(request(command), command);
     // The answer to a command that changes nothing has the position of the change before it.
     if (command.and && result.kind === 'granted') for (const g of [result.grant, ...result.and]) answered.set(`${g.since}`, command);
     else if (result.kind !== 'refused') answered.set(`${result.position}`, answered.get(`${result.position}`) ?? command);
     else if (Number(`${result.position}`.split('.')[0]) < entry.index) return; // a retry gets the earlier answer
-    else if (inTheWay.has(result.reason)) refused.push({ command, at: place(result.position) });
+    else if (inTheWay.has(result.reason)) answers.push({ ...refusalOf(command), at: place(result.position) });
     else of(refusals, result.reason, 'the refusal');
   });
-  return { answered, refused };
+  return { answered, answers };
 }
 
 // steps converts an entry into steps of LockEngine, in order. Each step has the namespace that it
 // concerns, or null if it concerns all. An item with "why" is not a step: its namespace is left out
 // from then on, for this reason. out is the set of namespaces that are left out, or has "/" if all
 // are. steps adds those of this entry to it.
-function steps(entry, out) {
+function steps(entry, out, leases, now) {
   const list = [];
   const leaveOut = (path, why) => {
     const all = path === '/';
@@ -69,23 +79,23 @@ function steps(entry, out) {
     list.push({ namespace: all ? null : namespaceOf(path), all, why });
   };
   for (const c of entry.commands ?? []) {
-    const why = c.kind === 'acquire' || c.kind === 'convert' ? unknownIn(c) : null;
+    const why = ['acquire', 'convert', 'acquire-lease'].includes(c.kind) ? unknownIn(c) : null;
     if (why) for (const path of [c.path, ...(c.and ?? []).map((w) => w.path)]) leaveOut(path, why);
   }
-  const { answered, refused } = asked(entry);
+  const { answered, answers } = asked(entry, leases, now);
   const changes = entry.changes ?? [];
   const add = (c, action, more) => list.push({ namespace: namespaceOf(c.path), action, ...who(c), ...more });
-  const refuseUpTo = (limit) => {
-    while (refused.length > 0 && refused[0].at < limit) {
-      const { command } = refused.shift();
-      if (command.kind === 'acquire') add(command, 'AcquireRefused');
-      else add(command, 'ConvertRefused', { token: Number(command.token) });
+  const answerUpTo = (limit) => {
+    while (answers.length > 0 && answers[0].at < limit) {
+      const { about, action, more } = answers.shift();
+      add(about, action, more);
     }
   };
-  const askedFor = (c) => answered.get(c.kind === 'queued' ? request(c) : `${c.position}`) ?? (() => { throw new Error(`nobody asked for what changed at ${c.position}`); })();
+  const askedFor = (c) => (c.kind === 'extended' || (c.kind === 'granted' && c.waiter) ? null : leases.requestOf(c.session))
+    ?? answered.get(c.kind === 'queued' ? request(c) : `${c.position}`) ?? (() => { throw new Error(`nobody asked for what changed at ${c.position}`); })();
   for (let n = 0; n < changes.length;) {
     const c = changes[n++];
-    refuseUpTo(place(c.position));
+    answerUpTo(place(c.position));
     if (c.kind === 'value-set') leaveOut(c.path, beyond[c.kind]);
     if (c.path && (out.has('/') || out.has(namespaceOf(c.path)))) { // its tokens and versions still advance the common counter
       list.push({ granted: new Set([{ token: Number(c.value?.version ?? c.token ?? 0) }]) }, { namespace: namespaceOf(c.path) });
@@ -102,6 +112,8 @@ function steps(entry, out) {
       }
       return shown;
     };
+    const cause = c.kind === 'grant-ended' || c.kind === 'wait-ended' ? leases.cause(c, entry) : null;
+    if (cause) add(c, cause.action, cause.more);
     switch (c.kind) {
       case 'granted':
         add(c, 'AcquireGranted', { terms: terms(askedFor(c)), granted: new Set([seen(c)]) });
@@ -121,7 +133,7 @@ function steps(entry, out) {
         add(c, 'Reenter', { token: Number(c.token), count: c.count });
         break;
       case 'extended':
-        add(c, 'Extend', { token: Number(c.token), hold: askedFor(c).hold_ns, until: c.until_ns });
+        add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.until_ns });
         break;
       case 'left-once':
         add(c, 'LeaveOnce', { token: Number(c.token), count: c.count });
@@ -155,7 +167,7 @@ function steps(entry, out) {
         of(elsewhere, c.kind, 'the change');
     }
   }
-  refuseUpTo(Infinity);
+  answerUpTo(Infinity);
   return list;
 }
 
@@ -167,10 +179,11 @@ const tokenOf = (step) => Math.max(0, ...[...step.granted ?? []].map((g) => g.to
 export function tracesOf(lines) {
   const small = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
   const out = new Set(small ? ['/'] : []);
+  const leases = new Leases();
   let clock = 0; // log time never goes back, even if the timestamp of an entry does
   const flow = lines.filter((l) => l.kind === 'entry').flatMap((entry) => {
     clock = Math.max(clock, entry.time_ns);
-    return steps(entry, out).map((step) => ({ step, now: clock }));
+    return steps(entry, out, leases, clock).map((step) => ({ step, now: clock }));
   });
   if (small) flow.unshift({ step: { namespace: null, all: true, why: beyond['moves-per-entry'] }, now: 0 });
   const namespaces = new Map(); // the sessions concerned, by namespace
@@ -218,4 +231,5 @@ const unbounded = 1e15;
 const constants = (sessions, locks) => ({
   Locks: locks, Sessions: sessions, Owners: new Set(), Asked: new Set(), Waits: new Set(), Holds: new Set(), Delays: new Set(),
   Stays: new Set(), Priorities: new Set(), MaxTime: unbounded, MaxToken: unbounded, MaxCount: unbounded, MaxWaiters: unbounded, Mutant: 'none',
+  ClaimWithin: claimWithin,
 });

@@ -53,6 +53,7 @@ const deadlocks = 'MultiLock has it';
 const senseless = 'the request is invalid';
 const rules = 'it contradicts the policy of its namespace, which LockEngine does not know';
 const rights = 'the oracle RIGHTS judges who may do what';
+const leases = 'Lease has it';
 export const refusals = {
   'session-unknown': sessions, 'session-expired': sessions, 'session-superseded': sessions, 'not-yours': sessions, 'ttl-changed': sessions,
   'sequence-acknowledged': retries, 'sequence-window': retries, 'sequence-reused': retries, cancelled: retries,
@@ -62,11 +63,14 @@ export const refusals = {
   'takeover-wait': 'SessionView has it', revoked: 'Revocation has it', 'resource-exhausted': 'limits are not modelled',
   permits: rules, 'namespace-in-use': rules, 'namespace-rules': rules,
   forbidden: rights, lockout: rights, quota: rights,
+  'lease-unknown': leases, 'lease-ended': leases, 'timed-out': leases, 'secret-reused': leases,
 };
 
 // Fields of requests that do not matter to LockEngine.
 const aside = new Set([
   'kind', 'session', 'incarnation', 'sequence', 'acked', 'seen', 'age', 'priority',
+  'secret_hash', 'principal', 'label', 'checked', 'version',
+  'data', // the change value-set follows
 ]);
 
 // Fields of requests that LockEngine knows. If a request has other fields, or if the rules of a
@@ -84,7 +88,7 @@ export const beyond = {
 
 // The action that ends a grant, by the reason of the end.
 export const ends = {
-  released: 'Release', 'hold-ended': 'HoldEnds',
+  released: 'Release', abandoned: 'Release', 'hold-ended': 'HoldEnds',
   'session-expired': 'FreeGrant', 'session-ended': 'FreeGrant',
   revoked: 'Revoke', broken: 'Revoke', wounded: 'Revoke',
 };
@@ -92,7 +96,7 @@ export const ends = {
 // The action that ends a wait, by the reason of the end. "grant-gone" is missing: such a wait for a
 // conversion ends in the same step as its grant.
 export const waitEnds = {
-  'wait-timed-out': 'WaitTimesOut', cancelled: 'Cancel',
+  'wait-timed-out': 'WaitTimesOut', cancelled: 'Cancel', abandoned: 'Cancel',
   'session-expired': 'FreeWaiter', 'session-ended': 'FreeWaiter',
   revoked: 'LoseWait', deadlock: 'LoseWait', wounded: 'LoseWait', forbidden: 'LoseWait',
 };

@@ -74,8 +74,8 @@ for (const [i, file] of chosen.files.entries()) {
 }
 
 console.log();
-for (const { base, taken } of kinds) {
-  const all = actionsOf(readModule(base));
+for (const { base, own = [], taken } of kinds) {
+  const all = [...actionsOf(readModule(base)), ...own];
   console.log(table(['module', 'action', 'taken'], all.map((action) => ({ module: base, action, taken: taken[action] ?? 0 }))));
   const never = all.filter((a) => !taken[a]);
   console.log(never.length ? `${base}: no trace took ${never.join(', ')}\n` : `${base}: every action was taken\n`);

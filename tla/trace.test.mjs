@@ -105,6 +105,35 @@ const refused = {
   })], 10, /Release/],
 };
 
+// Lease 1 with the secret "a" holds the lock until 20 s. Lease 2 with "b" waits, and must be claimed within 10 s.
+const second = 1e9;
+const acquire = (secret) => ({ kind: 'acquire-lease', secret_hash: secret, path: '/a', mode: 'exclusive', hold_ns: 20 * second, wait_ns: -1 });
+const leased = (seconds) => ({ kind: 'leased', session: 1, grant: { token: 1 }, hold_remaining_ns: seconds * second });
+const step = (seconds, command, result, ...changes) => ({ seconds, command, result, changes });
+const withLeases = (...steps) => [header, ...[
+  step(0, acquire('a'), leased(20), { kind: 'granted', token: 1, count: 1, until_ns: 20 * second }),
+  step(0, acquire('b'), { kind: 'leased', session: 2, waiter: 1 }, { kind: 'queued', session: 2, waiter: 1 }),
+  ...steps,
+].map(({ seconds, command, result, changes }, i) => entry({
+  index: i + 1, time_ns: seconds * second, commands: [command], results: [{ ...result, position: `${i + 1}.${changes.length}` }],
+  changes: changes.map((c, n) => ({ ...lock, ...c, position: `${i + 1}.${n + 1}` })),
+}))];
+const abandon = (at, what = { kind: 'wait-ended', session: 2 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
+const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, until_ns: (at + 20) * second });
+const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
+const held = (at) => step(at, acquire('c'), { kind: 'refused', reason: 'held' });
+
+Object.assign(refused, {
+  'leases that keep the rules': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
+  'a lease that is refused at a free lock': [withLeases(abandon(10), release(11, 'a'), held(12)), 10, /"AcquireRefused"/],
+  'a lease that is abandoned early': [withLeases(abandon(9)), 10, /"LeaseAbandoned"/],
+  'a claimed lease that is abandoned': [withLeases(abandon(10), abandon(11, { kind: 'grant-ended', token: 1 })), 10, /"LeaseAbandoned"/],
+  'an extension after the end': [withLeases(extend(20, 'a')), 10, /"Extend"/],
+  'an extension with another secret': [withLeases(extend(1, 'c')), 10, /"LeaseExtended"/],
+  'a release with another secret': [withLeases(abandon(10), release(11, 'b')), 10, /"LeaseReleased"/],
+  'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
+});
+
 for (const [what, [lines, code, says]] of Object.entries(refused)) {
   test(what, () => {
     const folder = mkdtempSync(join(tmpdir(), 'trace-'));
