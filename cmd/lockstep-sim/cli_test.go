@@ -106,6 +106,19 @@ func TestDrawPrintsAPlan(t *testing.T) {
 	assert.Contains(t, out.String(), "# bin/lockstep-sim run --seed 7 --kinds zombie\n")
 }
 
+// tla/record.mjs asks for faults by the names that "kinds" lists.
+func TestKindsTakesWholeNames(t *testing.T) {
+	var out, errs bytes.Buffer
+	require.Zero(t, run([]string{"draw", "--seed", "7", "--kinds", "partition shape=split"}, &out, &errs), errs.String())
+	p, err := plan.Parse(out.String())
+	require.NoError(t, err)
+	require.NotEmpty(t, p.Faults)
+	for _, f := range p.Faults {
+		assert.Equal(t, "partition shape=split", f.Kind())
+	}
+	assert.Contains(t, out.String(), `--kinds partition\ shape=split`)
+}
+
 func TestBadPlanIsNamed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "bad.plan")
 	require.NoError(t, os.WriteFile(file, []byte("plan 2\nseed 7\nset voter=3\n"), 0o600))

@@ -49,8 +49,8 @@ func (a *app) kindsCommand() *cobra.Command {
 		all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.Least})
 	}
 	return a.list("kinds", "List the kinds of faults",
-		`Lists the kinds of faults that can occur in a run, by the names used in plans. --kinds takes any
-word of a name: "partition" selects all shapes, and "shape=ring" one of them.
+		`Lists the kinds of faults that can occur in a run, by the names used in plans. --kinds takes a
+name or any word of it: "partition" selects all shapes, and "shape=ring" one of them.
 LEAST is the minimum duration of such a fault. With -o json, "needs" is what a target must be
 able to do.`,
 		func(w io.Writer) {

@@ -115,7 +115,7 @@ func scenes() []string {
 func kindNames() []string {
 	var names []string
 	for _, k := range fault.Kinds() {
-		names = append(names, strings.Fields(k.Name)...)
+		names = append(append(names, k.Name), strings.Fields(k.Name)...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

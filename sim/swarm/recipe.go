@@ -87,7 +87,7 @@ func (r Recipe) flags() string {
 	add(l.Transport != 0, "transport %v", l.Transport)
 	add(l.Scene != 0, "scene %v", l.Scene)
 	add(l.Duration != 0, "time %v", l.Duration)
-	add(len(l.Kinds) > 0, "kinds %s", strings.Join(l.Kinds, ","))
+	add(len(l.Kinds) > 0, "kinds %s", strings.ReplaceAll(strings.Join(l.Kinds, ","), " ", `\ `)) // for a shell
 	add(l.Calm, "calm")
 	add(l.MostClients != 0, "clients %d", l.MostClients)
 	add(l.MostRate != 0, "rate %d", l.MostRate)
