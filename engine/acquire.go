@@ -288,7 +288,7 @@ func (e *Engine) indexWaiter(s *session, w *waiter) {
 	if s.carries(w.owner) {
 		e.carriers.Insert(0, w.id, w)
 	}
-	for _, o := range s.outers {
+	for _, o := range s.outers() {
 		e.inner.Insert(0, innerKey{o, w.id}, w)
 	}
 	s.waiters++

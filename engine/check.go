@@ -180,7 +180,9 @@ func (c *Acquire) checkLocks() string {
 		switch what := w.check(); {
 		case what != "":
 			return what
-		case w.Path <= before.Path:
+		case w.Path == before.Path:
+			return w.Path + " is named twice: name each lock once"
+		case w.Path < before.Path:
 			return fmt.Sprintf("%s is named after %s: name each lock once, by path", w.Path, before.Path)
 		}
 		before = *w

@@ -229,17 +229,20 @@ func (x codec) outcomes(s *session) codec {
 // ages encodes the ages that a session keeps, and its outer owners. Most sessions have neither, and those of earlier
 // versions never do.
 func (x codec) ages(s *session) codec {
-	if x.writes() && len(s.ages)+len(s.outers) == 0 || !x.writes() && x.done() {
+	if x.writes() && len(s.ages)+len(s.outers()) == 0 || !x.writes() && x.done() {
 		return x
 	}
 	x = elements(x, &s.ages, minAgeBytes)
 	for i := range s.ages {
 		x = x.owner(&s.ages[i].owner).uint(&s.ages[i].age)
 	}
-	if x.writes() && len(s.outers) == 0 || !x.writes() && x.done() {
+	if x.writes() && len(s.outers()) == 0 || !x.writes() && x.done() {
 		return x.must(len(s.ages) > 0)
 	}
-	return x.outers(&s.outers).must(len(s.outers) > 0)
+	if !x.writes() {
+		s.within = new([]Outer)
+	}
+	return x.outers(s.within).must(len(s.outers()) > 0)
 }
 
 func (x codec) outers(outers *[]Outer) codec {

@@ -116,7 +116,7 @@ func (e *Engine) awaited(w *waiter) bool {
 		}
 	}
 	s, _ := e.sessions.Get(w.session)
-	return e.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers, e.awaitedFor)
+	return e.awaitedFor(Outer{w.session, w.owner}) || slices.ContainsFunc(s.outers(), e.awaitedFor)
 }
 
 // awaitedFor reports whether any request may wait for a grant of an owner.
@@ -188,7 +188,7 @@ func (e *Engine) answerInstead(w *waiter, links []Link) Result {
 	}
 	refusal := e.refuse(ReasonDeadlock)
 	refusal.Age, refusal.Links = w.age, links
-	if len(s.outers) > 0 { // it may wait for an outer owner, which its client can recognize
+	if len(s.outers()) > 0 { // it may wait for an outer owner, which its client can recognize
 		refusal.Holder = e.holderInTheWay(w)
 	}
 	return refusal

@@ -84,7 +84,7 @@ func (e *Engine) dropDoubts(s *session, w *waiter) {
 	if e.doubts.Len() == 0 {
 		return
 	}
-	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers...) {
+	for _, o := range append([]Outer{{s.id, w.owner}}, s.outers()...) {
 		if e.nextWait(o, 1) == nil {
 			e.setDoubt(doubt{s.client.Principal, o}, round{})
 		}

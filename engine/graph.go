@@ -280,7 +280,7 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 			continue
 		}
 		meet(Outer{v.session, v.owner})
-		for _, o := range s.outers {
+		for _, o := range s.outers() {
 			meet(o)
 		}
 	}

@@ -16,6 +16,11 @@ func leasesWellFormed(e *Engine, s *session) error {
 	if s.grants > 0 && s.lease.lost == 0 && !s.holdsAny(leaseOwner, s.lease.path) {
 		return violated("it has lost nothing, and does not hold %q", s.lease.path)
 	}
+	for _, w := range s.own.waits.All() {
+		if w.owner != leaseOwner || w.persistent || w.hold != s.ttl || w.wanted(s.lease.path) == nil {
+			return violated("owner %d waits to hold %q for %v; the lease is for %q and %v", w.owner, w.path(), w.hold, s.lease.path, s.ttl)
+		}
+	}
 	var end LogTime
 	for l, g := range e.grantsOf(s) {
 		until := g.terms().until

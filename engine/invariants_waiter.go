@@ -24,7 +24,7 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 	if _, carries := e.carriers.Get(w.id); w.inside != e.insideOf(s, w) || carries != s.carries(w.owner) {
 		return violated("its owner holds %d there, and something: %v", w.inside, carries)
 	}
-	for _, o := range s.outers {
+	for _, o := range s.outers() {
 		if inner, found := e.inner.Get(innerKey{o, w.id}); !found || inner != w {
 			return violated("owner %d of session %d is not known to wait for it", o.Owner, o.Session)
 		}

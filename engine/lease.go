@@ -213,19 +213,25 @@ func (e *Engine) endLease(s *session, r receipt) {
 	e.keepReceipt(receiptKey{e.time, s.secretHash}, s.user, r)
 }
 
-// looksPerLock is what a command costs for each lock of its lease but the first.
+// looksPerLock is what a command costs for each plain lock of its lease but the first.
 const looksPerLock = 8
 
-// affords charges a principal for a command on a lease, whose Weight cannot know the number of locks. It returns a refusal if the
+// affords charges a principal for a command on a lease of several locks, which its Weight cannot know. It returns a refusal if the
 // principal has spent its portion of this entry, and otherwise nil.
 func (e *Engine) affords(principal string, s *session) Result {
-	further := int(s.grants+s.wanted) - 1
-	if further == 0 {
+	if s.grants+s.wanted == 1 {
 		return nil
 	}
-	if e.looked[principal] >= LooksPerEntry {
+	if e.looked[principal] >= e.portions.looks {
 		return e.exhausted(limitAtOnce)
 	}
-	e.looked[principal] = min(e.looked[principal]+further*looksPerLock, LooksPerEntry)
+	weight := 0
+	for _, path := range s.own.grants.All() {
+		weight += weightOf(depth(path))
+	}
+	for _, w := range s.own.waits.All() {
+		weight += max(len(w.requested), weightOf(len(w.places)))
+	}
+	e.looked[principal] = min(e.looked[principal]+(weight-1)*looksPerLock, e.portions.looks)
 	return nil
 }

@@ -87,7 +87,7 @@ func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
 func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if r, used := e.receiptOf(c.SecretHash); used {
 		probe.Reached(probe.EngineAnsweredFromAReceipt)
-		return e.refusalIn(r)
+		return e.refuseAgain(r)
 	}
 	if s, found := e.findLease(c.SecretHash); found {
 		return e.acquireAgain(s, c)
@@ -106,6 +106,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	}
 	if refused, is := result.(*Refused); is {
 		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
+		refused.Detail = detailForLease(refused.Reason, refused.Limit)
 		return refused
 	}
 	return e.claim(s, c)

@@ -38,7 +38,8 @@ type ReleaseLease struct {
 }
 
 func (c *ExtendLease) check() string {
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", cmp.Or(c.Hold, MinHold), MinHold, MaxHold))
+	hold := cmp.Or(c.Hold, MinHold)
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkCondition(c.Path), checkSpan("hold", hold, MinHold, MaxHold))
 }
 
 func (c *ReleaseLease) check() string {
@@ -65,7 +66,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		return refusal
 	}
 	if s.lease.claimBy != 0 || !s.fulfills(c.Path, c.Token) {
-		return e.refuse(ReasonNotHolder)
+		return e.refusalIn(receipt{reason: ReasonNotHolder})
 	}
 	if c.Nonce != 0 {
 		hash := sha256.Sum256(binary.BigEndian.AppendUint64(c.SecretHash[:], c.Nonce))
@@ -100,7 +101,7 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	case e.overdue(s): // its lock delay must follow
 		return e.unreliable(s)
 	case !s.fulfills(c.Path, c.Token):
-		return e.refuse(ReasonNotHolder)
+		return e.refusalIn(receipt{reason: ReasonNotHolder})
 	}
 	s = e.touchSession(s)
 	e.empty(s, EndCancelled, EndReleased)

@@ -40,9 +40,11 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		openGrace:   c.Grace,
 		openedTime:  e.time,
 		agesBefore:  e.lastAge,
-		outers:      e.outersOf(c),
 		own:         &noHoldings,
 		user:        e.userOf(c.Principal),
+	}
+	if outers := e.outersOf(c); len(outers) > 0 {
+		s.within = new(outers)
 	}
 	s.user.Sessions++
 	s.opened = e.emit(Event{Kind: EventSessionOpened, Session: s.id, Incarnation: 1, Name: c.Principal, Client: s.client})

@@ -13,6 +13,14 @@ type Outer struct {
 	Owner   OwnerID
 }
 
+// outers returns the owners inside of which the session's process runs.
+func (s *session) outers() []Outer {
+	if s.within == nil {
+		return nil
+	}
+	return *s.within
+}
+
 // outersOf returns the outer owners that count for a new session. They belong to the same principal: otherwise a client
 // could have the requests of others refused because of deadlocks that do not exist.
 func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
@@ -39,7 +47,7 @@ func (k innerKey) compare(l innerKey) int {
 }
 
 // carries reports whether requests may wait for an owner's request because of what is held, by it or by an outer owner.
-func (s *session) carries(owner OwnerID) bool { return len(s.outers) > 0 || s.holdsAnything(owner) }
+func (s *session) carries(owner OwnerID) bool { return len(s.outers()) > 0 || s.holdsAnything(owner) }
 
 // waitsOf appends the requests for which an owner waits: its own, and those of the sessions inside of it.
 func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {

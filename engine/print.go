@@ -177,6 +177,7 @@ func (u Usage) String() string {
 	var p printer
 	p.word("%s:", u.Principal)
 	p.number("sessions", uint64(u.Sessions))
+	p.number("leases", uint64(u.Leases))
 	p.number("grants", uint64(u.Grants))
 	p.number("waiters", uint64(u.Waiters))
 	p.number("wanted", uint64(u.Wanted))
@@ -227,6 +228,13 @@ func (a *Granted) String() string {
 	}
 	p.duration("remaining", a.HoldRemaining)
 	return p.String()
+}
+
+func (a *Leased) String() string {
+	if a.Waiter != 0 {
+		return fmt.Sprintf("lease %d %v", a.Session, &Queued{Waiter: a.Waiter, Ahead: a.Ahead})
+	}
+	return fmt.Sprintf("lease %d %v", a.Session, &Granted{Grant: a.Grant, And: a.And, HoldRemaining: a.HoldRemaining})
 }
 
 func (a *Queued) String() string { return fmt.Sprintf("queued waiter=%d ahead=%d", a.Waiter, a.Ahead) }

@@ -39,7 +39,16 @@ func receiptOfEnd(how EndReason) receipt {
 }
 
 func (e *Engine) refusalIn(r receipt) Result {
-	return &Refused{Reason: r.reason, Detail: detail(r.reason, r.limit), Limit: r.limit, Position: e.position()}
+	return &Refused{Reason: r.reason, Detail: detailForLease(r.reason, r.limit), Limit: r.limit, Position: e.position()}
+}
+
+// refuseAgain answers an AcquireLease whose secret has a receipt. The cause may be gone, so the sentence says why it still counts.
+func (e *Engine) refuseAgain(r receipt) Result {
+	refusal := e.refusalIn(r).(*Refused)
+	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
+		refusal.Detail += " (this secret keeps its first answer: draw a new one for a new attempt)"
+	}
+	return refusal
 }
 
 func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {

@@ -45,6 +45,22 @@ func (e *Engine) exhausted(limit string) *Refused {
 	}
 }
 
+// detailForLease is detail for the caller of a lease, who has no owner and no other locks.
+func detailForLease(reason Reason, limit string) string {
+	switch {
+	case reason == ReasonNotHolder:
+		return "the lease does not hold that lock with that token, or not yet: use the path and the token of the answer that granted it"
+	case reason == ReasonDied:
+		return "others hold it or wait for it, and the namespace's scheme wait-die lets no lease wait for them: try again later"
+	case reason == ReasonDeadlock:
+		return "waiting would close a cycle of requests that wait for each other: try again later"
+	case limit == limitAtOnce:
+		return "the limit on " + limit + " is reached; the lease is unchanged: repeat the request"
+	default:
+		return detail(reason, limit)
+	}
+}
+
 // detail returns the sentence of a refusal that may be kept for retries. It depends only on the
 // reason and the limit and is not part of the state, so that versions with different wording have
 // the same digest.

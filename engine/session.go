@@ -36,8 +36,8 @@ type session struct {
 	// agesBefore is the last age assigned before the session was opened. Below LevelShares, no owner of the
 	// session can claim to be older; see ageOf.
 	agesBefore uint64
-	// outers holds the owners inside of which the session's process runs.
-	outers []Outer
+	// within is nil in most sessions; see outers.
+	within *[]Outer
 	// grantsChanged is the position of the last change to the grants.
 	grantsChanged Position
 

@@ -27,7 +27,7 @@ func (e *Engine) dequeue(w *waiter) *session {
 	if _, carries := e.carriers.Get(w.id); carries {
 		e.carriers.Delete(0, w.id)
 	}
-	for _, o := range s.outers {
+	for _, o := range s.outers() {
 		e.inner.Delete(0, innerKey{o, w.id})
 	}
 	s.waiters--
