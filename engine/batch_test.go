@@ -51,6 +51,13 @@ func everyCommand() []Command {
 			Quotas:  []rights.Quota{{Principal: "*", Sessions: 1, Locks: 2, Waiters: 3, Watches: 4, Requests: 500}},
 			Revoked: []rights.Revoked{{Principal: "p", Before: 1 << 32}, {Principal: "q", Serial: "1f"}},
 		}},
+		&AcquireLease{
+			SecretHash: [32]byte{4}, Principal: "p", Label: "l", Path: "/b", Mode: Exclusive, And: []LockRequest{{Path: "/a", Mode: Shared}},
+			Wait: WaitForever, Priority: 7, Hold: time.Minute, Delay: 1, Data: "v", Checked: true, Version: 9,
+		},
+		&AcquireLease{SecretHash: [32]byte{5}, Path: "/p", Mode: mode.Permit, Permits: 2, Of: 3},
+		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63},
+		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
 		&RaiseLevel{Term: 3, Level: LevelShares},
 		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
@@ -113,6 +120,10 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"12030480e0ba84bf0380c097e8b201",
 		"1380808080802007ac02c801808080802081018090dfc04a80a0d9e61d8080808080808002",
 		"1580808080802007ac02c8018080808020810101026f2a012f1001012a0001020304f403020170008080808020017102316600808080808080800201",
+		"1804000000000000000000000000000000000000000000000000000000000000000170016c022f6205000001022f61030000010780e0ba84bf030201760109",
+		"1805000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
+		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf0380808080808080808001",
+		"1a05000000000000000000000000000000000000000000000000000000000000000170022f7003",
 		"160301",
 		"1580808080802007ac02c801808080802081010001012a0000000000f483808010ac02000000",
 		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
@@ -201,6 +212,8 @@ func FuzzPoison(f *testing.F) {
 		&Acquire{Request: Request{Session: 2, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/b", Mode: Shared, Hold: time.Second},
 	}
 	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}), uint16(3))
+	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(leaseCommands(), leaseCommands()...)}), uint16(0))
+	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: leaseCommands()}), uint16(1))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: []Command{
 		&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
 		&TakeOver{Session: 2, SecretHash: [32]byte{2}, Nonce: 1},

@@ -254,6 +254,11 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 			}
 			require.Empty(t, again.Events)
 			require.True(t, bytes.Equal(before, without(e)), "the state has changed")
+			if r, refused := first.Results[0].(*Refused); refused && entry.Commands[0].Kind() == KindAcquireLease {
+				same := again.Results[0].(*Refused)
+				require.Equal(t, []any{r.Reason, r.Limit}, []any{same.Reason, same.Limit})
+				continue // a receipt keeps no more
+			}
 			require.Equal(t, unplaced(t, Outcome{Results: first.Results}), unplaced(t, Outcome{Results: again.Results}))
 		}
 	})

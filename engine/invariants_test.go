@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -67,6 +68,11 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 		since, c, _ := l.line.lockDelays.Min()
 		change(&c)
 		l.line.lockDelays.Replace(e.generation, since, c)
+	}
+	// leased replaces the state by that of withLeases, and returns one of its leases.
+	leased := func(e *Engine, n int) *session {
+		*e = *withLeases()
+		return of(e, e.leaseBySecret[hashOf(n)])
 	}
 	tried := map[string]bool{}
 	// In the state returned by lived, session 1 has ended and is partly freed. Session 2 waits for
@@ -159,6 +165,19 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			g.session, g.owner, g.incarnation = 0, 0, 0
 		}},
 		{"SessionsWellFormed", "a TTL that never changed and is another", func(e *Engine) { of(e, 3).ttl++ }},
+		{"LeasesWellFormed", "an empty lease", func(e *Engine) { e.empty(leased(e, 0), EndCancelled, EndReleased) }},
+		{"LeasesWellFormed", "a wait that is never abandoned", func(e *Engine) { e.setClaim(leased(e, 1), 0) }},
+		{"LeasesWellFormed", "a claim without deadline", func(e *Engine) { leased(e, 3).lease.claimBy++ }},
+		{"LeasesWellFormed", "a wait for another lock", func(e *Engine) { leased(e, 1).lease.path = "/x" }},
+		{"LeasesWellFormed", "a loss that was not noted", func(e *Engine) { leased(e, 0).lease.path = "/x" }},
+		{"LeasesWellFormed", "two ends", func(e *Engine) { e.prolong(leased(e, 0), get(e, "/l"), held(e, "/l"), time.Hour) }},
+		{"LeasesWellFormed", "an end without a hold", func(e *Engine) { leased(e, 0).ttl = 0 }},
+		{"ReceiptsWellFormed", "no reason", func(e *Engine) { e.addReceipt(hashOf(9), "p", receipt{}) }},
+		{"ReceiptsWellFormed", "one that is not found", func(e *Engine) { leased(e, 0); e.receiptTimes[hashOf(2)]-- }},
+		{"ReceiptsWellFormed", "one that is only indexed", func(e *Engine) { e.receiptTimes[hashOf(9)] = 1 }},
+		{"IndexesMatchTheState", "the secret of a lease", func(e *Engine) { leased(e, 0).secretHash[9]++ }},
+		{"UsersAreCharged", "a waiting lease too many", func(e *Engine) { leased(e, 1).user.unclaimed++ }},
+		{"UsersAreCharged", "a receipt too many", func(e *Engine) { leased(e, 1).user.receipts++ }},
 		{"NoIdleRecords", "a record of nothing", func(e *Engine) { e.makeLock("/idle") }},
 		{"ValuesWellFormed", "an empty value", func(e *Engine) { get(e, "/v").value = &Value{Version: 1} }},
 		{"ValuesWellFormed", "a version to come", func(e *Engine) {

@@ -96,3 +96,42 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkMemoryOfLeases reports what each of 100,000 leases takes beside what it is charged, and the same for their receipts.
+// The leases share one lock, because Limits.Locks covers the records of locks.
+func BenchmarkMemoryOfLeases(b *testing.B) {
+	const n = 100_000
+	for name, c := range map[string]struct {
+		path, label int
+		waited      bool
+	}{"usual": {16, 32, false}, "largest": {MaxPathBytes, MaxLabelBytes, true}} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				d := &desk{tb: b, e: openSessions(b, 0), now: 1}
+				before := liveHeap()
+				report := func(what string) {
+					d.e.Digest()
+					b.ReportMetric((liveHeap()-before)/n, "B/"+what)
+					b.ReportMetric(float64(d.e.memory)/n, "charged/"+what)
+				}
+				for i := range n {
+					a := leaseOf(i, fmt.Sprintf("/%0*d", c.path-1, 0))
+					a.Mode, a.Label = Shared, fmt.Sprintf("%0*d", c.label, i)
+					if c.waited {
+						writer := leaseOf(n+i, a.Path)
+						writer.Wait, writer.Hold, a.Hold = Waiting(MinWait), MinHold, MaxHold
+						d.do(writer)
+						d.do(a)
+						d.now += LogTime(time.Second)
+					}
+					d.do(a)
+				}
+				report("lease")
+				for i := range n {
+					d.do(&ReleaseLease{SecretHash: hashOf(i), Principal: "p"})
+				}
+				report("receipt")
+			}
+		})
+	}
+}

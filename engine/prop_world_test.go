@@ -18,6 +18,7 @@ type world struct {
 	time   LogTime
 	next   map[SessionID]uint64
 	sent   []Command
+	leases []AcquireLease
 }
 
 func newWorld(limits Limits) *world {
@@ -32,7 +33,9 @@ func (w *world) apply(entry Entry) {
 
 func (w *world) sessions() (all []*session) {
 	for _, s := range w.known.sessions.All() {
-		all = append(all, s)
+		if s.lease == nil {
+			all = append(all, s)
+		}
 	}
 	return all
 }
@@ -91,6 +94,9 @@ func (w *world) command(t *rapid.T) Command {
 	}
 	if list, _ := w.known.ACL(); pick(t, 60, "acl") == 0 || len(list.Rules) > 1 && pick(t, 4, "back") == 0 {
 		return w.aclOne(t)
+	}
+	if pick(t, 7, "lease") == 3 {
+		return w.leaseOne(t)
 	}
 	if pick(t, 9, "other") == 0 {
 		return w.otherOne(t, term)

@@ -150,6 +150,17 @@ var refusals = []struct {
 	{"too many requests that are not acknowledged", "acquire a /x seq=100", nil, ReasonSequenceWindow},
 	{"two things under one sequence", "acquire a /x seq=1; acquire a /y seq=1", nil, ReasonSequenceReused},
 	{"a request that was cancelled before it arrived", "cancel a target=2 seq=1; acquire a /x seq=2", nil, ReasonCancelled},
+	{"to extend or release a lease with a wrong secret", "lease k /x; release-lease wrong", nil, ReasonLeaseUnknown},
+	{"to extend or release a lease after its end", "lease k /x hold=1s; at 1s; extend-lease k", nil, ReasonLeaseEnded},
+	{"to extend or release a lease, naming a grant that it does not have", "lease k /x; release-lease k token=2", nil, ReasonNotHolder},
+	{"to extend a lease that is being revoked", "lease k /x; revoke a /x token=1; extend-lease k", nil, ReasonRevoked},
+	{"to extend a lease without the right to its locks", "lease k /x; acl a a:/:admin; extend-lease k", nil, ReasonForbidden},
+	{"a lease whose wait is over", "acquire a /x; lease k /x wait=1s; at 1s; lease k /x", nil, ReasonTimedOut},
+	{"a lease with the secret of another one", "lease k /x; lease k /y", nil, ReasonSecretReused},
+	{"a lease with a secret that was just refused", "acquire a /x; refused lease k /x; end a; lease k /x", nil, ReasonHeld},
+	{"a shared lease with a value", "lease k /x shared value=v", nil, ReasonInvalid},
+	{"to wait with a lease, under wait-die", "rules a / deadlocks=wait-die; acquire a /x; lease k /x wait=1s", nil, ReasonDied},
+	{"too many waiting leases", "limit waits=2; acquire a /x; lease k /x wait=1s; lease l /x wait=1s", nil, ReasonResourceExhausted},
 	{"a decision of a leader that is none any more", "expire a term=7", nil, ReasonStaleTerm},
 }
 
@@ -185,7 +196,7 @@ func TestEveryRefusalIsInTheTable(t *testing.T) {
 	assert.Equal(t, table.String(), string(page[start:start+length]), "go test ./engine -run Refusal -rewrite writes the table anew")
 }
 
-// refused executes commands. The last one must be refused.
+// refused executes commands. The last one must be refused, and those with that word before them.
 func refused(t *testing.T, lines string, odd func(Request) Command) *Refused {
 	t.Helper()
 	s := newScenario(t)
@@ -206,7 +217,16 @@ func refused(t *testing.T, lines string, odd func(Request) Command) *Refused {
 	for _, line := range append([]string{"leader n1", "open a", "open b"}, script...) {
 		_, isRefusal := last.(*Refused)
 		require.False(t, isRefusal, "%v, before %s", last, line)
-		apply(s.command(parse(t, line)))
+		switch verb, rest, _ := strings.Cut(line, " "); verb {
+		case "at":
+			s.now = parse(t, "at="+rest).duration("at", 0)
+		case "refused":
+			apply(s.command(parse(t, rest)))
+			require.IsType(t, &Refused{}, last)
+			last = nil
+		default:
+			apply(s.command(parse(t, line)))
+		}
 	}
 	if odd != nil {
 		apply(odd(s.header(parse(t, "odd a"))))

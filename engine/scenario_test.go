@@ -129,7 +129,7 @@ func (s *scenario) command(w words) Command {
 	case "alive":
 		return &Alive{Term: w.number("term", s.term), Session: s.session(w).id}
 	case "expire":
-		return &ExpireSession{Term: w.number("term", s.term), Session: s.session(w).id}
+		return &ExpireSession{Term: w.number("term", s.term), Session: SessionID(w.number("session", uint64(s.session(w).id)))}
 	case "leave":
 		return &Leave{s.header(w)}
 	case "end":
@@ -163,6 +163,8 @@ func (s *scenario) command(w words) Command {
 		return c
 	case "revoke", "revocation-seen", "lengthen", "shorten":
 		return s.revocationOrTTL(w)
+	case "lease", "extend-lease", "release-lease":
+		return s.lease(w)
 	case "cancel":
 		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
 	case "rules":
@@ -205,7 +207,7 @@ func (s *scenario) header(w words) Request {
 	q := w.number("seq", ss.sequence+1)
 	ss.sequence = max(ss.sequence, q)
 	return Request{
-		Session: ss.id, Incarnation: uint32(w.number("incarnation", uint64(ss.incarnation))),
+		Session: SessionID(w.number("session", uint64(ss.id))), Incarnation: uint32(w.number("incarnation", uint64(ss.incarnation))),
 		Sequence: q, AckedThrough: w.number("acked", 0), SeenThrough: w.position("seen"),
 	}
 }

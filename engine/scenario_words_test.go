@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strconv"
@@ -37,6 +38,26 @@ func (w words) name(i int) string {
 	w.t.Helper()
 	require.Greater(w.t, len(w.names), i, "too few words in %v", w.names)
 	return w.names[i]
+}
+
+// lease parses the commands of leases. The name is the secret.
+func (s *scenario) lease(w words) Command {
+	hash, principal := sha256.Sum256([]byte(w.name(1))), w.text("principal", "p")
+	path, token := w.text("path", ""), Token(w.number("token", 0))
+	switch w.name(0) {
+	case "extend-lease":
+		return &ExtendLease{
+			SecretHash: hash, Principal: principal, Path: path, Token: token, Hold: w.duration("hold", 0), Nonce: w.number("nonce", 0),
+		}
+	case "release-lease":
+		return &ReleaseLease{SecretHash: hash, Principal: principal, Path: path, Token: token}
+	}
+	a := s.acquire(w).(*Acquire)
+	return &AcquireLease{
+		SecretHash: hash, Principal: principal, Label: w.text("label", ""),
+		Path: a.Path, Mode: a.Mode, Permits: a.Permits, Of: a.Of, And: a.And, Wait: a.Wait, Priority: a.Priority, Hold: a.Hold, Delay: a.Delay,
+		Data: w.text("value", ""), Checked: w.text("version", "") != "", Version: Version(w.number("version", 0)),
+	}
 }
 
 // acl parses rules such as team-a:/team-a:acquire,value.

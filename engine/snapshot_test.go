@@ -283,6 +283,8 @@ func reseal(data []byte) []byte {
 			counts[0]--
 		case seedLock:
 			counts[1]--
+		case seedWaiter:
+			counts[2]--
 		}
 		if seed == seedLeft && counts[3] == 0 {
 			seed = seedSession
@@ -292,6 +294,9 @@ func reseal(data []byte) []byte {
 		}
 		if seed == seedLock && counts[1] == 0 {
 			seed = seedWaiter
+		}
+		if seed == seedWaiter && counts[2] == 0 && len(rest.data) >= 8 {
+			seed, rest.data = seedReceipt, rest.data[8:] // their number is no record
 		}
 	}
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
@@ -336,6 +341,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshot(f, lived(f)))
 	f.Add(snapshot(f, New(DefaultConfig(1))))
 	f.Add(snapshot(f, governed(f)))
+	f.Add(snapshot(f, withLeases()))
 	f.Add(snapshot(f, raised(f, governed(f))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkRestored(t, data)
@@ -355,7 +361,7 @@ func TestLargestRecordsFit(t *testing.T) {
 	assert.Less(t, (1<<17)*len(x.data)+1024, maxRecordBytes)
 
 	s := &session{endedWaits: []WaitOutcome{{Waiter: most, Sequence: MaxSequence, Token: most, Reason: EndCancelled, Position: top}}}
-	s.client = new(Client)
+	s.incarnation, s.client = 1, new(Client)
 	with := len(appendSession(nil, s))
 	s.endedWaits = nil
 	outcome := with - len(appendSession(nil, s))

@@ -28,6 +28,7 @@ func TestWeight(t *testing.T) {
 		"the most expensive request": {&Acquire{Path: deepest(8)[0].Path, And: deepest(8)[1:]}, 64},
 		"a short value":              {&SetValue{Path: "/a", Data: "v"}, 1},
 		"the longest value":          {&SetValue{Path: "/a", Data: strings.Repeat("v", MaxValueBytes)}, 5},
+		"a lease":                    {&AcquireLease{Path: deep, Data: strings.Repeat("v", MaxValueBytes)}, 11},
 		"a release":                  {&Release{Path: "/a"}, 1},
 		"rules":                      {&SetRules{Path: "/a"}, weightOfRules},
 		"a decision of the service":  {&ExpireSession{}, 1},

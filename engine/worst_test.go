@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"lockstep/engine/cow"
 	"lockstep/engine/mode"
+	"lockstep/engine/rights"
 )
 
 // loaded is a state with n similar requests or grants, and with the lock and the grant
@@ -145,6 +147,25 @@ var worstStates = map[string]func(c *loaded, n int){
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot + "/00", Mode: Exclusive})
 		c.many(n/MaxLocksAtOnce, func(i int) Acquire { return Acquire{Path: c.hot, Mode: IntentExclusive, And: and, Wait: WaitForever} })
 	},
+	"leases end at once": func(c *loaded, n int) {
+		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
+		for i := range n {
+			c.do(leaseOf(i, fmt.Sprintf("%s/%d", c.hot, i)))
+		}
+	},
+	"leases wait behind one of many locks": func(c *loaded, n int) {
+		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
+		first := leaseOf(0, c.hot)
+		for i := range MaxLocksAtOnce - 1 {
+			first.And = append(first.And, LockRequest{Path: fmt.Sprintf("%s/%d", c.hot, i), Mode: Exclusive})
+		}
+		c.do(first)
+		for i := range n {
+			next := leaseOf(i+1, fmt.Sprintf("%s/%d", c.hot, i%MaxLocksAtOnce))
+			next.Principal = fmt.Sprint("p", i/1000)
+			c.do(next)
+		}
+	},
 	"chains": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: Exclusive})
 		c.chain(worstMany, "/chain", min(n/2, 40*chained))
@@ -203,6 +224,9 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"extend": func(c *loaded) Command {
 		return &Extend{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token, Hold: MaxHold}
 	},
+	"acquire a lease": func(c *loaded) Command { return leaseOf(-1, c.hot) },
+	"extend a lease":  func(*loaded) Command { return &ExtendLease{SecretHash: hashOf(0), Hold: MaxHold, Nonce: 1} },
+	"release a lease": func(*loaded) Command { return &ReleaseLease{SecretHash: hashOf(0)} },
 	"convert up": func(c *loaded) Command {
 		return &Convert{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token, Mode: Exclusive, Wait: WaitForever}
 	},
@@ -278,7 +302,12 @@ var worstReads = map[string]func(c *loaded){
 		c.e.SessionEnded(worstMany + 1)
 	},
 	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
-	"digest":       func(c *loaded) { c.e.Digest() },
+	"sessions that a stranger sees": func(c *loaded) {
+		list := rights.List{Rules: []rights.Rule{{Principal: "stranger", Path: "/elsewhere", Verbs: rights.Read}}}
+		sight := Sight{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
+		require.Empty(c.tb, slices.Collect(sight.Sessions(0)))
+	},
+	"digest": func(c *loaded) { c.e.Digest() },
 }
 
 // enter applies an entry with one command, which may be refused.

@@ -1,0 +1,165 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/rights"
+)
+
+func hashOf(n int) [32]byte { return [32]byte{byte(n), byte(n >> 8), byte(n >> 16), 31: 1} }
+
+// leaseOf returns the request of the nth lease, which waits for a lock and holds it for a minute.
+func leaseOf(n int, path string, and ...LockRequest) *AcquireLease {
+	return &AcquireLease{SecretHash: hashOf(n), Principal: "p", Path: path, Mode: Exclusive, And: and, Wait: WaitForever, Hold: time.Minute}
+}
+
+// leaseCommands leave leases of each kind: 0 holds two locks and has a value, 1 waits, 2 is released, 3 is granted but not claimed,
+// and 4 was released before it arrived.
+func leaseCommands() []Command {
+	first := leaseOf(0, "/m", LockRequest{Path: "/l", Mode: Shared})
+	first.Data, first.Label, first.Delay = "v", "l", time.Second
+	return []Command{
+		first, leaseOf(1, "/m"), leaseOf(2, "/n"), leaseOf(3, "/n"),
+		&ReleaseLease{SecretHash: hashOf(2), Principal: "p"},
+		&ReleaseLease{SecretHash: hashOf(4), Principal: "q"},
+		&ExtendLease{SecretHash: hashOf(0), Principal: "p", Nonce: 1},
+	}
+}
+
+// applyAfter applies an entry that follows the last one after some log time.
+func applyAfter(e *Engine, d time.Duration, commands ...Command) []Result {
+	at := min(e.time+LogTime(d), MaxLogTime)
+	return e.Apply(Entry{Index: e.index + 1, Term: max(e.term, 1), Batch: Batch{Time: at, Commands: commands}}).Results
+}
+
+// withLeases returns an engine after leaseCommands.
+func withLeases() *Engine {
+	e := New(DefaultConfig(1))
+	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1}, &RaiseLevel{Term: 1, Level: LevelLeases})
+	applyAfter(e, time.Second, leaseCommands()...)
+	return e
+}
+
+// The file also pins the fingerprints of requests and the hashes of extensions, by which repetitions are recognised after an upgrade.
+func TestSnapshotWithLeasesIsPinned(t *testing.T) {
+	data, err := os.ReadFile("testdata/snapshot_leases")
+	require.NoError(t, err)
+	require.Equal(t, data, snapshot(t, withLeases()))
+	require.Equal(t, data, reseal(data))
+	e, err := Restore(bytes.NewReader(data), Config{})
+	require.NoError(t, err)
+	require.Equal(t, withLeases().Digest(), e.Digest())
+}
+
+func TestDamagedLeasesAreRefusedOrSound(t *testing.T) {
+	searchesLong(t)
+	good := snapshot(t, withLeases())
+	for i, b := range good {
+		for _, other := range []byte{b + 1, b - 1, 0} {
+			data := bytes.Clone(good)
+			data[i] = other
+			e, err := Restore(bytes.NewReader(reseal(data)), Config{})
+			if err != nil {
+				continue
+			}
+			for _, c := range slices.Concat([]Command{&ReleaseLease{SecretHash: hashOf(0)}}, leaseCommands()) {
+				applyAfter(e, time.Second, c)
+				require.NoError(t, e.CheckInvariants(), "byte %d is %d", i, other)
+			}
+			applyAfter(e, time.Hour)
+			require.NoError(t, e.CheckInvariants(), "byte %d is %d", i, other)
+		}
+	}
+}
+
+// Anybody can make such a receipt, and no node could start from a snapshot in which it is miscounted.
+func TestLongestReceiptIsRestored(t *testing.T) {
+	tr := newTrial(t, nil)
+	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: rights.List{Rules: []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}}}}))
+	c := leaseOf(0, "/"+strings.Repeat("x", MaxPathBytes-1))
+	c.Principal = "stranger"
+	require.Equal(t, ReasonForbidden, tr.do(c).(*Refused).Reason)
+	require.LessOrEqual(t, tr.UsageOf("stranger").Memory, memoryOfLease, "the room for a lease covers its receipt")
+	_, err := Restore(bytes.NewReader(snapshot(t, tr.Engine)), Config{})
+	require.NoError(t, err)
+}
+
+func TestLeasesOfTheOldEpochStayForTheirFullHold(t *testing.T) {
+	e := withLeases()
+	applyAfter(e, ClaimWithin-1)
+	e = renewed(t, e, 2)
+	results := applyAfter(e, time.Minute-1, leaseOf(3, "/n"), &ExtendLease{SecretHash: hashOf(0)})
+	assert.Equal(t, "[refused (lease ended) broken refused (lease ended) broken]", fmt.Sprint(results))
+	assert.EqualValues(t, 3, e.Counts().Grants, "their callers may have claimed and extended them since")
+	assert.IsType(t, &Done{}, applyAfter(e, 0, &ReleaseLease{SecretHash: hashOf(3)})[0])
+	applyAfter(e, 1)
+	assert.Zero(t, e.Counts().Leases)
+}
+
+func TestFullMemoryRefusesOnlyNewLeases(t *testing.T) {
+	tr := newTrial(t, func(l *Limits) { l.Locks = 2 })
+	tr.fine(tr.do(leaseOf(0, "/a")))
+	for n := range int(tr.limits.Memory() / memoryOfReceipt) {
+		tr.do(&ReleaseLease{SecretHash: hashOf(100 + n), Principal: "q"})
+	}
+	tr.refused(limitMemory, tr.do(&ReleaseLease{SecretHash: hashOf(1), Principal: "r"}))
+	tr.refused(limitMemory, tr.do(leaseOf(1, "/b")))
+	extended := tr.at(time.Second, &ExtendLease{SecretHash: hashOf(0), Principal: "p", Nonce: 1})
+	tr.fine(extended)
+	assert.Equal(t, time.Minute, extended.(*Leased).HoldRemaining)
+	tr.fine(tr.do(&ReleaseLease{SecretHash: hashOf(0), Principal: "p"}))
+	tr.fine(tr.at(ReceiptsKept, leaseOf(1, "/b")))
+}
+
+func TestLimitOfLocksThatLeasesChangeAtOnce(t *testing.T) {
+	for levels, most := range map[int]int{1: 33, MaxPathSegments - 1: 5} {
+		tr := newTrial(t, nil)
+		above := strings.Repeat("/d", levels)
+		many := leaseOf(0, above+"/first")
+		for i := range MaxLocksAtOnce - 1 {
+			many.And = append(many.And, LockRequest{Path: fmt.Sprint(above, "/", i), Mode: Shared})
+		}
+		tr.fine(tr.do(many))
+		tr.fine(tr.do(leaseOf(1, above+"/single")))
+		release := &ReleaseLease{SecretHash: hashOf(0), Principal: "p"}
+		results := applyAfter(tr.Engine, 0, append(slices.Repeat([]Command{&ExtendLease{SecretHash: hashOf(0), Principal: "p"}}, most),
+			release, &ExtendLease{SecretHash: hashOf(1), Principal: "p"}, &ExtendLease{SecretHash: hashOf(0), Principal: "q"})...)
+		tr.fine(results[most-1])
+		tr.refused(limitAtOnce, results[most])
+		tr.fine(results[most+1]) // a lease of one lock always gets through
+		tr.fine(results[most+2]) // so do other principals
+		tr.fine(tr.do(release))
+	}
+}
+
+func TestReceiptsAreNeverDueAndGoInPortions(t *testing.T) {
+	e := New(DefaultConfig(1))
+	for n := range MaxBatchCommands + 1 {
+		applyAfter(e, 0, &ReleaseLease{SecretHash: hashOf(n)})
+	}
+	_, due := e.NextDue()
+	assert.False(t, due)
+	applyAfter(e, ReceiptsKept)
+	assert.Equal(t, 1, e.receipts.Len())
+	applyAfter(e, 0)
+	assert.Empty(t, e.Usages())
+}
+
+func TestLeasesCostNoWorkUntilTheyEnd(t *testing.T) {
+	c := newLoaded(t, worstStates["leases end at once"], 1000)
+	due, _ := c.e.NextDue()
+	require.Equal(t, time.Minute, due.Sub(c.now))
+	compared := c.countLookUps()
+	*compared = 0
+	applyAfter(c.e, time.Minute-1, &BecomeLeader{Node: "n2", Term: 1})
+	assert.Zero(t, *compared)
+}
