@@ -114,6 +114,9 @@ func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
 		case waits:
 			l.await(ctx)
 		case err == nil:
+		case errors.Is(err, ErrLost) || errors.Is(err, ReasonRevoked):
+			l.releaseInBackground() // after a lost answer, the lease may still have some of its locks
+			return err
 		case !errors.Is(err, ErrUnavailable) || errors.Is(err, ReasonLimit) || errors.Is(err, ReasonClosed):
 			return err
 		case !begun && !errors.Is(err, ErrOutcomeUnknown):
@@ -141,11 +144,16 @@ type withdrawal struct{ *query }
 
 func (withdrawal) overdue(*call) bool { return false }
 
-// withdraw releases a lease whose request is unanswered, and returns the error of that request.
-func (l *Lease) withdraw(ctx context.Context, request *query) error {
+func (l *Lease) releaseInBackground() *query {
 	q := l.letGo()
 	q.asker = withdrawal{q}
 	l.client.links[0].submit(&q.call)
+	return q
+}
+
+// withdraw releases a lease whose request is unanswered, and returns the error of that request.
+func (l *Lease) withdraw(ctx context.Context, request *query) error {
+	q := l.releaseInBackground()
 	timer := l.client.mono().NewTimer(cancelPatience)
 	defer timer.Stop()
 	var confirmed bool

@@ -2,6 +2,8 @@ package observe
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -13,8 +15,15 @@ import (
 func requestOf(f *lockstepv1.ClientFrame) history.Command {
 	c := commandOf(f)
 	c.Kind = cmp.Or(c.Kind, history.CommandGetStatus)
-	if r := f.GetSetValue(); r != nil {
-		c.Checked = r.IfVersion != nil
+	switch b := f.GetBody().(type) {
+	case *lockstepv1.ClientFrame_SetValue:
+		c.Checked = b.SetValue.IfVersion != nil
+	case *lockstepv1.ClientFrame_AcquireLease:
+		c.SecretHash, c.Checked = SecretHash(b.AcquireLease.GetSecret()), b.AcquireLease.IfVersion != nil
+	case *lockstepv1.ClientFrame_ExtendLease:
+		c.SecretHash = SecretHash(b.ExtendLease.GetSecret())
+	case *lockstepv1.ClientFrame_ReleaseLease:
+		c.SecretHash = SecretHash(b.ReleaseLease.GetSecret())
 	}
 	switch r := f.GetSetRules(); {
 	case r.GetRemove():
@@ -25,6 +34,12 @@ func requestOf(f *lockstepv1.ClientFrame) history.Command {
 		c.Hierarchy = history.Off
 	}
 	return c
+}
+
+// SecretHash returns what the log has in the place of a secret.
+func SecretHash(secret []byte) string {
+	hash := sha256.Sum256(secret)
+	return hex.EncodeToString(hash[:])
 }
 
 // answerOf converts an answer to its history form. The view is empty unless the answer is that of a

@@ -210,8 +210,11 @@ func cloneAction(a Action) Action {
 	of := reflect.ValueOf(a).Elem()
 	clone := reflect.New(of.Type())
 	clone.Elem().Set(of)
-	if all, is := clone.Interface().(*AcquireAll); is {
-		all.Locks = slices.Clone(all.Locks)
+	switch a := clone.Interface().(type) {
+	case *AcquireAll:
+		a.Locks = slices.Clone(a.Locks)
+	case *Lease:
+		a.Locks = slices.Clone(a.Locks)
 	}
 	return clone.Interface().(Action)
 }

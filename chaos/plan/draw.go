@@ -34,6 +34,8 @@ type Limits struct {
 	MostClients, MostRate int
 	// NoDirected omits the directed plans.
 	NoDirected bool
+	// Leases says whether a mixed scene has leases; AsItIs leaves that to the seed.
+	Leases Switch
 	// Habits are the usage patterns that workers of a mixed scene must have, with hardly any
 	// others; nil means random ones.
 	Habits []string
@@ -124,6 +126,7 @@ func (d *drawing) mixed() {
 	d.catchUp(random.New(d.seed, random.DrawCluster, 3))
 	d.workload(random.New(d.seed, random.DrawWorkload, 0))
 	d.rules(random.New(d.seed, random.DrawWorkload, 1))
+	d.leases(random.New(d.seed, random.DrawWorkload, 2))
 	d.anchor()
 	d.room()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {

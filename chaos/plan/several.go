@@ -91,7 +91,9 @@ func (s Step) Acquires() []Acquire {
 
 // AtOnce reports whether any worker requests several locks at once. Such a request queues at all of
 // its locks, and blocks the requests behind it at each while it waits for another.
-func (p Plan) AtOnce() bool { return len(Actions[*AcquireAll](p)) > 0 }
+func (p Plan) AtOnce() bool {
+	return len(Actions[*AcquireAll](p)) > 0 || slices.ContainsFunc(Actions[*Lease](p), func(a *Lease) bool { return len(a.Locks) > 1 })
+}
 
 // String returns the path, followed by the mode or permits unless the lock is exclusive, such as
 // /a, /b:shared, /c:2of5.

@@ -203,6 +203,9 @@ var actions = []struct {
 	{"rules", new(SetRules)},
 	{"acquire-all", new(AcquireAll)},
 	{"steal", new(Steal)},
+	{"lease", new(Lease)},
+	{"inherit", new(Inherit)},
+	{"reuse", new(Reuse)},
 }
 
 // longest bounds every duration within a step or fault.

@@ -30,10 +30,12 @@ type Config struct {
 	Resume bool
 }
 
-// Deps are the dependencies of a process; all are required.
+// Deps are the dependencies of a process; all but HTTP are required.
 type Deps struct {
 	// Open creates the process's client. After a failure it is called again, with a pause.
 	Open func(ctx context.Context) (*client.Client, error)
+	// HTTP asks the HTTP API for leases. Without it, all steps use the client.
+	HTTP Leases
 	// Network is the network that the client uses.
 	Network transport.Network
 	// Address returns the address at which clients reach a node.

@@ -151,10 +151,13 @@ func (b *validities) scheduleLocked(h *holding) {
 	}
 }
 
+// stater is a grant or a lease.
+type stater interface{ State() client.GrantState }
+
 // sample asks the client how long the grant will be held from now on. It reads now after the
 // answer. Nothing after the last clock reading can stop this process, so a caller that records at
 // once records what is true at that moment.
-func (b *validities) sample(g *client.Grant) (now time.Time, st client.GrantState, left time.Duration) {
+func (b *validities) sample(g stater) (now time.Time, st client.GrantState, left time.Duration) {
 	clocks := b.p.deps.Clocks
 	for range mostTries {
 		boot, before := clocks.Boot(), clocks.Mono.Now()

@@ -20,9 +20,11 @@ type worker struct {
 	// is the newest acquisition, whether or not it has ended.
 	kept, abandoned []*holding
 	last            *holding
+	// old is the last lease that the worker has asked for, unless it has passed the secret on.
+	old tenure
 	// versions maps paths to the versions of the values that the worker last read or wrote.
 	versions map[string]client.Version
-	// written counts the values that the worker has written, which makes each value unique.
+	// written counts the values and secrets of the worker, which makes each of them unique.
 	written int
 	watches [maxSlots]*watching
 	begun   int // watches
@@ -137,6 +139,12 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.read(ctx, a)
 	case *plan.Steal:
 		return w.steal(ctx, a)
+	case *plan.Lease:
+		return w.lease(ctx, a)
+	case *plan.Inherit:
+		return w.inherit(ctx, a)
+	case *plan.Reuse:
+		return w.reuse(ctx, a)
 	case *plan.Idle:
 		return false
 	}

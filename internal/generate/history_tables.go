@@ -21,7 +21,7 @@ var commands = union{
 		{key: "node", typ: "string", doc: "is the node that takes the leadership"},
 		{key: "term", typ: "uint64", doc: "is that of the leadership in which the service decided"},
 		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
-		{key: "secret_hash", typ: "string", doc: "is in hex. Only the log has it"},
+		{key: "secret_hash", typ: "string", doc: "is in hex. Only the log has that of a session"},
 		{key: "principal", typ: "string", doc: "opens or takes over a session. Only the log has it"},
 	},
 }

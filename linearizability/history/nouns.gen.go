@@ -62,7 +62,7 @@ type Command struct {
 	Term uint64 `json:"term,omitzero"`
 	// Observed is how long the leader has observed a session's silence.
 	Observed time.Duration `json:"observed_ns,omitzero"`
-	// SecretHash is in hex. Only the log has it.
+	// SecretHash is in hex. Only the log has that of a session.
 	SecretHash string `json:"secret_hash,omitzero"`
 	// Principal opens or takes over a session. Only the log has it.
 	Principal string `json:"principal,omitzero"`

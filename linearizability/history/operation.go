@@ -58,6 +58,9 @@ type Call struct {
 	// TTL and Grace are the settings of a new session.
 	TTL   time.Duration `json:"ttl_ns,omitzero"`
 	Grace time.Duration `json:"grace_ns,omitzero"`
+	// SecretHash names a lease, as in Command. HTTP means that the call goes to the HTTP API.
+	SecretHash string `json:"secret_hash,omitzero"`
+	HTTP       bool   `json:"http,omitzero"`
 }
 
 // Return is the end of an operation. An operation whose process died has none.
@@ -129,6 +132,13 @@ const (
 	OpSetRules Operation = 32
 	// OpSteal acts for Session without its secret; OutcomeOK means that a node allowed it.
 	OpSteal Operation = 33
+	// OpAcquireLease: SecretHash, Path, Mode, And, Wait, Hold, Delay, Data, Checked, Version; returns Session (the number of the
+	// lease), Token, Floor, And.
+	OpAcquireLease Operation = 34
+	// OpExtendLease: SecretHash, Path, And, Hold; returns the same.
+	OpExtendLease Operation = 35
+	// OpReleaseLease: SecretHash, Path, And, Token (if the caller knows it).
+	OpReleaseLease Operation = 36
 )
 
 var operationNames = names{
@@ -150,6 +160,9 @@ var operationNames = names{
 	OpReadValue:    "read-value",
 	OpSetRules:     "set-rules",
 	OpSteal:        "steal",
+	OpAcquireLease: "acquire-lease",
+	OpExtendLease:  "extend-lease",
+	OpReleaseLease: "release-lease",
 }
 
 // Outcome is how an operation ended for its caller.

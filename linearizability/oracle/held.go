@@ -21,7 +21,7 @@ func checkHeld(log *history.Log) Judgement {
 	k := keeping{
 		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, patience: h.RequestTimeout,
 		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{},
-		grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{},
+		grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{}, leases: map[string]*keptLease{},
 		calls: map[uint64]history.Line{}, asked: map[callName]asking{}, closed: map[string][]time.Duration{},
 	}
 	for _, l := range log.Lines {
@@ -57,6 +57,8 @@ type keeping struct {
 	calls   map[uint64]history.Line
 	asked   map[callName]asking
 	quiet   quiet
+	// leases is keyed by worker.
+	leases map[string]*keptLease
 	// hasty holds calls that ended too early, unless their process was being stopped. closed holds
 	// when clients were closed.
 	hasty  []hasty
@@ -96,6 +98,7 @@ type asking struct {
 // line processes one event.
 func (k *keeping) line(l history.Line) {
 	k.quiet.line(l)
+	k.leaseLine(l)
 	switch e := l.Event.(type) {
 	case history.Clock:
 		made(k.walls, e.Name).set(l.At, e.By)

@@ -98,6 +98,11 @@ func (r *rights) watched(seq uint64, e history.Watch) {
 
 // entry checks the changes that an entry made for a session, whether or not its client learns of them.
 func (r *rights) entry(seq uint64, e history.Entry) {
+	for i, answer := range e.Results[:min(len(e.Results), len(e.Commands))] {
+		if answer.Kind == history.ResultLeased {
+			r.leased(seq, e.Commands[i], answer)
+		}
+	}
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes need no right
 		case history.ChangeSessionOpened:
@@ -119,6 +124,18 @@ func (r *rights) entry(seq uint64, e history.Entry) {
 	}
 }
 
+// leased notes the principal of a lease, and checks that whoever extends it may acquire its locks.
+func (r *rights) leased(seq uint64, c history.Command, answer history.Result) {
+	if c.Kind == history.CommandAcquireLease {
+		r.owners[answer.Session] = c.Principal
+		return
+	}
+	for _, g := range answer.Grants() {
+		extended := history.Change{Kind: history.ChangeExtended, Position: answer.Position, Session: g.Session, Path: g.Path}
+		r.may(seq, c.Principal, extended, history.Acquire)
+	}
+}
+
 // author returns the session whose command in an entry made a change, or 0 if several could have.
 func (r *rights) author(e history.Entry, kind history.CommandKind, c history.Change) uint64 {
 	var by []uint64
@@ -136,8 +153,13 @@ func (r *rights) author(e history.Entry, kind history.CommandKind, c history.Cha
 // does checks that the principal of a session had a right when its request made a change. If the entry
 // also changed the list, either list may apply.
 func (r *rights) does(seq uint64, c history.Change, right history.Rights) {
-	principal, known := r.owners[c.Session]
-	if len(r.sights.lists) == 0 || !known {
+	if principal, known := r.owners[c.Session]; known {
+		r.may(seq, principal, c, right)
+	}
+}
+
+func (r *rights) may(seq uint64, principal string, c history.Change, right history.Rights) {
+	if len(r.sights.lists) == 0 {
 		return
 	}
 	r.checked()

@@ -20,7 +20,7 @@ var Time = Oracle{"TIME", "No session, hold, wait or lock-delay ends before its 
 func checkTime(log *history.Log) Judgement {
 	t := times{
 		rate: 1 + drift(log.Header()), alive: map[uint64]heard{}, until: map[uint64]deadline{}, waits: map[uint64]deadline{},
-		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{},
+		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{}, places: map[uint64]deadline{},
 	}
 	d, s := newDelays(&t.Judgement), newSilences(log, &t.Judgement)
 	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
@@ -55,6 +55,7 @@ type times struct {
 	until      map[uint64]deadline // grants by token
 	waits      map[uint64]deadline // by waiter
 	lockDelays map[uint64]deadline // by the ended grant's token
+	places     map[uint64]deadline // until when leases keep their places, by waiter
 	sent       map[request]time.Duration
 	// ahead is the latest true time at which log time can have been 0, judging by all entries so
 	// far, and aheadSeq the entry that proves it.
@@ -63,6 +64,9 @@ type times struct {
 	aheadSet bool
 	logTime  time.Duration
 }
+
+// placeKept is how long a lease waits after the last repetition of its request.
+const placeKept = 10 * time.Second
 
 type request struct{ session, sequence uint64 }
 
@@ -109,6 +113,11 @@ func (t *times) neverEarly(session uint64, h heard) {
 
 func (t *times) entry(l history.Line, e history.Entry) {
 	t.noFasterThanTrue(l, e)
+	for _, r := range e.Results {
+		if r.Kind == history.ResultLeased && r.Waiter != 0 {
+			t.places[r.Waiter] = deadline{l.Seq, r.Time + placeKept}
+		}
+	}
 	for _, c := range e.Changes {
 		t.change(l, e, c)
 	}
@@ -168,6 +177,9 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 	case history.ChangeWaitEnded:
 		if c.Reason == history.EndWaitTimedOut {
 			t.due(l, e, "a wait for "+c.Path, t.waits[c.Waiter])
+		}
+		if c.Reason == history.EndAbandoned {
+			t.due(l, e, "the place of a lease at "+c.Path, t.places[c.Waiter])
 		}
 	case history.ChangeReopened:
 		t.due(l, e, "a lock delay of "+c.Path, t.lockDelays[c.Token])

@@ -45,7 +45,7 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 		return
 	}
 	for i, c := range e.Commands {
-		if c.Kind == history.CommandAcquire && i < len(e.Results) {
+		if (c.Kind == history.CommandAcquire || c.Kind == history.CommandAcquireLease) && i < len(e.Results) {
 			d.asked(e.Index, c, e.Results[i])
 		}
 	}
@@ -66,11 +66,11 @@ func (d *delays) epoch() {
 // asked records the lock delay of a request that was just granted or queued.
 func (d *delays) asked(index uint64, c history.Command, r history.Result) {
 	switch {
-	case r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
+	case hasGrants(r), r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
 		for _, g := range r.Grants() {
 			d.byToken[g.Token] = c.Delay
 		}
-	case r.Kind == history.ResultQueued && r.Position.Index == index:
+	case r.Kind == history.ResultLeased, r.Kind == history.ResultQueued && r.Position.Index == index:
 		d.byWaiter[r.Waiter] = c.Delay
 	}
 }
@@ -82,7 +82,7 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 		d.expect(deadlineName{waits, c.Waiter}, c.Until, l.Seq)
 	case history.ChangeWaitEnded:
 		delete(d.current, deadlineName{waits, c.Waiter})
-		return c.Reason == history.EndWaitTimedOut
+		return c.Reason == history.EndWaitTimedOut || c.Reason == history.EndAbandoned
 	case history.ChangeGranted:
 		if c.Waiter != 0 {
 			delete(d.current, deadlineName{waits, c.Waiter})
@@ -101,7 +101,7 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 	case history.ChangeGrantEnded:
 		delete(d.current, deadlineName{holds, c.Token})
 		d.ended(l, c)
-		return c.Reason == history.EndHoldEnded
+		return c.Reason == history.EndHoldEnded || c.Reason == history.EndAbandoned
 	case history.ChangeClosed:
 		d.expect(deadlineName{closings, c.Token}, c.Until, l.Seq)
 	case history.ChangeReopened:

@@ -26,6 +26,7 @@ func checkValidity(log *history.Log) Judgement {
 	}
 	if bound {
 		afterTheEnd(log, &v)
+		beyondThePromise(log, &v)
 	}
 	return v
 }

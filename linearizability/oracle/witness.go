@@ -108,13 +108,17 @@ type callName struct {
 }
 
 // requestName identifies a request in the log: by session and sequence, or by session and nonce for
-// a take-over. Opening a session has neither.
+// a take-over. Opening a session has neither. All requests about a lease are named by the hash of its secret.
 type requestName struct {
 	session, number uint64
 	kind            history.CommandKind
+	secret          string
 }
 
 func nameOf(c *history.Command) requestName {
+	if ofLease(c) {
+		return requestName{secret: c.SecretHash}
+	}
 	n := requestName{session: c.Session, number: c.Sequence}
 	if c.Kind == history.CommandTakeOver {
 		n.number, n.kind = c.Nonce, c.Kind
@@ -127,6 +131,8 @@ type asked struct {
 	command  history.Command
 	first    uint64
 	sendings []sending
+	// principal is that of the client, or empty if the history does not say.
+	principal string
 	// denied counts the attempts whose answers say that they were certainly not executed.
 	denied int
 	// decided means that the log's answer has arrived.

@@ -150,6 +150,8 @@ func (w *witness) returned(l history.Line, e history.Return) {
 		w.listingReturned(l, op)
 	case history.OpSetRules:
 		w.rulesReturned(l, op)
+	case history.OpAcquireLease, history.OpExtendLease, history.OpReleaseLease:
+		w.leaseReturned(l, op)
 	case history.OpSteal:
 		w.checked()
 		if e.Outcome == history.OutcomeOK {

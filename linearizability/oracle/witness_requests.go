@@ -1,6 +1,7 @@
 package oracle
 
 import (
+	"cmp"
 	"slices"
 
 	"lockstep/linearizability/history"
@@ -12,7 +13,7 @@ func (w *witness) request(l history.Line, e history.Request) {
 	name := callName{e.Client, e.Call}
 	a := w.asked[name]
 	if a == nil {
-		a = &asked{command: e.Command, first: l.Seq}
+		a = &asked{command: e.Command, first: l.Seq, principal: w.sights.principals[e.Client]}
 		w.asked[name] = a
 		if e.Command.Kind < history.FirstRead {
 			n := nameOf(&e.Command)
@@ -40,13 +41,17 @@ func (a *asked) asks(c *history.Command) bool {
 		return a.command.Kind == c.Kind // the nonce identifies it
 	case history.CommandOpenSession:
 		return a.command.Kind == c.Kind && a.command.TTL == c.TTL && a.command.Grace == c.Grace && a.command.Label == c.Label
+	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
+		sent := a.command
+		sent.Principal = cmp.Or(a.principal, c.Principal)
+		return sent == *c
 	}
 	return a.command == *c
 }
 
 // executed checks that a client's command occurs in the log only after it was sent.
 func (w *witness) executed(l history.Line, index uint64, c *history.Command, r history.Result) {
-	if c.Sequence == 0 && c.Kind != history.CommandTakeOver && c.Kind != history.CommandOpenSession {
+	if c.Sequence == 0 && c.Kind != history.CommandTakeOver && c.Kind != history.CommandOpenSession && !ofLease(c) {
 		return // the service's own commands
 	}
 	n := nameOf(c)
@@ -107,7 +112,7 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 	var last *execution
 	for i := range w.executions[n] {
 		x := &w.executions[n][i]
-		if !a.asks(&x.command) {
+		if !a.asks(&x.command) || ofLease(&x.command) && x.seq < a.first { // each repetition for a lease gets a new answer
 			continue
 		}
 		if last = x; follows(r, w.shownTo(client, r, x.result, l.Seq)) {

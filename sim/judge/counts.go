@@ -17,6 +17,9 @@ type Counts struct {
 	Leaderships int `json:"leaderships"`
 	Waits       int `json:"waits"`
 	Watched     int `json:"watched"`
+	// Leases counts the leases that callers got, and OverHTTP those of them that came from the HTTP API.
+	Leases   int `json:"leases"`
+	OverHTTP int `json:"over_http"`
 	// Acts counts writes to guarded resources, Stale those that a fence refused.
 	Acts  int `json:"writes"`
 	Stale int `json:"refused"`
@@ -36,6 +39,8 @@ func (c *Counts) Add(o Counts) {
 	c.Leaderships += o.Leaderships
 	c.Waits += o.Waits
 	c.Watched += o.Watched
+	c.Leases += o.Leases
+	c.OverHTTP += o.OverHTTP
 	c.Acts += o.Acts
 	c.Stale += o.Stale
 	c.Overlaps += o.Overlaps
@@ -44,12 +49,19 @@ func (c *Counts) Add(o Counts) {
 
 // countEvents counts the events of a history.
 func countEvents(lines []history.Line) (c Counts) {
+	overHTTP := map[uint64]bool{} // has all operations that ask for a lease
 	for _, l := range lines {
 		switch e := l.Event.(type) {
 		case history.Call:
 			c.Operations++
 			c.Unknown++ // until it returns
+			if e.Operation == history.OpAcquireLease {
+				overHTTP[e.Op] = e.HTTP
+			}
 		case history.Return:
+			if http, asked := overHTTP[e.Op]; asked && e.Outcome == history.OutcomeOK {
+				c.leased(http)
+			}
 			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRefused {
 				c.Unknown--
 			}
@@ -71,6 +83,13 @@ func countEvents(lines []history.Line) (c Counts) {
 		}
 	}
 	return c
+}
+
+func (c *Counts) leased(overHTTP bool) {
+	c.Leases++
+	if overHTTP {
+		c.OverHTTP++
+	}
 }
 
 func (c *Counts) changes(changes []history.Change) {

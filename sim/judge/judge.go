@@ -172,6 +172,9 @@ func (j *Judged) lacks(small bool) string {
 		return "no lock was granted, though clients were to acquire some"
 	case c.Acts == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
 		return "no guarded resource was used, though clients were to use some"
+	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
+		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):
+		return "no lease was granted over HTTP, though callers were to ask for some"
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return "no fault happened, though some were planned"
 	}

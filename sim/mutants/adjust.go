@@ -219,6 +219,8 @@ var (
 	onlyVoter string
 	//go:embed plans/slow-followers.plan
 	slowFollowers string
+	//go:embed plans/overdue-leases.plan
+	overdueLeases string
 )
 
 // replaced replaces the drawn plan by another one, except for the seed.

@@ -122,6 +122,13 @@ var hints = map[string]hint{
 	"one-free-lock-is-enough":       {limits: habits("several"), adjust: overlapping(0)},
 	"single-request-passes-several": {limits: habits("several", "worker"), adjust: overlapping(0)},
 
+	// Leases.
+	"ended-lease-extended":        {adjust: replaced(parsed(overdueLeases))},
+	"old-secret-accepted":         {adjust: directed("leases")},
+	"leases-early-after-election": {adjust: directed("leases")},
+	"receipts-ignored":            {adjust: directed("leases")},
+	"lease-from-answer":           {adjust: directed("leases")},
+
 	// Rights and quotas.
 	"acquire-without-right":   {limits: kinds("rights")},
 	"further-locks-unchecked": {limits: kinds("rights")},
@@ -180,7 +187,7 @@ var hints = map[string]hint{
 func RecipeOf(bug string, until time.Duration, over plan.Transport) swarm.Recipe {
 	h := hints[bug]
 	r := swarm.Recipe{Limits: h.limits, Mutants: []string{bug}, Flags: " --mutant " + bug}
-	r.Limits.NoDirected = true // mutants choose their own directed plans
+	r.Limits.NoDirected, r.Limits.Leases = true, plan.Off // mutants choose their own directed plans, also for leases
 	r.Limits.Transport = plan.Plain
 	if until > 0 {
 		r.Flags += fmt.Sprintf(" --time %v", until)

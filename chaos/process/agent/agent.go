@@ -109,6 +109,10 @@ func (a *agent) work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	overHTTP, err := a.newCaller(clocks.Mono)
+	if err != nil {
+		return err
+	}
 	incarnation := uint64(a.begin.Incarnation)
 	chance := func(n uint64) uint64 { return a.begin.Number<<16 + 2*incarnation + n }
 	err = workload.Run(ctx, workload.Config{
@@ -121,6 +125,7 @@ func (a *agent) work(ctx context.Context) error {
 				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.begin.now),
 			})
 		},
+		HTTP:    overHTTP,
 		Network: network,
 		Address: func(node string) string { return a.begin.Nodes[node] },
 		Clocks:  clocks,

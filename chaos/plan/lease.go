@@ -1,0 +1,66 @@
+package plan
+
+import (
+	"time"
+
+	"lockstep/chaos/field"
+)
+
+// Lease acquires a lease, writes to the resources of its locks while it is valid, and releases it.
+type Lease struct {
+	Locks []LockRequest
+	// TTL 0 means none. The locks then stay taken if the process dies, so no drawn plan has that.
+	TTL time.Duration
+	// The next fields are as in Acquire.
+	Priority              int
+	Wait, Delay, Patience time.Duration
+	Keep, Act, Extend     time.Duration
+	// Value gives the first lock a value. Checked requires the version of its value that the worker knows.
+	Value, Checked bool
+	// Dies crashes the process if the request is still unanswered after so long; 0 means never.
+	Dies time.Duration
+	// Abandons lets the lease run out instead of releasing it.
+	Abandons bool
+	// To is the worker that gets the secret instead, for its next Inherit. It may be empty.
+	To string
+	// HTTP sends the requests as JSON to the HTTP API, if the target has one.
+	HTTP bool
+}
+
+// Inherit takes the secret that another worker has passed on, extends the lease, acts under it for Keep, and releases it.
+type Inherit struct {
+	Keep time.Duration
+	HTTP bool
+}
+
+// Reuse sends requests with the secret of the worker's last lease, whose locks others may have by now. It acts on no answer.
+type Reuse struct{ Acquire, Extend, Release, HTTP bool }
+
+func (a *Lease) fields() []field.Field {
+	return []field.Field{
+		{Name: "locks", Value: requested{&a.Locks}},
+		field.Duration("ttl", &a.TTL, 0, longest, time.Second),
+		field.Count("priority", &a.Priority, 0, mostPriority, 0),
+		bound("wait", &a.Wait, Forever),
+		field.Duration("delay", &a.Delay, 0, longest, 0),
+		field.Duration("patience", &a.Patience, 0, longest, 0),
+		field.Duration("keep", &a.Keep, 0, longest, 0),
+		field.Duration("act", &a.Act, 0, longest, 0),
+		field.Duration("extend", &a.Extend, 0, longest, 0),
+		field.Yes("value", &a.Value), field.Yes("checked", &a.Checked),
+		field.Duration("dies", &a.Dies, 0, longest, 0),
+		field.Yes("abandons", &a.Abandons),
+		field.Word{At: &a.To, Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("to"),
+		field.Yes("http", &a.HTTP),
+	}
+}
+
+func (a *Inherit) fields() []field.Field {
+	return []field.Field{field.Duration("keep", &a.Keep, 0, longest, 0), field.Yes("http", &a.HTTP)}
+}
+
+func (a *Reuse) fields() []field.Field {
+	return []field.Field{
+		field.Yes("acquire", &a.Acquire), field.Yes("extend", &a.Extend), field.Yes("release", &a.Release), field.Yes("http", &a.HTTP),
+	}
+}

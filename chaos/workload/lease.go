@@ -1,0 +1,199 @@
+package workload
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"lockstep/chaos/observe"
+	"lockstep/chaos/plan"
+	"lockstep/client"
+	"lockstep/linearizability/history"
+)
+
+// leasePatience bounds the requests about a lease that its step does not bound.
+const leasePatience = 5 * time.Second
+
+// tenure is a worker's use of a lease. The exported fields travel to an heir.
+type tenure struct {
+	Secret string
+	// Call has acquired the lease.
+	Call   history.Call
+	handle Lease
+}
+
+// lease runs a lease step.
+func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
+	t := w.tenureOf(a)
+	w.old = t
+	waiting, answered := context.WithCancel(ctx)
+	if a.Dies > 0 {
+		go func() {
+			if w.pause(waiting, a.Dies) {
+				w.deps.Crash()
+			}
+		}()
+	}
+	granted := w.acquireLease(ctx, &t, a.Patience)
+	answered()
+	if !granted {
+		return false
+	}
+	w.holdLease(ctx, t, a.Keep/2, a.Act)
+	if a.Extend > 0 {
+		w.extendLease(ctx, t, wholeMs(a.Extend))
+	}
+	w.holdLease(ctx, t, a.Keep/2, a.Act)
+	switch {
+	case a.To != "":
+		w.old = tenure{}             // a release would end the lease while the heir acts
+		letter, _ := json.Marshal(t) // histories have such calls, too
+		w.deps.Board.Publish(mailbox(a.To), client.Credential{Secret: letter})
+	case a.Abandons:
+		w.old = t
+	default:
+		w.releaseLease(ctx, t)
+		w.askLease(t)
+	}
+	return true
+}
+
+// mailbox is where a worker finds the lease that it inherits.
+func mailbox(worker string) string { return "lease for " + worker }
+
+// wholeMs rounds a duration up to what the HTTP API can express.
+func wholeMs(d time.Duration) time.Duration {
+	if d <= 0 {
+		return d
+	}
+	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+}
+
+// tenureOf returns the request of a step, with a new secret.
+func (w *worker) tenureOf(a *plan.Lease) tenure {
+	w.written++
+	name := w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
+	locks := make([]history.LockRequest, len(a.Locks))
+	for i, l := range a.Locks {
+		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), Of: uint32(l.Of)}
+		if l.Permits > 0 {
+			locks[i].Mode = history.Permit
+		}
+	}
+	first, and, secret := locks[0], locks[1:], "the secret of "+name
+	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
+	c := history.Call{
+		Operation: history.OpAcquireLease, SecretHash: observe.SecretHash([]byte(secret)),
+		Path: first.Path, Mode: first.Mode, Permits: first.Permits, Of: first.Of, And: history.ListOf(and...),
+		Wait: wholeMs(a.Wait), Hold: wholeMs(a.TTL), Delay: wholeMs(a.Delay), Priority: uint32(a.Priority), Checked: a.Checked,
+	}
+	if a.Value {
+		c.Data = name
+	}
+	if a.Checked {
+		c.Version = uint64(w.versions[c.Path])
+	}
+	return w.adopt(tenure{Secret: secret, Call: c}, a.HTTP)
+}
+
+// adopt gives this worker a new handle on a lease.
+func (w *worker) adopt(t tenure, http bool) tenure {
+	t.Call.Worker, t.Call.HTTP = w.name, http && w.deps.HTTP != nil
+	t.handle = w.leases(t.Call).Lease(t.Secret)
+	return t
+}
+
+// inherit runs an inherit step.
+func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
+	var t tenure
+	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
+		return false
+	}
+	w.deps.Board.Publish(mailbox(w.name), client.Credential{}) // a later step could not know whether a release is on its way
+	t = w.adopt(t, a.HTTP)
+	w.extendLease(ctx, t, 0)
+	w.holdLease(ctx, t, a.Keep, 0)
+	w.releaseLease(ctx, t)
+	w.old = t
+	return true
+}
+
+// reuse runs a reuse step. It begins with a late write of the former holder, which only the fence can stop.
+func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
+	if w.old.handle == nil {
+		return false
+	}
+	w.writeUnder(ctx, w.old)
+	w.old = w.adopt(w.old, a.HTTP) // the old handle would not notice a release
+	if t := w.old; a.Acquire {
+		w.acquireLease(ctx, &t, leasePatience)
+	}
+	if a.Extend {
+		w.extendLease(ctx, w.adopt(w.old, a.HTTP), 0)
+	}
+	if a.Release {
+		w.releaseLease(ctx, w.old)
+	}
+	return true
+}
+
+func (w *worker) acquireLease(ctx context.Context, t *tenure, patience time.Duration) bool {
+	c := t.Call
+	c.Patience = patience
+	op := w.call(c)
+	ctx, cancel := w.within(ctx, patience)
+	defer cancel()
+	l, err := w.leases(c).Acquire(ctx, t.Secret, c)
+	if err != nil {
+		w.failed(op, c.Operation, err)
+		return false
+	}
+	t.handle = l
+	w.returned(op, t.told())
+	return true
+}
+
+func (w *worker) extendLease(ctx context.Context, t tenure, ttl time.Duration) {
+	ctx, cancel := w.within(ctx, leasePatience)
+	defer cancel()
+	c := t.about(history.OpExtendLease)
+	c.Hold = ttl
+	op := w.call(c)
+	if err := t.handle.Extend(ctx, ttl); err != nil {
+		w.failed(op, c.Operation, err)
+		return
+	}
+	w.returned(op, t.told())
+}
+
+func (w *worker) releaseLease(ctx context.Context, t tenure) {
+	ctx, cancel := w.within(ctx, leasePatience)
+	defer cancel()
+	op := w.call(t.about(history.OpReleaseLease))
+	w.concluded(op, history.OpReleaseLease, t.handle.Release(ctx))
+}
+
+// about returns the history's record of an operation on the lease.
+func (t tenure) about(operation history.Operation) history.Call {
+	c := t.Call
+	return history.Call{
+		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Path: c.Path, And: c.And, Token: t.told().Token,
+	}
+}
+
+// told returns what the handle knows of its grants.
+func (t tenure) told() history.Return {
+	r := history.Return{Outcome: history.OutcomeOK}
+	var and []history.Told
+	for i, g := range t.handle.Grants() {
+		if i == 0 {
+			r.Session, r.Token, r.Floor = uint64(g.Session), uint64(g.Token), uint64(g.Floor)
+		} else {
+			and = append(and, history.Told{Token: uint64(g.Token), Floor: uint64(g.Floor)})
+		}
+	}
+	r.And = history.ListOf(and...)
+	return r
+}

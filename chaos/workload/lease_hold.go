@@ -1,0 +1,74 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"lockstep/client"
+	"lockstep/linearizability/history"
+)
+
+// leaseOwner is the owner of all grants of a lease.
+const leaseOwner = 1
+
+// State implements stater, with nothing but the validity.
+func (t tenure) State() client.GrantState { return client.GrantState{HeldUntil: t.handle.HeldUntil()} }
+
+// holdLease writes under a lease at the interval every, for as long as keep says and the lease is valid. One write comes just before
+// the validity ends.
+func (w *worker) holdLease(ctx context.Context, t tenure, keep, every time.Duration) {
+	until := w.mono.Now().Add(keep)
+	for valid := w.askLease(t); valid > 0; valid = w.askLease(t) {
+		w.writeUnder(ctx, t)
+		if valid > 2*sharp {
+			valid -= sharp
+		}
+		if left := until.Sub(w.mono.Now()); left <= 0 || !w.pause(ctx, min(left, valid, cmp.Or(every, left))) {
+			return
+		}
+	}
+}
+
+// acts returns a write to each lock whose grant the handle knows.
+func (w *worker) acts(t tenure) (all []history.Act) {
+	parts := t.Call.Parts()
+	for i, g := range t.handle.Grants() {
+		all = append(all, history.Act{
+			Client: w.cfg.Client, Worker: w.name, Session: uint64(g.Session), Owner: leaseOwner,
+			Path: parts[i].Path, Mode: parts[i].Mode, Token: uint64(g.Token), Floor: uint64(g.Floor),
+		})
+	}
+	return all
+}
+
+// askLease records and returns for how long a lease stays valid.
+func (w *worker) askLease(t tenure) time.Duration {
+	acts, asked := w.acts(t), w.validities.moment()
+	_, st, left := w.validities.sample(t)
+	for _, a := range acts {
+		said := history.Valid{
+			Client: a.Client, Worker: a.Worker, Session: a.Session, Owner: a.Owner, Path: a.Path, Mode: a.Mode, Token: a.Token,
+			Held: left > 0, For: left,
+		}
+		switch {
+		case left > 0 && w.backdating != nil:
+			w.backdating.RecordAt(asked, said)
+		case left > 0 || st.HeldUntil.IsZero(): // otherwise the process was too busy for a certain answer
+			w.record.Record(said)
+		}
+	}
+	return left
+}
+
+// writeUnder writes to the resources of a lease, whether or not it is valid.
+func (w *worker) writeUnder(ctx context.Context, t tenure) {
+	valid := func() bool {
+		_, _, left := w.validities.sample(t)
+		return left > 0
+	}
+	for _, act := range w.acts(t) {
+		act.Valid = valid()
+		_ = w.deps.Act(ctx, act, valid) // do not record an unknown outcome
+	}
+}

@@ -1,0 +1,51 @@
+package oracle
+
+import (
+	"cmp"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// keptLease is the last operation of a worker on a lease.
+type keptLease struct {
+	call history.Call
+	// The length of validity follows from the least remaining time that the log has answered during the operation.
+	validity
+	// number is that of the lease once the operation has succeeded.
+	number uint64
+}
+
+// leaseLine checks that a worker relies on a lease for its remaining time, counted from the call at the earliest. It does not judge
+// real processes: they record a validity as of a moment before they measure it, and may be stopped in between.
+func (k *keeping) leaseLine(l history.Line) {
+	switch e := l.Event.(type) {
+	case history.Call:
+		if e.SecretHash != "" && k.quiet.judged {
+			k.leases[e.Worker] = &keptLease{call: e, validity: validity{seq: l.Seq, sent: l.At}}
+		}
+	case history.Entry:
+		for i, r := range e.Results[:min(len(e.Results), len(e.Commands))] {
+			for _, kept := range k.leases {
+				if hasGrants(r) && kept.number == 0 && kept.call.SecretHash == e.Commands[i].SecretHash {
+					length := max(time.Duration(float64(r.HoldRemaining)*k.share), 1)
+					kept.length = min(cmp.Or(kept.length, length), length)
+				}
+			}
+		}
+	case history.Return:
+		for _, kept := range k.leases {
+			if kept.call.Op == e.Op {
+				kept.number = e.Session
+			}
+		}
+	case history.Valid:
+		if kept := k.leases[e.Worker]; kept != nil && kept.number == e.Session {
+			k.checked()
+			if left := k.left(e.Client, kept.validity, l.At); e.For < left-k.lag {
+				k.broke([]uint64{kept.seq, l.Seq}, "%s: %s holds the lease with token %d valid for %v at %v, and must for %v",
+					e.Path, e.Worker, e.Token, e.For, l.At, left)
+			}
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package oracle
+
+import "lockstep/linearizability/history"
+
+// withoutLeases translates the operations on leases into those that the two models know. They come in the order of their calls.
+func withoutLeases(all []*operation) (plain []*operation) {
+	released := map[string]bool{}
+	for _, op := range all {
+		plain = append(plain, op)
+		switch c := &op.call; c.Operation { //nolint:exhaustive // the others stay as they are
+		case history.OpAcquireLease:
+			c.Operation, c.Owner = history.OpAcquire, c.Op
+			if c.Data != "" { // no caller learns the version, so this is a write of unknown outcome
+				write := history.Call{Worker: c.Worker, Operation: history.OpSetValue, Path: c.Path, Data: c.Data}
+				plain = append(plain, &operation{call: write, seq: op.seq})
+			}
+		case history.OpExtendLease:
+			c.Operation, c.Token = history.OpValidate, op.result.Token
+		case history.OpReleaseLease:
+			// A release also succeeds as a repetition, and if only some of its locks are left.
+			if !released[c.SecretHash] && c.And == "" {
+				c.Operation = history.OpRelease
+			}
+			released[c.SecretHash] = true
+		}
+	}
+	return plain
+}

@@ -1,0 +1,37 @@
+package oracle
+
+import (
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// beyondThePromise finds callers that rely on a lease for longer than any answer of the log allows: its remaining time, less the
+// permitted error of two clocks. That shows a wrong validity even if the caller releases the lease in time.
+func beyondThePromise(log *history.Log, v *Judgement) {
+	r := log.Header().RatePercent / 100
+	// slowest converts true time to that of the slowest clock, on which promised has the end of each lease.
+	slowest := func(at time.Duration) time.Duration { return time.Duration(float64(at) * (1 - r)) }
+	promised := map[uint64]deadline{}
+	for _, l := range log.Lines {
+		switch e := l.Event.(type) {
+		case history.Entry:
+			for _, answer := range e.Results {
+				end := slowest(l.At) + time.Duration(float64(answer.HoldRemaining)*(1-r)/(1+r))
+				if hasGrants(answer) && answer.HoldRemaining != 0 && end > promised[answer.Session].at {
+					promised[answer.Session] = deadline{l.Seq, end}
+				}
+			}
+		case history.Valid:
+			end, leased := promised[e.Session]
+			if !leased || !e.Held {
+				continue
+			}
+			v.checked()
+			if left := end.at - slowest(l.At); e.For > left+time.Microsecond {
+				v.broke([]uint64{end.seq, l.Seq}, "%s: %s relies on token %d for %v more, although its lease is certain for at most %v",
+					e.Path, e.Worker, e.Token, e.For, left)
+			}
+		}
+	}
+}

@@ -1,0 +1,69 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/linearizability/history"
+)
+
+// leaseCommands has the command with which each operation on a lease succeeds.
+var leaseCommands = map[history.Operation]history.CommandKind{
+	history.OpAcquireLease: history.CommandAcquireLease,
+	history.OpExtendLease:  history.CommandExtendLease,
+	history.OpReleaseLease: history.CommandReleaseLease,
+}
+
+// leaseRefusals has the refusals behind the errors of such operations. A caller that gives up a wait releases the lease, and any
+// answer to that confirms its ErrTimeout.
+var leaseRefusals = map[string][]history.Reason{
+	"ErrHeld":         {history.ReasonHeld},
+	"ErrRevoked":      {history.ReasonRevoked},
+	"ErrValueChanged": {history.ReasonVersion},
+	"ErrNotHeld":      {history.ReasonLeaseEnded, history.ReasonLeaseUnknown, history.ReasonNotHolder},
+	"ErrTimeout":      {history.ReasonTimedOut, history.ReasonCancelled},
+}
+
+func ofLease(c *history.Command) bool {
+	return c.Kind == history.CommandAcquireLease || c.Kind == history.CommandExtendLease || c.Kind == history.CommandReleaseLease
+}
+
+// hasGrants reports whether an answer hands a lease to its caller.
+func hasGrants(r history.Result) bool { return r.Kind == history.ResultLeased && r.Waiter == 0 }
+
+// leaseReturned checks that the log has decided what a caller was told, during the operation. It needs no record of the answers, so
+// it also judges callers of the HTTP API.
+func (w *witness) leaseReturned(l history.Line, op *operation) {
+	n := requestName{secret: op.call.SecretHash}
+	if !op.succeeded() {
+		sent := slices.ContainsFunc(w.byRequest[n], func(a *asked) bool { return a.first > op.seq })
+		if !sent || op.result.Outcome != history.OutcomeRefused || leaseRefusals[op.result.Error] == nil {
+			return
+		}
+	}
+	w.answers++
+	w.checked()
+	if !slices.ContainsFunc(w.executions[n], func(x execution) bool { return x.seq > op.seq && x.explains(op) }) {
+		w.broke([]uint64{op.seq, l.Seq}, "%s is told %s for its %v of %s, and the log gave no request with its secret that answer meanwhile",
+			op.call.Worker, cmp.Or(op.result.Error, "ok"), op.call.Operation, op.call.Path)
+	}
+}
+
+// explains reports whether the result of an operation on a lease follows from an execution with its secret.
+func (x *execution) explains(op *operation) bool {
+	switch {
+	case x.command.Kind != leaseCommands[op.call.Operation]:
+		return x.command.Kind == history.CommandReleaseLease && op.result.Error == "ErrTimeout"
+	case !op.succeeded():
+		return x.result.Kind == history.ResultRefused && slices.Contains(leaseRefusals[op.result.Error], x.result.Reason)
+	case op.call.Operation == history.OpReleaseLease:
+		return x.result.Kind == history.ResultDone
+	}
+	parts, grants := op.call.Parts(), x.result.Grants()
+	same := hasGrants(x.result) && x.result.Session == op.result.Session && len(parts) == len(grants)
+	for i, g := range grants {
+		told := op.result.Part(i)
+		same = same && g.Path == parts[i].Path && g.Token == told.Token && g.Floor == told.Floor
+	}
+	return same
+}
