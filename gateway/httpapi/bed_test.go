@@ -62,7 +62,7 @@ func (b *bed) Write(line []byte) (int, error) {
 }
 
 func (b *bed) crash(node string) {
-	_ = b.servers[node].http.Close()
+	b.servers[node].Close()
 	b.Crash(node)
 }
 

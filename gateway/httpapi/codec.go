@@ -2,6 +2,8 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -39,13 +41,23 @@ func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 	if c == "proto" {
 		return proto.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
 	}
-	dst, err := protojson.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
-	return append(dst, '\n'), err
+	return appendJSON(dst, from.(*output).Message)
+}
+
+// appendJSON writes no spaces. protojson adds some, differently in each build, and shell scripts would trip over them.
+func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
+	if flat := appendFlat(dst, m); flat != nil {
+		return append(flat, '\n'), nil
+	}
+	spaced, err := protojson.Marshal(m)
+	out := bytes.NewBuffer(dst)
+	err = cmp.Or(err, json.Compact(out, spaced))
+	return append(out.Bytes(), '\n'), err
 }
 
 // decode refuses unknown fields: a misspelled condition must not be ignored.
 func (in *input) decode(m proto.Message) (err error) {
-	if len(in.data) == 0 {
+	if len(in.data) == 0 || in.json && readFlat(in.data, m) {
 		return nil
 	}
 	if in.json {

@@ -3,6 +3,8 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"slices"
 
 	"connectrpc.com/connect"
 	"connectrpc.com/grpcreflect"
@@ -72,15 +74,40 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 		}, options)
 		return to
 	}
-	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), func(ctx context.Context, in *input) (*output, error) {
-		c, request := callOf(ctx), requests.New().Interface()
+	to.unary = func(ctx context.Context, in input) (proto.Message, error) {
+		request := requests.New().Interface()
 		if err := in.decode(request); err != nil {
-			return nil, typed(err)
+			return nil, err
 		}
-		response, err := c.answer(ctx, request, responses)
+		return callOf(ctx).answer(ctx, request, responses)
+	}
+	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), func(ctx context.Context, in *input) (*output, error) {
+		response, err := to.unary(ctx, *in)
 		return &output{response}, typed(err)
 	}, options)
 	return to
+}
+
+var plainJSON = []string{"application/json"}
+
+// takesDirectly reports whether a request is plain JSON, to which package connect would add nothing but its cost.
+func (to route) takesDirectly(r *http.Request) bool {
+	h := r.Header
+	return to.unary != nil && slices.Equal(h["Content-Type"], plainJSON) && h["Content-Encoding"] == nil && h["Connect-Timeout-Ms"] == nil
+}
+
+func (to route) serveDirectly(c *call, r *http.Request) {
+	var body []byte
+	response, err := to.unary(c, input{c.body, true})
+	if err == nil {
+		body, err = appendJSON(nil, response)
+	}
+	if err != nil {
+		writeError(&c.out, r, err)
+		return
+	}
+	c.out.Header()["Content-Type"] = plainJSON
+	_, _ = c.out.Write(body) // it fails if the caller has gone
 }
 
 func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/watch"
@@ -34,7 +36,7 @@ const (
 	maxList   = 1 << 20
 	// overhead is about what a request takes beside its body: a stack, headers and buffers.
 	overhead = 16 << 10
-	// farewell is how long a server that stops waits for its last answers to be written.
+	// farewell is how long a connection stays after its last answer, for the rest of the request.
 	farewell = 250 * time.Millisecond
 )
 
@@ -66,6 +68,9 @@ type Server struct {
 	routes map[string]route
 	http   *http.Server
 	door   door
+	// running ends when the Server closes its connections.
+	running context.Context //nolint:containedctx // it is no request's
+	stop    context.CancelFunc
 }
 
 // route is what a path leads to.
@@ -75,11 +80,14 @@ type route struct {
 	most int64
 	// streams is set if the answer is a stream, and talks if the request is one, too.
 	streams, talks bool
+	// unary is the method behind the Handler, if it has one answer.
+	unary func(context.Context, input) (proto.Message, error)
 }
 
 // New starts a Server. Close must follow.
 func New(cfg Config, node Node, logger *slog.Logger) *Server {
 	s := &Server{cfg: cfg, node: node, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	s.running, s.stop = context.WithCancel(context.Background())
 	s.http = &http.Server{
 		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
@@ -96,20 +104,25 @@ func New(cfg Config, node Node, logger *slog.Logger) *Server {
 
 // Serve begins to serve a connection, and closes it in the end.
 func (s *Server) Serve(conn Conn) {
-	select {
-	case s.door.conns <- &visit{Conn: conn, node: s.node, address: conn.RemoteAddr().String()}:
-	case <-s.door.closed:
-		_ = conn.Close()
-	}
+	v := &visit{Conn: conn, in: bufio.NewReaderSize(conn, laneBuffer), node: s.node, address: conn.RemoteAddr().String()}
+	keep := context.AfterFunc(s.running, func() { _ = v.Close() })
+	go func() {
+		defer keep()
+		if l := (&lane{visit: v, server: s, heads: map[string]*http.Request{}, header: http.Header{}}); l.run() {
+			select {
+			case s.door.conns <- v:
+				return
+			case <-s.door.closed:
+			}
+		}
+		_ = v.Close()
+	}()
 }
 
-// Close ends all connections. If the node has stopped before, their requests are told so.
+// Close ends all connections.
 func (s *Server) Close() {
-	ctx, cancel := context.WithTimeout(context.Background(), farewell)
-	defer cancel()
-	if s.http.Shutdown(ctx) != nil {
-		_ = s.http.Close()
-	}
+	s.stop()
+	_ = s.http.Close() // the door never fails
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
@@ -146,6 +159,10 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		c.charged.Decoding(c, len(c.body))
+	}
+	if to.takesDirectly(r) {
+		to.serveDirectly(c, r)
+		return
 	}
 	r = r.WithContext(c)
 	if !to.talks {

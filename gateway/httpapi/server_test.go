@@ -134,3 +134,35 @@ func FuzzConnection(f *testing.F) {
 		})
 	})
 }
+
+// TestALaneAnswersLikeTheOtherServer sends the same bytes twice. The first request of the second connection leaves the lane.
+func TestALaneAnswersLikeTheOtherServer(t *testing.T) {
+	request := func(headers, body string) string {
+		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: n\r\n%sContent-Length: %d\r\n\r\n%s", acquirePath, headers, len(body), body)
+	}
+	const waits = `{"path":"/x","ttlMs":130000,"waitMs":-1}`
+	chunked := "POST " + acquirePath + " HTTP/1.1\r\nHost: n\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n"
+	statuses := regexp.MustCompile(`HTTP/1.1 (\d+)`)
+	inBed(t, func(t *testing.T, b *bed) {
+		for _, test := range []struct{ sent, want string }{
+			{request("", waits) + request("", waits) + request("", `{"path":"/x"}`) + chunked + request("", waits), "200 200 409 400 200"},
+			{request("", waits), "200"},
+			{request("Connection: close\r\n", "{}") + request("", waits), "400"},
+			{request("Expect: 100-continue\r\n", waits), "100 200"},
+			{request("Transfer-Encoding : chunked\r\n", waits), "400"},
+			{request("Content-Length: 1\r\n", waits), "400"},
+			{request("Origin: null\r\n", request("", waits)), "403"},
+		} {
+			for before, itsStatus := range map[string]string{"": "", chunked: "400 "} {
+				conn := dial(b.servers["n1"], "a")
+				go io.WriteString(conn, before+test.sent)
+				answers, _ := io.ReadAll(conn)
+				var got []string
+				for _, m := range statuses.FindAllStringSubmatch(string(answers), -1) {
+					got = append(got, m[1])
+				}
+				assert.Equal(t, itsStatus+test.want, strings.Join(got, " "), test.sent)
+			}
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"errors"
 	"net"
 	"net/http"
@@ -16,6 +17,7 @@ import (
 // visit is a connection with its callers. A proxy may send the requests of several principals over one connection.
 type visit struct {
 	Conn
+	in      *bufio.Reader
 	node    Node
 	address string
 
@@ -109,6 +111,9 @@ func (v *visit) admit(peer transport.Peer) (*serve.Caller, error) {
 	}
 	return admitted, err
 }
+
+// Read implements net.Conn.
+func (v *visit) Read(p []byte) (int, error) { return v.in.Read(p) }
 
 // Close implements net.Conn.
 func (v *visit) Close() error {

@@ -54,8 +54,13 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 		caller.submit(ctx, request, caller.payload)
 		return nil, nil
 	}
-	ctx, cancel := caller.Within(ctx)
-	defer cancel()
+	if ctx.Done() == nil { // the same, but cheaper
+		ctx = in.ctx
+	} else {
+		var cancel context.CancelFunc
+		ctx, cancel = caller.Within(ctx)
+		defer cancel()
+	}
 	id, answered := in.expect()
 	if err := caller.hand(ctx, &lockstepv1.ClientFrame{Id: id, Body: request.GetBody()}); err != nil {
 		in.collect(id)
@@ -114,11 +119,13 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
 	}
-	own := new(lockstepv1.ClientFrame)
-	if err := transport.DecodeMessage(payload, own); err != nil {
-		return &ProblemError{invalid("this is no request: %v", err)}
+	if rowOf(f).fresh != inLog || len(payload) > transport.OrdinaryFrame { // submit keeps no command, and decoding bounds long lists
+		f = new(lockstepv1.ClientFrame)
+		if err := transport.DecodeMessage(payload, f); err != nil {
+			return &ProblemError{invalid("this is no request: %v", err)}
+		}
 	}
-	c.submit(ctx, own, payload)
+	c.submit(ctx, f, payload)
 	return nil
 }
 
