@@ -237,7 +237,7 @@ func (a *app) loadACLCommand() *cobra.Command {
 		Short:      "Replace all rules, quotas and revocations by those of a file",
 		Long: `Replaces the whole list by that of a file, at once. The file has the format that "lockstep acl"
 prints with -o yaml or -o json; - reads standard input. If the file names a version, it must be
-that of the present list, so that nobody's change is lost.
+that of the present list, so that nobody's change is lost. Passwords are in no such file, and stay.
 
 A file without rules lets every client do everything again, and needs --yes. So does a file without
 a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
@@ -264,6 +264,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
 				for _, r := range ended {
 					say(a.stderr, "%s would be accepted again.", render.Certificates(r))
 				}
+				a.sayAffectedPasswords(now, next)
 				return next, errReadmits
 			}
 			return next, nil
@@ -298,20 +299,15 @@ func (a *app) changeACL(ctx context.Context, flags *aclFlags, change func(now *c
 	a.label = label("acl") // several people may use the certificate of an operator
 	return a.with(ctx, func(ctx context.Context, c *client.Client) error {
 		for {
-			now, err := c.Access(ctx)
+			now, err := accessAsOperator(ctx, c, "change rights")
 			if err != nil {
 				return err
-			}
-			if !now.Operator {
-				return &client.Error{
-					Op: "change rights", Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-					Detail: fmt.Sprintf("%q is no operator of this cluster", now.Principal),
-				}
 			}
 			next, err := change(now)
 			if err != nil {
 				return err
 			}
+			a.sayAffectedPasswords(now, next)
 			out := render.AccessChange{
 				Added: missing(next.Rules, now.Rules), Removed: missing(now.Rules, next.Rules),
 				AddedQuotas: missing(next.Quotas, now.Quotas), RemovedQuotas: missing(now.Quotas, next.Quotas),
@@ -343,6 +339,18 @@ func (a *app) changeACL(ctx context.Context, flags *aclFlags, change func(now *c
 			return render.WriteAccessChange(a.stdout, *flags.format, out)
 		}
 	})
+}
+
+// accessAsOperator returns the whole access control list, or an error for op if the client is no operator.
+func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*client.Access, error) {
+	now, err := c.Access(ctx, options...)
+	if err == nil && !now.Operator {
+		return nil, &client.Error{
+			Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
+			Detail: fmt.Sprintf("%q is no operator of this cluster", now.Principal),
+		}
+	}
+	return now, err
 }
 
 // missing returns the entries of one list that another one does not have.

@@ -75,7 +75,8 @@ func (a *app) revokeCommand() *cobra.Command {
 		Short: "Stop accepting certificates of a client or a node, for example because a key was stolen",
 		Long: `Revokes all certificates of a principal that were issued until now, or before --before. Certificates
 that are issued later are accepted. With --serial, it revokes only the certificate with this serial
-number, as "openssl x509 -noout -serial" prints it.
+number, as "openssl x509 -noout -serial" prints it. Without --serial, the same applies to the
+principal's passwords.
 
 Every node closes the connections of revoked certificates at once and refuses new ones. Sessions
 that used them expire after their TTL.

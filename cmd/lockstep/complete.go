@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -97,4 +98,38 @@ func (a *app) completeCluster(*cobra.Command, []string, string) ([]cobra.Complet
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return clusters.Names(), cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeAccess completes the first argument from the access control list.
+func (a *app) completeAccess(find func(*client.Access) []cobra.Completion) cobra.CompletionFunc {
+	return firstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return a.completions(cmd, func(ctx context.Context, c *client.Client) []cobra.Completion {
+			now, err := c.Access(ctx)
+			if err != nil {
+				return nil
+			}
+			return find(now)
+		})
+	})
+}
+
+func passwordIDs(now *client.Access) (ids []cobra.Completion) {
+	for _, p := range now.Passwords {
+		ids = append(ids, cobra.CompletionWithDesc(p.ID, p.Principal+" "+p.Note))
+	}
+	return ids
+}
+
+// principals returns those that have a rule or a password.
+func principals(now *client.Access) (names []cobra.Completion) {
+	for _, r := range now.Rules {
+		if !strings.HasSuffix(r.Principal, "*") {
+			names = append(names, r.Principal)
+		}
+	}
+	for _, p := range now.Passwords {
+		names = append(names, p.Principal)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }

@@ -157,7 +157,7 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	addGroup(root, "Look at locks:", a.locksCommand(), a.waitersCommand(), a.sessionsCommand(), a.explainCommand(),
 		a.deadlocksCommand(), a.historyCommand(), a.watchCommand(), a.topCommand())
 	addGroup(root, "Operate the cluster:", a.statusCommand(), a.membersCommand(), a.policyCommand(), a.aclCommand(),
-		a.backupCommand(), a.benchCommand())
+		a.passwordsCommand(), a.backupCommand(), a.benchCommand())
 	root.AddCommand(a.configCommand(), manual.Command("lockstep", version.String()))
 	version.AddTo(root, `Prints the version of this program. "lockstep status" shows the versions of the nodes.`, exactly())
 	span.Everywhere(root)

@@ -137,3 +137,9 @@ func May(acl client.ACL, principal string, right client.Rights, path string) (by
 	rule, may := List(acl).Of(principal).By(rights.Verbs(right), path)
 	return client.AccessRule{Principal: rule.Principal, Path: rule.Path, Rights: client.Rights(rule.Verbs)}, may
 }
+
+// RevokesPassword reports whether a list revokes a password together with the certificates of its principal.
+func RevokesPassword(acl client.ACL, p client.Password) bool {
+	_, revoked := List(client.ACL{Revoked: acl.Revoked}).Revokes(p.Principal, "", p.Issued.Unix())
+	return revoked
+}

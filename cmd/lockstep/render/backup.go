@@ -22,6 +22,8 @@ type Backup struct {
 	Rules    []BackupRules   `json:"rules"`
 	// ACL has the format that `lockstep acl load` reads.
 	ACL client.ACL `json:"acl"`
+	// Passwords has the IDs of the passwords.
+	Passwords []string `json:"passwords,omitempty"`
 }
 
 // BackupLock is a lock in a backup.
@@ -85,6 +87,9 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 	}
 	list, _ := v.ACL()
 	b.ACL = access.ACL(list)
+	for i := range list.Passwords {
+		b.Passwords = append(b.Passwords, list.Passwords[i].ID)
+	}
 	return b
 }
 
@@ -99,6 +104,9 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
 		counted(h.Sessions, "session"), counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
 		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
+	if len(b.Passwords) > 0 {
+		p.say("A restore brings back %s, even if revoked since.\n", counted(len(b.Passwords), "password"))
+	}
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
 	for _, l := range b.Locks {
 		value := ""

@@ -28,6 +28,7 @@ const hostile = "/a\x1b[2J\nlockstep $(touch /pwned) `touch /pwned` 'b'; touch /
 // writers are all functions that print the results of commands.
 var writers = map[string]any{
 	"WriteAccess": WriteAccess, "WriteAccessChange": WriteAccessChange, "WriteAccessTest": WriteAccessTest,
+	"WritePassword": WritePassword, "WritePasswords": WritePasswords,
 	"WriteBackup": WriteBackup, "WriteConfig": WriteConfig, "WriteEvent": WriteEvent, "WriteGap": WriteGap,
 	"WriteExplained": func(w io.Writer, f Format, x *client.Explanation, read client.ReadInfo) error {
 		return WriteExplained(w, f, Explain(x, read))

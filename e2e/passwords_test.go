@@ -1,0 +1,114 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/pki"
+	"lockstep/transport/password"
+)
+
+// operating returns a function that runs a line of arguments for lockstep, requires an exit code, and returns the output.
+func operating(t *testing.T, c *harness.Cluster) func(want int, line string) string {
+	t.Helper()
+	return func(want int, line string) string {
+		t.Helper()
+		code, out := c.Run(t, strings.Fields(line)...)
+		require.Equal(t, want, code, out)
+		return out
+	}
+}
+
+func TestOperatorManagesPasswords(t *testing.T) {
+	run := operating(t, harness.StartCluster(t, harness.Options{}))
+	assert.Contains(t, run(0, "passwords"), "lockstep passwords issue PRINCIPAL")
+	assert.Contains(t, run(0, "passwords issue early"), "the cluster has no rules")
+	rules := filepath.Join(t.TempDir(), "rights.yaml")
+	require.NoError(t, os.WriteFile(rules,
+		[]byte("rules:\n- {principal: operator, path: /, rights: admin}\n- {principal: ci, path: /ci, rights: acquire}\n"), 0o600))
+	run(0, "acl load "+rules)
+	assert.Contains(t, run(0, "passwords issue typo -o json"), "typo has no rights yet")
+	assert.Contains(t, run(64, "passwords issue node/n1"), "nodes only use certificates")
+
+	text := run(0, "passwords issue ci --expires 2200-01-31 --from 10.0.0.0/8,::1 --note builds")
+	id, whole := password.ID(text)
+	require.True(t, whole, text)
+	assert.Regexp(t, id+` +ci +valid +\S+ +2200-01-31T00:00:00Z +10.0.0.0/8,::1/128 +builds\n\S+ +early`, run(0, "passwords"))
+	assert.Regexp(t, `2200-01-31T00:00:00Z +anywhere`, run(0, "passwords limit "+id+" --from anywhere"))
+	assert.Contains(t, run(0, "__complete passwords revoke "+id[:2]), id+"\tci builds")
+	run(0, "backup save "+rules+".backup")
+	assert.Contains(t, run(0, "backup inspect "+rules+".backup"), "3 passwords")
+
+	assert.Contains(t, run(0, "acl revoke ci --before 2200-01-01T00:00:00Z"), "also revokes the password "+id)
+	assert.Contains(t, run(0, "passwords list ci -o json"), `"state": "revoked"`)
+	assert.Contains(t, run(0, "acl load --yes "+rules), "also accepts the password "+id)
+	assert.Regexp(t, id+` +ci +revoked`, run(0, "passwords revoke "+text))
+	assert.JSONEq(t, `{"passwords": []}`, run(0, "passwords list ci -o json"))
+	assert.Contains(t, run(64, "passwords revoke "+id), "no password has the ID")
+
+	var history string
+	harness.Eventually(t, "the audit log has the revocation", func() bool {
+		history = run(0, "history --action rights-set -o json")
+		return strings.Contains(history, `"password `+id+` of ci revoked"`)
+	})
+	assert.Contains(t, history, `"password `+id+` of ci issued: expires 2200-01-31T00:00:00Z, from 10.0.0.0/8 ::1/128"`)
+	assert.Contains(t, history, `"password `+id+` of ci limited: expires 2200-01-31T00:00:00Z, from anywhere"`)
+}
+
+func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
+	curl, err := exec.LookPath("curl")
+	if err != nil {
+		t.Skip("curl is not installed")
+	}
+	c := harness.StartCluster(t, harness.Options{})
+	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
+	send := func(method string, args ...string) *harness.Process {
+		return harness.Start(t, harness.Command{Path: curl, Args: append(args, "-isSN", "--noproxy", "*",
+			"--cacert", filepath.Join(c.Data, "pki", pki.CAFile), "https://"+follower.Address+"/lockstep.v1."+method)})
+	}
+	answers := func(p *harness.Process, want string) {
+		t.Helper()
+		require.Zero(t, p.Wait(t), p.Output())
+		assert.Regexp(t, "(?s)^HTTP/2 "+want, p.Output())
+	}
+	acquire := func(path string, credentials ...string) *harness.Process {
+		return send("LeaseService/Acquire", append(credentials, "-d", `{"path": "`+path+`", "ttlMs": 600000, "waitMs": 600000}`)...)
+	}
+	run(0, "acl allow operator / admin")
+	run(0, "acl allow ci /ci")
+	run(0, "acl quota ci --locks 2")
+	text := run(0, "passwords issue ci --from 127.0.0.0/8")
+	foreign, _ := password.New()
+
+	answers(acquire("/ci/1", "--user", "ci:"+text), `200.*"token"`)
+	answers(acquire("/other", "--user", "ci:"+text), "403.*forbidden")
+	answers(acquire("/ci/2", "--oauth2-bearer", text), `200.*"token"`)
+	answers(acquire("/ci/3", "--oauth2-bearer", text), "429.*quota")
+	answers(acquire("/ci/3"), "401.*no credentials")
+	answers(acquire("/ci/3", "--user", "operator:"+text), "401.*is wrong")
+	answers(acquire("/ci/3", "--oauth2-bearer", foreign), "401.*is wrong")
+	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --expires 1ns")), "401.*has expired")
+	answers(acquire("/ci/3", "--oauth2-bearer", run(0, "passwords issue ci --from 10.0.0.0/8")), "401.*may not be used from 127")
+
+	run(0, "acl quota ci --locks 3")
+	const start = `{"prefix": "/ci", "withListing": true}`
+	envelope := filepath.Join(t.TempDir(), "watch")
+	require.NoError(t, os.WriteFile(envelope, append([]byte{0, 0, 0, 0, byte(len(start))}, start...), 0o600))
+	watching := send("LockService/Watch", "--user", "ci:"+text, "-H", "Content-Type: application/connect+json", "--data-binary", "@"+envelope)
+	watching.Line(t, "HTTP/2 200")
+	waiting := acquire("/ci/1", "--user", "ci:"+text)
+	harness.Eventually(t, "the lease waits", func() bool { return strings.Contains(run(0, "waiters"), "/ci/1") })
+	run(0, "passwords revoke "+text)
+	answers(watching, `200.*/ci/1.*"error".*is revoked`)
+	answers(waiting, "401.*is revoked")
+	answers(acquire("/ci/3", "--user", "ci:"+text), "401.*is wrong")
+}

@@ -1,0 +1,53 @@
+package engine
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/rights"
+)
+
+// Each command goes through its bytes, and is repeated at an engine that has come from a snapshot.
+func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
+	e, sequence := governed(t), uint64(20)
+	change := func(changes ...rights.Password) Result {
+		list, version := e.ACL()
+		list.Passwords = changes
+		sequence++
+		batch, err := DecodeBatch(AppendBatch(nil, Batch{Time: e.Time(), Commands: []Command{
+			&SetACL{Request: Request{Session: 2, Incarnation: 1, Sequence: sequence}, List: list, Version: version},
+		}}))
+		require.NoError(t, err)
+		first, digest := e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0], e.Digest()
+		e, err = Restore(bytes.NewReader(snapshot(t, e)), Config{})
+		require.NoError(t, err)
+		require.Equal(t, digest, e.Digest())
+		require.Equal(t, first, e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: batch}).Results[0])
+		return first
+	}
+	a := rights.Password{ID: "aaaaaaaaaaaa", Hash: [32]byte{1}, Principal: "t", Note: "n", Issued: 5, Expires: 9, Networks: []string{"::/0"}}
+	b := rights.Password{ID: "bbbbbbbbbbbb", Hash: [32]byte{2}, Principal: "t"}
+	change(b)
+	change(a)
+	require.IsType(t, new(Done), change())
+	require.Equal(t, []rights.Password{a, b}, e.acl.Passwords)
+	own, _ := e.View().For("t").ACL()
+	require.Empty(t, own.Passwords)
+	require.Contains(t, change(b).(*Refused).Detail, "already")
+
+	earlier, limited := e.acl.Passwords, a
+	limited.Expires, limited.Networks = 7, nil
+	change(rights.Password{ID: a.ID, Expires: 7}, rights.Password{ID: b.ID, Revoke: true})
+	require.Contains(t, change(rights.Password{ID: b.ID}).(*Refused).Detail, "there is no password")
+	require.Equal(t, []rights.Password{limited}, e.acl.Passwords)
+	require.Equal(t, []rights.Password{a, b}, earlier, "others may still read the earlier list")
+}
+
+func TestListWithoutPasswordsKeepsItsBytes(t *testing.T) {
+	list := rights.List{Rules: []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}}}
+	const earlier = "\x01\x01p\x01/\x10\x00\x00"
+	require.Equal(t, earlier, string(writer(nil).accessList(&list).data))
+	require.False(t, reader([]byte(passwordsFollow+"\x00"+earlier)).accessList(&list).done(), "a list has one encoding")
+}

@@ -1,0 +1,189 @@
+package nodes_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+	"lockstep/transport/password"
+)
+
+const annsAddress = "10.0.0.7:5000"
+
+func accessOf(ops *guest) *lockstepv1.ACL {
+	return ops.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{}}}).GetAcl()
+}
+
+func changePassword(ops *guest, change *lockstepv1.Password, revoked ...*lockstepv1.RevokedCertificate) *lockstepv1.NodeFrame {
+	f := aclFrame(ops, accessOf(ops).GetVersion())
+	f.GetSetAcl().Password, f.GetSetAcl().Acl.Revoked = change, revoked
+	return ops.ops.Must(f)
+}
+
+func drawForAnn() (text string, change *lockstepv1.Password) {
+	text, id := password.New()
+	hash := password.Hash(text)
+	return text, &lockstepv1.Password{Id: id, Principal: "ann", Hash: hash[:], Issued: 1000}
+}
+
+func issueToAnn(t *testing.T, ops *guest) (text, id string) {
+	t.Helper()
+	text, change := drawForAnn()
+	answer := changePassword(ops, change)
+	require.NotNil(t, answer.GetDone(), "%v", answer)
+	return text, change.GetId()
+}
+
+func logIn(t *testing.T, node *nodes.Node, text string) handled {
+	t.Helper()
+	peer, err := node.Authenticate(t.Context(), "", text, annsAddress)
+	require.NoError(t, err)
+	caller, err := node.Admit(peer)
+	require.NoError(t, err)
+	return handled{caller, t}
+}
+
+func TestWrongPasswordsAllGetTheSameAnswer(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		foreign, _ := password.New()
+		_, want := c.Node(node).Authenticate(t.Context(), "", foreign, annsAddress)
+		require.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, want))
+		ops := newGuest(t, c, "ops", c.Leader())
+		text, id := issueToAnn(t, ops)
+		assert.Equal(t, "ann", logIn(t, c.Node(node), text).Principal())
+		assert.Empty(t, accessOf(ops).GetPasswords()[0].GetHash())
+		for _, wrong := range [][2]string{{"ops", text}, {"ann", foreign}, {"", text[:len(text)-1] + "x"}, {"ann", id}, {"ann", ""}} {
+			_, err := c.Node(node).Authenticate(t.Context(), wrong[0], wrong[1], annsAddress)
+			assert.Equal(t, want, err, wrong)
+		}
+	})
+}
+
+func TestCallersEndWithTheirPassword(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		ops := newGuest(t, c, "ops", c.Leader())
+		other, _ := issueToAnn(t, ops)
+		bystander := logIn(t, c.Node(node), other)
+		ends := func(why string, change *lockstepv1.Password, revoked ...*lockstepv1.RevokedCertificate) {
+			bystander.must(listLocks(nil, "/", "", 0))
+			text, id := issueToAnn(t, ops)
+			idle := logIn(t, c.Node(node), text)
+			change.Id = id
+			require.NotNil(t, changePassword(ops, change, revoked...).GetDone())
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			_, err := idle.Next(ctx)
+			require.ErrorIs(t, err, serve.ErrEnded, why)
+			require.ErrorContains(t, err, why)
+			assert.GreaterOrEqual(t, c.Clocks().Wall().Unix(), change.GetExpires())
+			_, err = c.Node(node).Authenticate(t.Context(), "ann", text, annsAddress)
+			require.ErrorContains(t, err, why)
+			assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, codeOf(t, err))
+		}
+		ends("revoked", &lockstepv1.Password{Revoke: true})
+		ends("has expired", &lockstepv1.Password{Expires: c.Clocks().Wall().Unix() + 2})
+		ends("may not be used from", &lockstepv1.Password{Networks: []string{"10.0.1.0/24"}})
+		require.NotNil(t, changePassword(ops, nil, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1000},
+			&lockstepv1.RevokedCertificate{Principal: "ann", Serial: "ab"}).GetDone(), "these are about other credentials")
+		ends("with the certificates", &lockstepv1.Password{}, &lockstepv1.RevokedCertificate{Principal: "ann", Before: 1001})
+	})
+}
+
+func TestFollowerThatLagsTakesNewPasswordsAndRelaysNoRevokedOne(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, follower := newGuest(t, c, "ops", c.Leader()), c.Followers()[0]
+		c.Await("the follower is ready", func() bool { return c.Node(follower).Ready() == nil })
+		c.Net().SetLatency(c.Leader(), follower, 80*time.Millisecond)
+		text, id := issueToAnn(t, ops)
+		thief := logIn(t, c.Node(follower), text)
+		session := thief.open()
+		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
+		_, err := serve.Handle(t.Context(), thief.Caller, acquire(session, 1, "/x", 0))
+		require.ErrorIs(t, err, serve.ErrEnded)
+		sleep(c, time.Second)
+		assert.NotNil(t, ops.acquire("/x"), "the lock is still free")
+	})
+}
+
+func TestRestartedNodeDoesNotTrustThePasswordsOfItsSnapshot(t *testing.T) {
+	often := func(cfg *nodes.Config) {
+		cfg.SnapshotThreshold, cfg.SnapshotInterval = 1, 100*time.Millisecond
+	}
+	inCluster(t, nodestest.Config{Tune: often}, func(t *testing.T, c *nodestest.Cluster) {
+		ops, leader, followers := newGuest(t, c, "ops", c.Leader()), c.Leader(), c.Followers()
+		kept, _ := issueToAnn(t, ops)
+		revoked, id := issueToAnn(t, ops)
+		c.Await("the level is raised", func() bool { return c.Node(leader).Level() == engine.LastLevel })
+		sleep(c, time.Second)
+		c.Crash(followers[0])
+		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
+		c.Crash(leader)
+		c.Crash(followers[1])
+		c.Restart(followers[0])
+		sleep(c, time.Second)
+		code := func(text string) lockstepv1.Code {
+			_, err := c.Node(followers[0]).Authenticate(t.Context(), "", text, annsAddress)
+			return codeOf(t, err)
+		}
+		assert.Equal(t, lockstepv1.Code_CODE_NO_LEADER, code(revoked))
+		c.Restart(leader)
+		c.Await("the other password works", func() bool { return code(kept) == 0 })
+		assert.Equal(t, lockstepv1.Code_CODE_NOT_PERMITTED, code(revoked))
+	})
+}
+
+func TestOnlyWrongPasswordsWaitForTheLeader(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		text, _ := issueToAnn(t, newGuest(t, c, "ops", c.Leader()))
+		logIn(t, c.Node(node), text)
+		takes := func(text string) time.Duration {
+			began := c.Clocks().Mono.Now()
+			for range 21 {
+				_, _ = c.Node(node).Authenticate(t.Context(), "", text, annsAddress)
+			}
+			return c.Clocks().Mono.Since(began)
+		}
+		foreign, _ := password.New()
+		assert.Zero(t, takes(text))
+		assert.GreaterOrEqual(t, takes(foreign), time.Second, "a stranger causes at most 20 proofs in a second")
+	})
+}
+
+func TestPasswordsWaitForTheLastUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodestest.Start(t, nodestest.Config{})
+		defer c.Stop()
+		c.Node("n2").KnowOnly(engine.KindExtend)
+		c.Node("n3").KnowOnly(engine.KindExtend)
+		sleep(c, 10*time.Second)
+		_, change := drawForAnn()
+		assert.Contains(t, changePassword(newGuest(t, c, "ops", c.Leader()), change).GetProblem().GetDetail(), "upgrade it first")
+	})
+}
+
+func BenchmarkAuthenticate(b *testing.B) {
+	c := nodestest.Start(b, nodestest.Config{Nodes: 1})
+	node := c.Node(c.Leader())
+	network, _ := c.Client("ops")
+	ops := nodestest.NewCaller(b, c.Connect(network, c.Leader()))
+	text, change := drawForAnn()
+	change.Networks = []string{"10.0.0.0/8"}
+	ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
+		Header:   &lockstepv1.RequestHeader{Session: ops.Must(open()).GetSessionOpened().GetSession(), Incarnation: 1, Sequence: 1},
+		Password: change,
+	}}})
+	for b.Loop() {
+		if _, err := node.Authenticate(b.Context(), "ann", text, annsAddress); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
