@@ -221,8 +221,11 @@ func (s *Server) route(r *http.Request) (route, error) {
 }
 
 // turnAway answers with an error and ends the connection. The node bounds handshakes, and so also requests that no quota counts.
+// With HTTP/2 only the second error ends it, because curl 7.88 loses the body of an answer that follows a GOAWAY.
 func turnAway(w http.ResponseWriter, r *http.Request, err error) {
-	w.Header().Set("Connection", "close")
+	if r.ProtoMajor == 1 || r.Context().Value(visitKey{}).(*visit).warned.Swap(true) {
+		w.Header().Set("Connection", "close")
+	}
 	writeError(w, r, err)
 }
 

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/serve"
@@ -20,6 +21,8 @@ type visit struct {
 	in      *bufio.Reader
 	node    Node
 	address string
+	// warned is set when a request was turned away.
+	warned atomic.Bool
 
 	mu      sync.Mutex
 	callers map[transport.Peer]*caller
