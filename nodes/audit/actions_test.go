@@ -19,6 +19,6 @@ func TestEveryEventIsRecordedOrLeftOut(t *testing.T) {
 	}
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.Equal(t, slices.Contains(leftOut, kind), actionOf(kind) == "", "decide whether the audit log records %s", name)
+		assert.Equal(t, slices.Contains(leftOut, kind), actionOf(kind, new(engine.Client)) == "", "decide whether the audit log records %s", name)
 	}
 }

@@ -97,7 +97,10 @@ func (c *Collector) enter(epoch uint64) {
 
 // actionOf returns what the audit log records for an event, or "" if it records nothing. Translator says more
 // precisely how a grant has ended.
-func actionOf(k engine.EventKind) Action {
+func actionOf(k engine.EventKind, of *engine.Client) Action {
+	if k == engine.EventQueued && of != nil && of.Lease {
+		return LeaseQueued
+	}
 	switch k { //nolint:exhaustive // TestEveryEventIsRecordedOrLeftOut lists the others
 	case engine.EventGranted:
 		return Granted
@@ -145,12 +148,13 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 	}
 	for i := range a.Outcome.Events {
 		ev := &a.Outcome.Events[i]
-		if actionOf(ev.Kind) == "" || ev.Position.Compare(c.seen) <= 0 {
+		if actionOf(ev.Kind, ev.Client) == "" || ev.Position.Compare(c.seen) <= 0 {
 			continue
 		}
+		by := causeOf(ev, a.Entry.Commands)
 		var account Account
 		if c.count >= free { // otherwise it does not matter, and this is the busiest place of the log
-			account = ofEvent(ev)
+			account = ofEvent(ev, by)
 		}
 		if !c.admit(account, a.Entry.Index) {
 			continue
@@ -159,8 +163,12 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 		it.kind, it.mode, it.reason = ev.Kind, ev.Mode, ev.Reason
 		it.index, it.n, it.at = ev.Position.Index, ev.Position.N, at
 		it.path, it.session, it.token, it.previous = ev.Path, ev.Session, ev.Token, ev.Previous
-		it.client, it.revoker, it.relay = ev.Client, ev.Revoker, a.Relays[ev.Command]
+		it.client, it.revoker, it.relay = ev.Client, by, a.Relays[ev.Command]
 		switch ev.Kind { //nolint:exhaustive // the others have nothing else to record
+		case engine.EventGranted, engine.EventConverted:
+			if ev.Waiter != 0 {
+				it.relay = "" // the command that made this possible was another client's
+			}
 		case engine.EventGrantEnded:
 			it.held = c.clocks.Passed(ev.Since, ev.Time)
 		case engine.EventRulesSet:
@@ -172,6 +180,17 @@ func (c *Collector) Applied(e *engine.Engine, a *replica.Applied) {
 			c.acl = list
 		}
 	}
+}
+
+// causeOf returns the operator who revoked a grant, or the principal that released the lease of another, or nil.
+func causeOf(ev *engine.Event, commands []engine.Command) *engine.Revoker {
+	if ev.Kind != engine.EventGrantEnded || ev.Reason != engine.EndReleased || ev.Command == 0 {
+		return ev.Revoker
+	}
+	if c, is := commands[ev.Command-1].(*engine.ReleaseLease); is && c.Principal != ev.Client.Principal {
+		return &engine.Revoker{Client: &engine.Client{Principal: c.Principal}}
+	}
+	return nil
 }
 
 // next returns the place of the next item.
@@ -281,15 +300,15 @@ func (c *Collector) put(r *Record) {
 func stamp(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
 // ofEvent returns the account of an event.
-func ofEvent(ev *engine.Event) Account {
+func ofEvent(ev *engine.Event, cause *engine.Revoker) Account {
 	var principal, by string
 	if ev.Client != nil {
 		principal = ev.Client.Principal
 	}
-	if ev.Revoker != nil {
-		by = ev.Revoker.Principal
+	if cause != nil {
+		by = cause.Principal
 	}
-	return accountOf(actionOf(ev.Kind), principal, by)
+	return accountOf(actionOf(ev.Kind, ev.Client), principal, by)
 }
 
 // before returns the position before a log entry.

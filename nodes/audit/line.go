@@ -34,6 +34,9 @@ func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
 	if r.Session != 0 {
 		l = l.number(`,"session":`, r.Session)
 	}
+	if r.Lease {
+		l = append(l, `,"lease":true`...)
+	}
 	l = l.anyText(`,"mode":`, r.Mode).anyToken(`,"token":"`, r.Token).anyToken(`,"previous":"`, r.Previous)
 	if r.HeldMS != 0 {
 		l = strconv.AppendInt(append(l, `,"held_ms":`...), r.HeldMS, 10)

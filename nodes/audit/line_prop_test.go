@@ -20,6 +20,8 @@ func anyRecord(t *rapid.T) *Record {
 		case f.Anonymous || rapid.IntRange(0, 2).Draw(t, "set") != 1:
 		case v.Kind() == reflect.String:
 			v.SetString(texts.Draw(t, f.Name))
+		case v.Kind() == reflect.Bool:
+			v.SetBool(true)
 		case v.CanUint():
 			v.SetUint(rapid.Uint64().Draw(t, f.Name))
 		case v.CanInt():

@@ -86,6 +86,32 @@ func (s *server) lines() string {
 	return string(text)
 }
 
+// useLeases lets leases end in each way. Their requests come through several nodes.
+func (s *server) useLeases(ops engine.SessionID) {
+	through := func(node string, c engine.Command) engine.Result {
+		return s.applyRelayed(replica.AppendRelay(nil, 1, node), c)[0]
+	}
+	take := func(node string, secret byte, hold time.Duration) engine.Token {
+		return through(node, &engine.AcquireLease{
+			SecretHash: [32]byte{secret}, Principal: "web", Label: "curl/8.5", Path: "/leased", Mode: engine.Exclusive,
+			Hold: hold, Wait: engine.Waiting(time.Hour),
+		}).(*engine.Leased).Grant.Token
+	}
+	release := func(secret byte, principal string) {
+		through("n4", &engine.ReleaseLease{SecretHash: [32]byte{secret}, Principal: principal})
+	}
+	take("n2", 1, 0)
+	take("n3", 2, 0) // waits, and is abandoned
+	release(1, "web")
+	s.time += engine.ClaimWithin
+	take("n2", 3, time.Millisecond)
+	for i, principal := range []string{"web", "bob"} {
+		token := take("n2", byte(4+i), 0)
+		s.apply(&engine.Revoke{Request: s.of(ops), Path: "/leased", Token: token, Reason: "my turn"})
+		release(byte(4+i), principal)
+	}
+}
+
 // The format of the lines is documented, and other programs read them.
 func TestEveryActionHasItsLine(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
@@ -121,6 +147,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.ExpireSession{Term: 3, Session: ci})
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
+	s.useLeases(s.open("alice", "alice@laptop[14] release"))
 
 	s.collector.Note(audit.Record{
 		Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411",

@@ -23,9 +23,10 @@ const (
 	// Converted: Path, Mode (the new one), Token, Previous.
 	Converted Action = "converted"
 	// Released: Path, Mode, Token, HeldMS. The holder released the lock, or ended its session.
+	// If another principal released a lease, also By.
 	Released Action = "released"
-	// Expired: Path, Mode, Token, HeldMS, Reason. The session or the hold ended. If the holder had been
-	// asked to release the lock, also By.
+	// Expired: Path, Mode, Token, HeldMS, Reason. The session or the hold ended, or a lease was abandoned. If the holder
+	// had been asked to release the lock, also By.
 	Expired Action = "expired"
 	// Revoking: Path, Mode, Token, By, Reason. The holder was asked to release the lock.
 	Revoking Action = "revoking"
@@ -49,6 +50,9 @@ const (
 	SessionTakenOver Action = "session-taken-over"
 	SessionEnded     Action = "session-ended"
 	SessionExpired   Action = "session-expired"
+	// LeaseQueued: Path, Mode. A lease began with a wait. Its grant follows from the request of another client, so only this
+	// record can have its Relay.
+	LeaseQueued Action = "lease-queued"
 	// MembersChanged: Reason (the change). Only the leader records it.
 	MembersChanged Action = "members-changed"
 	// BackupSent: Host (the address). The client copied the whole state, or a part of it. Only the node that sent
@@ -68,7 +72,7 @@ const (
 func Actions() []Action {
 	return []Action{
 		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
-		SessionOpened, SessionTakenOver, SessionEnded, SessionExpired, MembersChanged, BackupSent, Refused, ConnectionRefused,
+		SessionOpened, SessionTakenOver, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
 	}
 }
 
@@ -85,8 +89,10 @@ type Record struct {
 	Host      string `json:"host,omitempty"`
 	Client    string `json:"client,omitempty"`
 	Session   uint64 `json:"session,omitempty"`
-	Mode      string `json:"mode,omitempty"`
-	Token     uint64 `json:"token,string,omitempty"`
+	// Lease is set if Session is the number of a lease.
+	Lease bool   `json:"lease,omitempty"`
+	Mode  string `json:"mode,omitempty"`
+	Token uint64 `json:"token,string,omitempty"`
 	// Previous is the token before a conversion.
 	Previous uint64 `json:"previous,string,omitempty"`
 	// HeldMS is how long the grant lasted since it was granted or last converted, in milliseconds.
@@ -97,7 +103,7 @@ type Record struct {
 	ByClient string `json:"by_client,omitempty"`
 	Reason   string `json:"reason,omitempty"`
 	// Relay is the node through which the request came that caused this, unless its client was connected to the
-	// leader. It is recorded with rare actions and sessions, because a node could invent requests.
+	// leader. It is recorded with rare actions, sessions and leases, because a node could invent requests.
 	Relay string `json:"relay,omitempty"`
 	// Lost counts the missing records of a Gap, if the node knows the number. With Refused and
 	// ConnectionRefused, it counts similar records that were left out before this one.

@@ -54,7 +54,7 @@ func (t *Translator) record(ev *item) Record {
 		if ev.client.Label != t.label {
 			t.label, t.host = ev.client.Label, hostOf(ev.client.Label)
 		}
-		r.Principal, r.Client, r.Host = ev.client.Principal, t.label, t.host
+		r.Principal, r.Client, r.Host, r.Lease = ev.client.Principal, t.label, t.host, ev.client.Lease
 	}
 	if ev.reason != 0 && ev.reason != engine.EndReleased {
 		r.Reason = ev.reason.String()
@@ -62,14 +62,12 @@ func (t *Translator) record(ev *item) Record {
 	if ev.record != nil {
 		r.Reason = ev.record.Reason
 	}
-	switch r.Action = actionOf(ev.kind); ev.kind { //nolint:exhaustive // the others have nothing else to record
+	switch r.Action = actionOf(ev.kind, ev.client); ev.kind { //nolint:exhaustive // the others have nothing else to record
 	case engine.EventGrantEnded:
 		t.ended(&r, ev)
 	case engine.EventRevoking:
 		t.remember(ev)
 		r.caused(ev.revoker)
-	case engine.EventGranted, engine.EventConverted:
-		r.Relay = "" // the command that made this possible was another client's
 	}
 	return r
 }
@@ -82,14 +80,15 @@ func (t *Translator) ended(r *Record, ev *item) {
 		r.Action = Revoked
 	case engine.EndBroken:
 		r.Action = Broken
-	case engine.EndSessionExpired, engine.EndHoldEnded:
+	case engine.EndSessionExpired, engine.EndHoldEnded, engine.EndAbandoned:
 		r.Action = Expired
 	default:
 		r.Action = Released
 	}
 	by := ev.revoker
-	if asked, pending := t.revoking[ev.token]; pending {
-		delete(t.revoking, ev.token)
+	asked, pending := t.revoking[ev.token]
+	delete(t.revoking, ev.token)
+	if byAnother := by != nil && r.Action == Released; pending && !byAnother {
 		by, r.Relay = cmp.Or(by, asked.by), cmp.Or(r.Relay, asked.relay)
 		if r.Action == Released {
 			r.Action = Revoked // the holder released the lock, or ended its session, because it was asked to

@@ -41,6 +41,9 @@ func (q *request) noteIfForbidden(refused *engine.Refused) {
 		return
 	}
 	_, path, _ := strings.Cut(refused.Limit, " at ") // the missing right, such as "acquire at /deploy"
+	if !strings.HasPrefix(path, "/") {
+		path = "" // the refusal of another's lease names no lock
+	}
 	r := audit.Record{
 		Action: audit.Refused, Principal: q.Principal(), Path: cmp.Or(path, q.path), Reason: refused.Detail, Relay: q.conn.key.node,
 	}

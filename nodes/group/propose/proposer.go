@@ -393,15 +393,15 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	return &entry{batch: batch, proposal: p.raft.Propose(data, relays(batch)...), lastRequest: lastRequest, arrived: arrived, closed: closed}
 }
 
-// relays notes which nodes relayed commands that few clients may give, and those that open sessions or leases: a node with a
-// stolen key could give them in the name of others.
+// relays notes which nodes relayed commands that few clients may give, and those that open sessions or begin and end
+// leases: a node with a stolen key could give them in the name of others.
 func relays(batch []pending) (note []byte) {
 	for i, w := range batch {
 		if w.Relay == "" {
 			continue
 		}
 		switch w.command.(type) {
-		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.Revoke, *engine.SetRules, *engine.SetACL:
+		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.ReleaseLease, *engine.Revoke, *engine.SetRules, *engine.SetACL:
 			note = replica.AppendRelay(note, i+1, w.Relay)
 		}
 	}
