@@ -54,8 +54,9 @@ type HistoryRecord struct {
 	Principal string `json:"principal,omitempty"`
 	Host      string `json:"host,omitempty"`
 	Client    string `json:"client,omitempty"`
-	// Session is the session of the client.
+	// Session is the session of the client, or the number of its lease if Lease is set.
 	Session SessionID `json:"session,omitempty"`
+	Lease   bool      `json:"lease,omitempty"`
 	Mode    string    `json:"mode,omitempty"`
 	Token   Token     `json:"token,omitempty"`
 	// Previous is the token before a conversion.
@@ -63,6 +64,7 @@ type HistoryRecord struct {
 	// HeldMS is how long an ended grant lasted, in milliseconds.
 	HeldMS int64 `json:"held_ms,omitempty"`
 	// By is the operator who caused it, and ByClient what the operator's client says about itself.
+	// By is also the principal that released the lease of another.
 	By       string `json:"by,omitempty"`
 	ByClient string `json:"by_client,omitempty"`
 	Reason   string `json:"reason,omitempty"`

@@ -32,6 +32,8 @@ type GrantInfo struct {
 	Revocation uint64 `json:"revocation,omitempty"`
 	// Persistent is set if the grant outlives its session.
 	Persistent bool `json:"persistent,omitempty"`
+	// Lease is set if Session is the number of a lease. Only LockInfo.Holders says so.
+	Lease bool `json:"lease,omitempty"`
 }
 
 // WaiterInfo describes a queued request.
@@ -94,6 +96,8 @@ type SessionInfo struct {
 	Label       string        `json:"label,omitempty"`
 	TTL         time.Duration `json:"ttl_ns"`
 	Grace       time.Duration `json:"grace_ns"`
+	// Remaining is the time until a lease ends, unless it is extended. It is 0 if the lease has no end or waits.
+	Remaining time.Duration `json:"remaining_ns,omitempty"`
 	// Silence is how long the session has been silent, as recorded in the log.
 	Silence    time.Duration `json:"silence_ns,omitempty"`
 	Grants     uint32        `json:"grants"`
@@ -364,6 +368,8 @@ type Event struct {
 	// Revoker is the operator who revoked the grant, with EventRevoking, and with EventGrantEnded if the grant
 	// ended at once.
 	Revoker *Revoker `json:"revoker,omitempty"`
+	// Lease is set if Session is the number of a lease.
+	Lease bool `json:"lease,omitempty"`
 	// Locks is the listing, with EventListing.
 	Locks []LockInfo `json:"locks,omitempty"`
 }

@@ -131,6 +131,7 @@ func grantInfo(in *lockstepv1.Grant) (out GrantInfo) {
 	out.Permits = in.GetPermits()
 	out.Revocation = in.GetRevocation()
 	out.Persistent = in.GetPersistent()
+	out.Lease = in.GetLease()
 	return out
 }
 
@@ -234,6 +235,7 @@ func sessionInfo(in *lockstepv1.SessionInfo) (out SessionInfo) {
 	out.Label = in.GetLabel()
 	out.TTL = time.Duration(in.GetTtlNs())
 	out.Grace = time.Duration(in.GetGraceNs())
+	out.Remaining = time.Duration(in.GetRemainingNs())
 	out.Silence = time.Duration(in.GetSilenceNs())
 	out.Grants = in.GetGrants()
 	out.Waiters = in.GetWaiters()
@@ -322,6 +324,7 @@ func event(in *lockstepv1.Event) (out Event) {
 	out.TTL = time.Duration(in.GetTtlNs())
 	out.Age = in.GetAge()
 	out.Revoker = revoker(in.GetRevoker())
+	out.Lease = in.GetLease()
 	return out
 }
 

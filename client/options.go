@@ -192,8 +192,10 @@ func WithWait(d time.Duration) LockOption {
 type ReadOption func(*readOptions)
 
 type readOptions struct {
-	stale *time.Duration
-	page  uint32
+	stale    *time.Duration
+	page     uint32
+	noLeases bool
+	timeout  time.Duration
 	// wrong says what is wrong with the options. It is empty if nothing is.
 	wrong string
 }
@@ -220,6 +222,13 @@ func ReadPageSize(n int) ReadOption {
 		}
 	}
 }
+
+// ReadPageTimeout bounds the wait for each page, so that a long listing needs no deadline for all of them. Without it, or if d is
+// not positive, a read waits until its context ends.
+func ReadPageTimeout(d time.Duration) ReadOption { return func(o *readOptions) { o.timeout = d } }
+
+// ReadWithoutLeases lets ListSessions leave out the leases.
+func ReadWithoutLeases() ReadOption { return func(o *readOptions) { o.noLeases = true } }
 
 // WatchOption configures a watch.
 type WatchOption func(*watchOptions)

@@ -91,6 +91,11 @@ func read[A any](
 	if o.wrong != "" {
 		return nil, &Error{Op: op, Err: ErrInvalid, Detail: o.wrong}
 	}
+	if o.timeout > 0 {
+		var cancel func()
+		ctx, cancel = c.withTimeout(ctx, o.timeout)
+		defer cancel()
+	}
 	q := newQuery(op, path)
 	q.frame.Body = frame.GetBody()
 	return ask(ctx, c.links[0], q, get)
@@ -172,7 +177,9 @@ func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOptio
 func (c *Client) ListSessions(ctx context.Context, opts ...ReadOption) *List[SessionInfo] {
 	options := readOptionsOf(opts)
 	return list(sessionInfo, func(last *lockstepv1.SessionInfo) (page[*lockstepv1.SessionInfo], error) {
-		m := &lockstepv1.ListSessions{Consistency: options.consistency(), Limit: options.page, After: last.GetSession()}
+		m := &lockstepv1.ListSessions{
+			Consistency: options.consistency(), Limit: options.page, After: last.GetSession(), WithoutLeases: options.noLeases,
+		}
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListSessions{ListSessions: m}}
 		l, err := read(ctx, c, "list sessions", "", options, frame, (*lockstepv1.NodeFrame).GetSessionList)
 		return page[*lockstepv1.SessionInfo]{l.GetSessions(), l.GetInfo(), l.GetMore()}, err

@@ -240,7 +240,7 @@ func (e *Engine) enqueue(s *session, w *waiter, at int, wait Waiting) {
 	}
 	w.since = e.emit(Event{
 		Kind: EventQueued, Path: w.path(), Session: s.id, Owner: w.owner, Mode: w.mode(), Permits: w.requested[0].Permits,
-		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Until: w.deadline, And: uint32(len(w.requested) - 1),
+		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Until: w.deadline, And: uint32(len(w.requested) - 1), Client: s.client,
 	})
 	e.queueAgain(s, w)
 	e.stick(w, at)

@@ -63,7 +63,7 @@ type Event struct {
 	Name  string
 	Value *Value
 	// Client is the client whose request or session the event is about. It is set with events of
-	// sessions, grants, values, rules and rights, unless the grant had no owner any more.
+	// sessions, waits, grants, values, rules and rights, unless the grant had no owner any more.
 	Client *Client
 	// Revoker is the operator who revoked the grant.
 	Revoker *Revoker

@@ -50,6 +50,7 @@ func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lo
 		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
 		s.grantsChanged = e.emit(Event{
 			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.terms().until,
+			Client: s.client,
 		})
 	}
 	return l, g

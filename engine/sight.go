@@ -122,9 +122,12 @@ func (s *Sight) Sessions(after SessionID) iter.Seq[SessionInfo] {
 		return s.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
-		seen := s.usages()
-		for info := range s.view.Sessions(after) {
-			if info, visible := s.session(info, seen); visible && !yield(info) {
+		var seen map[SessionID]usage
+		for id, record := range s.view.sessions.From(after) {
+			if id == after {
+				continue
+			}
+			if info, visible := s.session(record, &seen); visible && !yield(info) {
 				return
 			}
 		}
@@ -134,17 +137,60 @@ func (s *Sight) Sessions(after SessionID) iter.Seq[SessionInfo] {
 // SessionsAt returns those of the given sessions that the principal may see.
 func (s *Sight) SessionsAt(ids []SessionID) (all []SessionInfo) {
 	var seen map[SessionID]usage
-	if !s.Whole() {
-		seen = s.usages()
-	}
 	for _, id := range ids {
-		if info, found := s.view.Session(id); found {
-			if info, visible := s.session(info, seen); visible {
+		if record, found := s.view.sessions.Get(id); found {
+			if info, visible := s.session(record, &seen); visible {
 				all = append(all, info)
 			}
 		}
 	}
 	return all
+}
+
+// IsLease reports whether a number that the principal has seen is that of a lease.
+func (s *Sight) IsLease(id SessionID) bool {
+	if s.view.leases == 0 {
+		return false
+	}
+	record, found := s.view.sessions.Get(id)
+	return found && record.lease != nil
+}
+
+// LeaseEnd returns when a lease ends that the principal has seen, or 0 if it has no end or waits.
+func (s *Sight) LeaseEnd(id SessionID) LogTime {
+	record, found := s.view.sessions.Get(id)
+	if !found || record.grants == 0 {
+		return 0
+	}
+	token, path, _ := record.own.grants.Min() // all grants have the same end
+	l, _ := s.view.locks.Get(path)
+	g, _ := l.holders.get(token)
+	return g.terms().until
+}
+
+// fewLocks is the number of locks up to which usageOf looks at those of a session.
+const fewLocks = 4
+
+// usageOf counts what a session holds and waits for at readable paths. A session may have very many hidden locks, so usageOf then
+// looks at all readable ones, once for all calls with the same seen. That would be too slow for each page of 100,000 leases.
+func (s *Sight) usageOf(record *session, seen *map[SessionID]usage) (u usage) {
+	if *seen == nil && record.grants+record.wanted > fewLocks {
+		*seen = s.usages()
+	}
+	if *seen != nil {
+		return (*seen)[record.id]
+	}
+	for _, path := range record.own.grants.All() {
+		if s.Reads(path) {
+			u.grants++
+		}
+	}
+	for _, w := range record.own.waits.All() {
+		if slices.ContainsFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) }) {
+			u.waiters++
+		}
+	}
+	return u
 }
 
 // usages counts what each session holds and waits for at readable paths.
@@ -170,12 +216,14 @@ func (s *Sight) usages() map[SessionID]usage {
 	return seen
 }
 
-func (s *Sight) session(info SessionInfo, seen map[SessionID]usage) (SessionInfo, bool) {
+func (s *Sight) session(record *session, seen *map[SessionID]usage) (SessionInfo, bool) {
+	info := record.info()
 	if s.Whole() || info.Principal == s.principal {
 		return info, true
 	}
-	u, visible := seen[info.ID]
+	u := s.usageOf(record, seen)
 	info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence = u.grants, u.waiters, Position{}, 0
+	visible := u != usage{}
 	return info, visible
 }
 

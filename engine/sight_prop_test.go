@@ -100,6 +100,10 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 		}
 	}
 	require.Equal(t, sessions, shown)
+	counted := sight.usages()
+	for id, record := range view.sessions.All() {
+		require.Equal(t, counted[id], sight.usageOf(record, new(map[SessionID]usage)), "session %d", id)
+	}
 	for path := range sight.AllRules() {
 		require.True(t, path == "/" || may(path))
 	}

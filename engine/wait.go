@@ -56,7 +56,7 @@ func (e *Engine) loseWait(w *waiter, reason EndReason) {
 	at := e.emit(Event{
 		Kind: EventWaitEnded, Path: w.path(), Session: w.session, Owner: w.owner, Mode: w.mode(), Permits: w.requested[0].Permits,
 		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Reason: reason,
-		Age: reason.ageAfter(w.age), Since: w.sinceTime,
+		Age: reason.ageAfter(w.age), Since: w.sinceTime, Client: s.client,
 	})
 	e.noteLoss(s, reason)
 	if s.state != SessionExpired {

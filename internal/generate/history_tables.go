@@ -95,6 +95,8 @@ var omitted = []string{
 	// What the model does not compute.
 	"BindSession.without_events",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
+	// What only serves to show leases to people.
+	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",
 	// What only get-acl returns.
 	"ACL.version", "ACL.principal", "ACL.operator", "ACL.info", "ACL.usage",
 	// Passwords say who a caller is, and decide nothing about locks.

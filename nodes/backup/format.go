@@ -64,6 +64,7 @@ type Header struct {
 	Members []Member `json:"members"`
 	// The numbers of things that the state contains.
 	Sessions uint64 `json:"sessions"`
+	Leases   uint64 `json:"leases,omitempty"`
 	Locks    uint64 `json:"locks"`
 	Grants   uint64 `json:"grants"`
 	Values   uint64 `json:"values"`
@@ -80,7 +81,7 @@ type Member struct {
 func (h *Header) Describe(v *engine.View) {
 	c := v.Counts()
 	h.Epoch, h.LogTime, h.LastToken = v.Epoch(), int64(v.Time()), uint64(v.LastToken())
-	h.Sessions, h.Locks, h.Grants, h.Values = c.Sessions, c.Locks, c.Grants, c.Values
+	h.Sessions, h.Leases, h.Locks, h.Grants, h.Values = c.Sessions, c.Leases, c.Locks, c.Grants, c.Values
 }
 
 // Write writes a backup.

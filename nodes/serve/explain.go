@@ -24,7 +24,7 @@ func explain(q *request) {
 		lock.Path = q.path
 	}
 	r, at := v.RulesOf(q.path)
-	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now)}
+	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now, v.IsLease)}
 	var told []engine.SessionID
 	tell := func(id engine.SessionID) {
 		if id != 0 && !slices.Contains(told, id) {

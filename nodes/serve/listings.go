@@ -1,6 +1,10 @@
 package serve
 
 import (
+	"fmt"
+	"iter"
+	"slices"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/wire"
@@ -81,7 +85,7 @@ func listLocks(q *request) {
 			out.More = true
 			break
 		}
-		out.Locks = append(out.Locks, wire.Lock(&l, q.view.now))
+		out.Locks = append(out.Locks, wire.Lock(&l, q.view.now, q.view.IsLease))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_LockList{LockList: out}})
 }
@@ -89,12 +93,22 @@ func listLocks(q *request) {
 // describe returns a function that translates a session. With a leadership, it adds what only the leader knows. The client's
 // address and its requests are for itself and for operators.
 func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
+	logged := func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
+		out := wire.Session(info)
+		if info.Lease {
+			out.RemainingNs = remaining(q.view.LeaseEnd(info.ID), q.view.now)
+		}
+		return out
+	}
 	if q.leadership == nil {
-		return wire.Session
+		return logged
 	}
 	operator, now := q.operator(), q.server.clocks.Mono.Now()
 	return func(info *engine.SessionInfo) *lockstepv1.SessionInfo {
-		out := wire.Session(info)
+		out := logged(info)
+		if info.Lease { // it has neither heartbeats nor a connection
+			return out
+		}
 		out.HeardNs = int64(q.leadership.Heard(info.ID))
 		if c := q.server.pushes.conn(info.ID); c != nil && (operator || info.Principal == q.Principal()) {
 			out.RequestsPerSecond, out.Address = c.requestsFor(info.ID, now), c.client.Address
@@ -103,15 +117,40 @@ func (q *request) describe() func(*engine.SessionInfo) *lockstepv1.SessionInfo {
 	}
 }
 
+func checkListSessions(f *lockstepv1.ClientFrame) string {
+	if only := f.GetListSessions().GetOnly(); len(only) > DefaultPage || !slices.IsSorted(only) {
+		return fmt.Sprintf("%d sessions are named: name at most %d, in ascending order", len(only), DefaultPage)
+	}
+	return ""
+}
+
+// sessions yields the sessions and leases whose numbers a request asks for.
+func (v *view) sessions(m *lockstepv1.ListSessions) iter.Seq[engine.SessionInfo] {
+	if len(m.GetOnly()) == 0 {
+		return v.Sessions(engine.SessionID(m.GetAfter()))
+	}
+	var ids []engine.SessionID
+	for _, id := range m.GetOnly() {
+		if id > m.GetAfter() {
+			ids = append(ids, engine.SessionID(id))
+		}
+	}
+	return slices.Values(v.SessionsAt(slices.Compact(ids)))
+}
+
 func listSessions(q *request) {
 	m, out := q.frame.GetListSessions(), &lockstepv1.SessionList{Info: q.view.info}
 	page, describe := newPage(m.GetLimit()), q.describe()
-	for s := range q.view.Sessions(engine.SessionID(m.GetAfter())) {
+	for s := range q.view.sessions(m) {
+		if s.Lease && m.GetWithoutLeases() {
+			continue
+		}
 		if !page.takes(1, len(s.Principal)+len(s.Label)) {
 			out.More = true
 			break
 		}
-		out.Sessions = append(out.Sessions, describe(&s))
+		listed := s // only this copy escapes
+		out.Sessions = append(out.Sessions, describe(&listed))
 	}
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionList{SessionList: out}})
 }

@@ -46,7 +46,7 @@ var table = map[protoreflect.Name]*row{
 	"list_left":      {who: readsBelow, path: "prefix", fresh: asRequested, cost: large, answer: listLeft, check: checkListLeft},
 	"list_rules":     {who: readsBelow, path: "path", fresh: asRequested, cost: large, answer: listRules},
 	"explain":        {who: readsLock, path: "path", fresh: asRequested, cost: large, answer: explain},
-	"list_sessions":  {who: anybody, fresh: asRequested, cost: large, answer: listSessions},
+	"list_sessions":  {who: anybody, fresh: asRequested, cost: large, answer: listSessions, check: checkListSessions},
 	"list_deadlocks": {who: anybody, fresh: asRequested, cost: large, answer: listDeadlocks},
 	"list_history":   {who: readsHistory, path: "prefix", fresh: rightsKnown, cost: search, answer: listHistory, check: checkHistory},
 

@@ -8,14 +8,14 @@ import (
 	"lockstep/engine/rights"
 )
 
-//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant
+//lockstep:copy Grant(*engine.Grant) *lockstepv1.Grant Lease=-
 //lockstep:copy Waiter(*engine.Waiter) *lockstepv1.Waiter Waiter=ID
 //lockstep:copy WaitOutcome(*engine.WaitOutcome) *lockstepv1.WaitOutcome
 //lockstep:copy Deadlock(*engine.Deadlock) *lockstepv1.Deadlock
 //lockstep:copy Explained(*engine.Explained) *lockstepv1.ExplainedWaiter InTheWay=By
-//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=-
+//lockstep:copy Event(*engine.Event) *lockstepv1.Event Node=- Principal=- ClockNs=- Lease=-
 //lockstep:copy Session(*engine.SessionInfo) *lockstepv1.SessionInfo Session=ID GrantsPosition=GrantsChanged
-//lockstep:also HeardNs=- RequestsPerSecond=- Address=-
+//lockstep:also HeardNs=- RequestsPerSecond=- Address=- RemainingNs=-
 //lockstep:copy toLock(*engine.LockInfo) *lockstepv1.Lock State=- NowNs=-
 //lockstep:copy toACL(*rights.List) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=-
 //lockstep:copy toPassword(*rights.Password) *lockstepv1.Password Hash=- Revoke=-
@@ -23,6 +23,7 @@ import (
 //lockstep:copy Usage(engine.Usage) *lockstepv1.Usage Locks=- RequestsPerSecond=- Busiest=-
 
 func finishEvent(m *lockstepv1.Event, e *engine.Event) {
+	m.Lease = e.Client != nil && e.Client.Lease
 	if e.Kind == engine.EventLeadershipBegan {
 		m.Node = e.Name
 	} else {
@@ -43,11 +44,12 @@ func FromPosition(p *lockstepv1.Position) engine.Position {
 }
 
 // Lock translates a lock's state at log time now.
-func Lock(l *engine.LockInfo, now engine.LogTime) *lockstepv1.Lock {
+func Lock(l *engine.LockInfo, now engine.LogTime, isLease func(engine.SessionID) bool) *lockstepv1.Lock {
 	lock := toLock(l)
 	lock.State, lock.NowNs = lockState(l), uint64(now)
 	for _, held := range lock.GetHolders() {
 		held.Path = "" // there may be 100,000 holders
+		held.Lease = isLease(engine.SessionID(held.GetSession()))
 	}
 	return lock
 }

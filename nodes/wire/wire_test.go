@@ -56,6 +56,8 @@ func TestLockStates(t *testing.T) {
 		"held and waited for": {engine.LockInfo{Holders: make([]engine.Grant, 1), Waiters: 2}, lockstepv1.LockState_LOCK_STATE_QUEUED},
 		"closed":              {engine.LockInfo{LockDelays: make([]engine.LockDelay, 1)}, lockstepv1.LockState_LOCK_STATE_CLOSED},
 	} {
-		t.Run(name, func(t *testing.T) { assert.Equal(t, c.want, wire.Lock(&c.lock, 0).GetState()) })
+		t.Run(name, func(t *testing.T) {
+			assert.Equal(t, c.want, wire.Lock(&c.lock, 0, func(engine.SessionID) bool { return false }).GetState())
+		})
 	}
 }

@@ -5901,10 +5901,13 @@ func (x *LockList) GetMore() bool {
 }
 
 type ListSessions struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Consistency   *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
-	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Consistency *Consistency           `protobuf:"bytes,1,opt,name=consistency,proto3" json:"consistency,omitempty"`
+	Limit       uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	After       uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`
+	// If not empty: only the sessions and leases with these numbers, at most 1,000 in ascending order.
+	Only          []uint64 `protobuf:"varint,4,rep,packed,name=only,proto3" json:"only,omitempty"`
+	WithoutLeases bool     `protobuf:"varint,5,opt,name=without_leases,json=withoutLeases,proto3" json:"without_leases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5958,6 +5961,20 @@ func (x *ListSessions) GetAfter() uint64 {
 		return x.After
 	}
 	return 0
+}
+
+func (x *ListSessions) GetOnly() []uint64 {
+	if x != nil {
+		return x.Only
+	}
+	return nil
+}
+
+func (x *ListSessions) GetWithoutLeases() bool {
+	if x != nil {
+		return x.WithoutLeases
+	}
+	return false
 }
 
 type SessionList struct {
@@ -11268,11 +11285,13 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bLockList\x12'\n" +
 	"\x05locks\x18\x01 \x03(\v2\x11.lockstep.v1.LockR\x05locks\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"v\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xb1\x01\n" +
 	"\fListSessions\x12:\n" +
 	"\vconsistency\x18\x01 \x01(\v2\x18.lockstep.v1.ConsistencyR\vconsistency\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\x04R\x05after\"\x82\x01\n" +
+	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
+	"\x04only\x18\x04 \x03(\x04R\x04only\x12%\n" +
+	"\x0ewithout_leases\x18\x05 \x01(\bR\rwithoutLeases\"\x82\x01\n" +
 	"\vSessionList\x124\n" +
 	"\bsessions\x18\x01 \x03(\v2\x18.lockstep.v1.SessionInfoR\bsessions\x12)\n" +
 	"\x04info\x18\x02 \x01(\v2\x15.lockstep.v1.ReadInfoR\x04info\x12\x12\n" +

@@ -924,7 +924,9 @@ type Grant struct {
 	// Number of the pending revocation, or 0 if the grant is not being revoked.
 	Revocation uint64 `protobuf:"varint,40,opt,name=revocation,proto3" json:"revocation,omitempty"`
 	// The grant outlives its session. After the session has ended, session and owner are 0.
-	Persistent    bool `protobuf:"varint,41,opt,name=persistent,proto3" json:"persistent,omitempty"`
+	Persistent bool `protobuf:"varint,41,opt,name=persistent,proto3" json:"persistent,omitempty"`
+	// session is the number of a lease. Only Lock.holders says so.
+	Lease         bool `protobuf:"varint,42,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1060,6 +1062,13 @@ func (x *Grant) GetRevocation() uint64 {
 func (x *Grant) GetPersistent() bool {
 	if x != nil {
 		return x.Persistent
+	}
+	return false
+}
+
+func (x *Grant) GetLease() bool {
+	if x != nil {
+		return x.Lease
 	}
 	return false
 }
@@ -1564,7 +1573,9 @@ type SessionInfo struct {
 	RequestsPerSecond float64 `protobuf:"fixed64,17,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	Address           string  `protobuf:"bytes,18,opt,name=address,proto3" json:"address,omitempty"`
 	// This is no session, but a lease. ttl_ns is the hold with which it was acquired, or 0 if it lasts until it is released.
-	Lease         bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
+	// The time until a lease ends, unless it is extended. 0 if it has no end or waits.
+	RemainingNs   int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1732,6 +1743,13 @@ func (x *SessionInfo) GetLease() bool {
 	return false
 }
 
+func (x *SessionInfo) GetRemainingNs() int64 {
+	if x != nil {
+		return x.RemainingNs
+	}
+	return 0
+}
+
 // WaitOutcome is the result of a wait.
 type WaitOutcome struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1862,7 +1880,9 @@ type Event struct {
 	// With REVOKING, and with a GRANT_ENDED that a Revoke caused at once: the operator.
 	Revoker *Revoker `protobuf:"bytes,85,opt,name=revoker,proto3" json:"revoker,omitempty"`
 	// Unix time in nanoseconds at which the leader proposed the entry, by its clock. 0: unknown.
-	ClockNs       int64 `protobuf:"varint,90,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
+	ClockNs int64 `protobuf:"varint,90,opt,name=clock_ns,json=clockNs,proto3" json:"clock_ns,omitempty"`
+	// session is the number of a lease.
+	Lease         bool `protobuf:"varint,91,opt,name=lease,proto3" json:"lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2084,6 +2104,13 @@ func (x *Event) GetClockNs() int64 {
 		return x.ClockNs
 	}
 	return 0
+}
+
+func (x *Event) GetLease() bool {
+	if x != nil {
+		return x.Lease
+	}
+	return false
 }
 
 // Revoker is the operator who revoked a grant.
@@ -2620,7 +2647,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x16lockstep/v1/lock.proto\x12\vlockstep.v1\".\n" +
 	"\bPosition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\f\n" +
-	"\x01n\x18\x02 \x01(\rR\x01n\"\x9f\x03\n" +
+	"\x01n\x18\x02 \x01(\rR\x01n\"\xb5\x03\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x14\n" +
@@ -2641,7 +2668,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"revocation\x12\x1e\n" +
 	"\n" +
 	"persistent\x18) \x01(\bR\n" +
-	"persistent\"r\n" +
+	"persistent\x12\x14\n" +
+	"\x05lease\x18* \x01(\bR\x05lease\"r\n" +
 	"\vLockRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12%\n" +
 	"\x04mode\x18\x02 \x01(\x0e2\x11.lockstep.v1.ModeR\x04mode\x12\x18\n" +
@@ -2684,7 +2712,7 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x05Value\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x14\n" +
-	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\xe6\x04\n" +
+	"\x05grant\x18\x03 \x01(\x04R\x05grant\"\x89\x05\n" +
 	"\vSessionInfo\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\x123\n" +
@@ -2706,14 +2734,15 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\bheard_ns\x18\x10 \x01(\x03R\aheardNs\x12.\n" +
 	"\x13requests_per_second\x18\x11 \x01(\x01R\x11requestsPerSecond\x12\x18\n" +
 	"\aaddress\x18\x12 \x01(\tR\aaddress\x12\x14\n" +
-	"\x05lease\x18\x13 \x01(\bR\x05lease\"\xcc\x01\n" +
+	"\x05lease\x18\x13 \x01(\bR\x05lease\x12!\n" +
+	"\fremaining_ns\x18\x14 \x01(\x03R\vremainingNs\"\xcc\x01\n" +
 	"\vWaitOutcome\x12\x16\n" +
 	"\x06waiter\x18\x01 \x01(\x04R\x06waiter\x12\x1a\n" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x16.lockstep.v1.EndReasonR\x06reason\x121\n" +
 	"\bposition\x18\x05 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12\x10\n" +
-	"\x03age\x182 \x01(\x04R\x03age\"\x99\x06\n" +
+	"\x03age\x182 \x01(\x04R\x03age\"\xaf\x06\n" +
 	"\x05Event\x121\n" +
 	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\x12*\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x16.lockstep.v1.EventKindR\x04kind\x12\x17\n" +
@@ -2744,7 +2773,8 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x03and\x183 \x01(\rR\x03and\x12\x10\n" +
 	"\x03age\x184 \x01(\x04R\x03age\x12.\n" +
 	"\arevoker\x18U \x01(\v2\x14.lockstep.v1.RevokerR\arevoker\x12\x19\n" +
-	"\bclock_ns\x18Z \x01(\x03R\aclockNs\"U\n" +
+	"\bclock_ns\x18Z \x01(\x03R\aclockNs\x12\x14\n" +
+	"\x05lease\x18[ \x01(\bR\x05lease\"U\n" +
 	"\aRevoker\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x16\n" +

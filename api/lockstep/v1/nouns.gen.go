@@ -361,6 +361,7 @@ func (x *Grant) encode(e *encoder) {
 	e.number(96, uint64(x.First))
 	e.number(320, uint64(x.Revocation))
 	e.number(328, protowire.EncodeBool(x.Persistent))
+	e.number(336, protowire.EncodeBool(x.Lease))
 	e.number(400, uint64(x.Permits))
 }
 
@@ -398,6 +399,8 @@ func (x *Grant) decode(d *decoder) {
 			x.Revocation = uint64(d.number())
 		case 328:
 			x.Persistent = d.number() != 0
+		case 336:
+			x.Lease = d.number() != 0
 		case 400:
 			x.Permits = uint32(d.number())
 		default:

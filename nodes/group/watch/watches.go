@@ -167,7 +167,7 @@ func (p *pump) list(w *watch, view *engine.Sight) error {
 				return err
 			}
 		}
-		list.Locks = append(list.Locks, wire.Lock(&lock, view.Time()))
+		list.Locks = append(list.Locks, wire.Lock(&lock, view.Time(), view.IsLease))
 		size += (1+len(lock.Holders)+len(lock.LockDelays))*eventBytes + len(lock.Path) + valueBytes(lock.Value)
 	}
 	return send(false)

@@ -1,0 +1,71 @@
+package client_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/client/clienttest"
+	"lockstep/nodes/nodestest"
+)
+
+func TestFindSessionsReturnsThoseThatAreNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c, _ := cluster.Connect(t)
+		session := cluster.Session(t).ID()
+		want := []client.SessionID{session}
+		for i := range 9 {
+			l, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: fmt.Sprint("/a/", i), TTL: time.Minute})
+			require.NoError(t, err)
+			if i%2 == 0 {
+				want = append(want, l.Grants()[0].Session)
+			}
+		}
+		asked := []client.SessionID{0, session}
+		for unknown := range client.SessionID(1500) {
+			asked = append(asked, 100+unknown)
+		}
+		asked = append(asked, want...)
+		time.Sleep(20 * time.Second)
+		for _, size := range []int{1, 4, 100} {
+			found, err := c.FindSessions(t.Context(), asked, client.ReadPageSize(size))
+			require.NoError(t, err)
+			var got []client.SessionID
+			for _, s := range found {
+				got = append(got, s.Session)
+			}
+			require.Equal(t, want, got)
+			assert.InDelta(t, 40, found[1].Remaining.Seconds(), 1)
+		}
+		sessions, err := c.ListSessions(t.Context(), client.ReadWithoutLeases()).Collect()
+		require.NoError(t, err)
+		assert.Len(t, sessions, 1)
+	})
+}
+
+func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := clienttest.Start(t, nodestest.Config{Nodes: 1})
+		c, _ := cluster.Connect(t)
+		for _, path := range []string{"/a", "/b"} {
+			_, err := c.AcquireLease(t.Context(), client.LeaseRequest{Path: path})
+			require.NoError(t, err)
+		}
+		list := c.ListSessions(t.Context(), client.ReadPageSize(1), client.ReadPageTimeout(time.Second))
+		for _, err := range list.All() {
+			require.NoError(t, err)
+			time.Sleep(2 * time.Second)
+		}
+		cluster.Crash("n1")
+		began := time.Now()
+		_, err := list.Collect()
+		require.ErrorIs(t, err, client.ErrUnavailable)
+		assert.Equal(t, time.Second, time.Since(began))
+	})
+}
