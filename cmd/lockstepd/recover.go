@@ -102,10 +102,10 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
 	counts := have.Engine.Counts()
 	fmt.Fprintf(out, `%s of cluster %s has, in %s:
   log       ends at entry %d of term %d, last used %s
-  state     epoch %d, %d locks, %d sessions, %d values, last token %d
+  state     epoch %d, %d locks, %d sessions, %d leases, %d values, last token %d
   members   %s
 `, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.Saved.UTC().Format("2006-01-02 15:04:05 MST"),
-		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Values, have.Engine.LastToken(), listed(have.End.Servers, run))
+		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Leases, counts.Values, have.Engine.LastToken(), listed(have.End.Servers, run))
 	if err := needless(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
 		others, run); err != nil {
 		return err

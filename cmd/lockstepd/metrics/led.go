@@ -19,6 +19,7 @@ type led struct {
 	commits, batches, handoffs prometheus.Observer
 	commands                   counts[reflect.Type]
 	refusals                   counts[engine.Reason]
+	leasesEnded                counts[engine.EndReason]
 	stale                      *prometheus.CounterVec
 	events                     map[engine.EventKind]prometheus.Counter
 	acquired, held, queued     *prometheus.HistogramVec
@@ -62,10 +63,15 @@ func newLed(m *Metrics) led {
 			"waits that ended without a grant, such as `wait_timed_out`", "namespace", "reason"),
 		grantsEnded: m.counter("lockstep_grants_ended_total",
 			"grants that ended, such as `released` or `session_expired`", "namespace", "reason"),
+		leasesEnded: countsOf(m.counter("lockstep_lease_grants_ended_total",
+			"grants of leases that ended: `released`, `hold_ended` after the TTL, `abandoned` or `broken`", "reason"), label[engine.EndReason]),
 		namespaces: map[string]*namespace{},
 	}
 	for _, command := range []string{"release", "convert", "set_value"} {
 		l.stale.WithLabelValues(command) // Prometheus misses the first increase of a series that did not exist
+	}
+	for _, reason := range []engine.EndReason{engine.EndReleased, engine.EndHoldEnded, engine.EndAbandoned, engine.EndBroken} {
+		l.leasesEnded.of(reason)
 	}
 	return l
 }
@@ -84,7 +90,13 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 		l.decided(c, a.Outcome.Results[i])
 	}
 	for i := range a.Outcome.Events {
-		l.event(&a.Outcome.Events[i], closed, now)
+		ev := &a.Outcome.Events[i]
+		l.event(ev, closed, now)
+		if ev.Kind == engine.EventQueued && ev.Command != 0 { // a lease repeats its request, and is queued once
+			if r, is := a.Outcome.Results[ev.Command-1].(*engine.Leased); is {
+				l.namespace(ev.Path).queued.Observe(float64(r.Ahead) + 1)
+			}
+		}
 	}
 }
 
@@ -117,6 +129,9 @@ func (l *led) event(ev *engine.Event, closed, now engine.LogTime) {
 		n := l.namespace(ev.Path)
 		n.held.Observe(seconds(ev.Since, ev.Time))
 		n.grantsEnded.of(ev.Reason).Inc()
+		if ev.Client != nil && ev.Client.Lease {
+			l.leasesEnded.of(ev.Reason).Inc()
+		}
 	case engine.EventWaitEnded:
 		l.namespace(ev.Path).waitsFailed.of(ev.Reason).Inc()
 	default:

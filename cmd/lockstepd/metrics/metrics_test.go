@@ -160,3 +160,32 @@ func TestScrapeWithoutDisk(t *testing.T) {
 		assert.NotContains(t, w.Body.String(), "lockstep_disk_free_bytes")
 	})
 }
+
+func TestMetricsOfLeases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New()
+		c := clienttest.Start(t, nodestest.Config{Nodes: 1, Observer: func(string) nodes.Observer { return m }})
+		caller, _ := c.Connect(t)
+		take := func() *client.Lease {
+			lease, err := caller.AcquireLease(t.Context(), client.LeaseRequest{Path: "/jobs/a", TTL: 10 * time.Second})
+			require.NoError(t, err)
+			return lease
+		}
+		take()
+		require.NoError(t, take().Release(t.Context())) // after a wait with several repetitions
+		take()
+		s := scrape(t, m, c.Node("n1"))
+		for series, want := range map[string]float64{
+			`lockstep_leases`:   1,
+			`lockstep_sessions`: 0,
+			`lockstep_queue_length_count{namespace="/jobs"}`:         1,
+			`lockstep_lease_grants_ended_total{reason="hold_ended"}`: 1,
+			`lockstep_lease_grants_ended_total{reason="released"}`:   1,
+			`lockstep_lease_grants_ended_total{reason="abandoned"}`:  0,
+		} {
+			got, served := s[series]
+			assert.True(t, served, "%s is missing", series)
+			assert.InDelta(t, want, got, 0, series)
+		}
+	})
+}

@@ -37,6 +37,7 @@ func (r *reading) report(metric func(name string, kind Kind, help string, labels
 	gauge("lockstep_raft_applied_index", "index of the last log entry that this node has applied", float64(s.Index))
 	gauge("lockstep_raft_snapshot_index", "index of the last log entry in the newest snapshot", float64(s.Raft.SnapshotIndex))
 	gauge("lockstep_sessions", "open sessions; the same on all nodes", float64(s.Counts.Sessions))
+	gauge("lockstep_leases", "leases that hold or wait; the same on all nodes", float64(s.Counts.Leases))
 	gauge("lockstep_locks", "locks with a holder, waiter, lock delay or value; the same on all nodes", float64(s.Counts.Locks))
 	gauge("lockstep_grants", "current grants; the same on all nodes", float64(s.Counts.Grants))
 	gauge("lockstep_waiters", "requests that wait for a lock; the same on all nodes", float64(s.Counts.Waiters))
