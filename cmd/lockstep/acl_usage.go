@@ -15,9 +15,9 @@ func (a *app) usageCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Show what each principal uses",
-		Long: `Shows what each principal uses, next to its quotas: open sessions; locks that it holds, waits for
-or has left behind; waiting requests; values and rules; and the memory that all this takes.
-Locks left behind are persistent locks and lock delays that outlived their sessions.
+		Long: `Shows what each principal uses, next to its quotas: open sessions; leases; locks that it holds,
+waits for or has left behind; waiting requests; values and rules; and the memory that all this
+takes. Locks left behind are persistent locks and lock delays that outlived their sessions.
 
 Operators see the 1,000 principals that use most, and others themselves.` + staleHelp,
 		Example: `  lockstep acl usage

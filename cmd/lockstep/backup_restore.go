@@ -47,8 +47,8 @@ func (a *app) inspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "inspect FILE | DIRECTORY | -",
 		Short: "Verify a backup and show what it contains",
-		Long: `Reads the whole backup, verifies its checksum, and shows its cluster, time, locks, sessions and
-rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
+		Long: `Reads the whole backup, verifies its checksum, and shows its cluster, time, locks, sessions, leases
+and rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
 standard input.
 
 With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
@@ -160,6 +160,7 @@ The restored cluster is a new one. Old disks cannot join it. Everything that hap
 backup is lost, except that fencing tokens continue above all that were ever issued. Locks of the
 backup stay locked until the sessions of their holders would have expired, at least one TTL after
 the start, so that their holders have noticed. Persistent locks, values, policies and rights stay.
+A lease keeps its locks for at least one TTL, too. It can be released, but not extended.
 
 The new tokens depend on the clock of this machine. They can be too low only if this backup was
 restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
@@ -270,6 +271,9 @@ func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, member
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
 		"restore again with --above-token and that token.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
+	if h.Leases > 0 {
+		text += render.RestoredLeases(h.Leases) + "\n"
+	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool { return node == s.Node })
 	if len(others) == 0 {
 		return text + fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n", s.Node)

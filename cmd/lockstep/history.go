@@ -47,8 +47,8 @@ node may know more. Nodes write records in batches, so those of the last second 
 --action selects one or more of: granted, converted, released, expired, revoking (the holder was
 asked to release the lock), revoked, broken (taken away without asking), left-locked (the session
 of a persistent lock ended), value-set, value-cleared, policy-set, rights-set,
-session-opened, session-taken-over, session-ended, session-expired, members-changed, backup-sent,
-refused, connection-refused.
+session-opened, session-taken-over, session-ended, session-expired, lease-queued, members-changed,
+backup-sent, refused, connection-refused.
 Without --action, it shows all except session-opened and session-ended.`,
 		Example: `  lockstep history /deploy --since 7d
   lockstep history --action broken,revoked --since 24h

@@ -44,6 +44,12 @@ func (r *readFlags) options() []client.ReadOption {
 	return []client.ReadOption{client.ReadStale(max(r.stale, client.AnyAge))} // every negative time means any age
 }
 
+// byPages returns the context and the options for a listing that may be long. --timeout then bounds each page, and not their sum:
+// nodes slow down clients that are no operators.
+func (a *app) byPages(r *readFlags) (context.Context, []client.ReadOption) {
+	return r.cmd.Context(), append(r.options(), client.ReadPageTimeout(a.timeout))
+}
+
 // collect returns all items of a listing, and stores which node answered in read.
 func collect[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 	all, err := list.Collect()
@@ -65,7 +71,7 @@ func (a *app) locksCommand() *cobra.Command {
 		SuggestFor: []string{"ls", "list"},
 		Short:      "List locks and who holds them",
 		Long: `Lists the locks at and below PREFIX that are held, waited for, closed by a lock delay, or have
-a value. HELD is how long the lock has been held, ENDS is when its hold or lock delay ends.` + staleHelp,
+a value. HELD is how long the lock has been held, ENDS is when its lease, hold or lock delay ends.` + staleHelp,
 		Example: `  lockstep locks
   lockstep locks /orders -o json | jq -r '.locks[].holders[].token'
   lockstep locks --stale -1s      # works without a quorum`,
@@ -73,12 +79,13 @@ a value. HELD is how long the lock has been held, ENDS is when its hold or lock 
 		ValidArgsFunction: a.completePath,
 	}
 	flags := a.readable(cmd)
-	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = a.connected(func(_ context.Context, c *client.Client, args []string) error {
+		ctx, options := a.byPages(flags)
 		var l render.Locks
 		var err error
-		l.Locks, err = collect(c.ListLocks(ctx, prefixOf(args), flags.options()...), &l.Read)
-		if err == nil && len(l.Locks) > 0 {
-			l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect()
+		l.Locks, err = collect(c.ListLocks(ctx, prefixOf(args), options...), &l.Read)
+		if err == nil {
+			l.Sessions, err = c.FindSessions(ctx, render.Involved(l.Locks, nil), options...)
 		}
 		if err != nil {
 			return err
@@ -90,14 +97,19 @@ a value. HELD is how long the lock has been held, ENDS is when its hold or lock 
 
 func (a *app) sessionsCommand() *cobra.Command {
 	var order string
+	var noLeases bool
 	cmd := &cobra.Command{
-		Use:   "sessions [PREFIX]",
-		Short: "List the clients' sessions",
-		Long: `Lists all sessions, or those that hold or wait for a lock at or below PREFIX.
+		Use:        "sessions [PREFIX]",
+		SuggestFor: []string{"leases"},
+		Short:      "List the clients' sessions and leases",
+		Long: `Lists all sessions and leases, or those that hold or wait for a lock at or below PREFIX.
 
 SILENT is the time since the last heartbeat. A session whose heartbeats are late is in JEOPARDY.
 When SILENT reaches the TTL, the session expires and its locks are granted to waiters. A session is
 LEFT between the steps of a pipeline that uses "lockstep acquire": it is as it should be.
+
+Leases have a table of their own, because they have no heartbeats. ENDS is when a lease ends
+unless it is extended.
 
 REQUESTS/S is how many requests arrived in a second lately, and ADDRESS where they come from. Below
 the list are the sums of each principal. Only the leader knows these numbers.` + staleHelp,
@@ -110,6 +122,7 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 	flags := a.readable(cmd)
 	orders := []string{"session", "requests"}
 	cmd.Flags().StringVar(&order, "sort", orders[0], "order of the sessions: "+strings.Join(orders, ", "))
+	cmd.Flags().BoolVar(&noLeases, "no-leases", false, "list only sessions")
 	_ = cmd.RegisterFlagCompletionFunc("sort", oneOf(orders...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !slices.Contains(orders, order) {
@@ -117,20 +130,16 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 				shown(order), suggest.Ask(order, orders), strings.Join(orders, ", "))
 		}
 		return a.with(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			var l render.Sessions
-			all, err := collect(c.ListSessions(ctx, flags.options()...), &l.Read)
-			if err == nil && len(all) == 0 {
+			listing, options := a.byPages(flags)
+			if noLeases {
+				options = append(options, client.ReadWithoutLeases())
+			}
+			l, err := sessionsAt(listing, c, prefixOf(args), options)
+			if err == nil && len(l.Sessions) == 0 {
 				err = mayRead(ctx, c, flags)
 			}
 			if err != nil {
 				return err
-			}
-			if l.Sessions = all; prefixOf(args) != "/" {
-				of, err := involved(ctx, c, prefixOf(args), flags)
-				if err != nil {
-					return err
-				}
-				l.Sessions = slices.DeleteFunc(all, func(s client.SessionInfo) bool { return !of[s.Session] })
 			}
 			if order == "requests" {
 				slices.SortStableFunc(l.Sessions, func(a, b client.SessionInfo) int { return cmp.Compare(b.Requests, a.Requests) })
@@ -142,24 +151,21 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 	return cmd
 }
 
-// involved returns the sessions that hold or wait for a lock at or below the prefix.
-func involved(ctx context.Context, c *client.Client, prefix string, flags *readFlags) (map[client.SessionID]bool, error) {
-	set := map[client.SessionID]bool{}
-	for l, err := range c.ListLocks(ctx, prefix, flags.options()...).All() {
-		if err != nil {
-			return nil, err
-		}
-		for _, h := range l.Holders {
-			set[h.Session] = true
-		}
+// sessionsAt returns the sessions that hold or wait for a lock at or below a prefix. For "/" it returns the idle ones, too.
+func sessionsAt(ctx context.Context, c *client.Client, prefix string, options []client.ReadOption) (l render.Sessions, err error) {
+	if prefix == "/" {
+		l.Sessions, err = collect(c.ListSessions(ctx, options...), &l.Read)
+		return l, err
 	}
-	for w, err := range c.ListWaiters(ctx, prefix, flags.options()...).All() {
-		if err != nil {
-			return nil, err
-		}
-		set[w.Session] = true
+	locks, err := collect(c.ListLocks(ctx, prefix, options...), &l.Read)
+	if err != nil {
+		return l, err
 	}
-	return set, nil
+	waiters, err := c.ListWaiters(ctx, prefix, options...).Collect()
+	if err == nil {
+		l.Sessions, err = c.FindSessions(ctx, render.Involved(locks, waiters), options...)
+	}
+	return l, err
 }
 
 func (a *app) waitersCommand() *cobra.Command {
@@ -183,10 +189,8 @@ served. AHEAD is how many requests are served before this one.` + staleHelp,
 		if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
 			return err
 		}
-		if len(l.Waiters) > 0 {
-			if l.Sessions, err = c.ListSessions(ctx, flags.options()...).Collect(); err != nil {
-				return err
-			}
+		if l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.options()...); err != nil {
+			return err
 		}
 		return render.WriteWaiters(a.stdout, *flags.format, l, prefixOf(args))
 	})

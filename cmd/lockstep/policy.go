@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -181,10 +183,9 @@ func whoWaited(ctx context.Context, c *client.Client, l render.Deadlocks, option
 			clients[session] = label
 		}
 	}
-	for s, err := range c.ListSessions(ctx, options...).All() {
-		if err == nil {
-			note(s.Session, s.Label)
-		}
+	open, _ := c.FindSessions(ctx, slices.Collect(maps.Keys(clients)), options...) // the audit log may still know them
+	for i := range open {
+		note(open[i].Session, render.Client(&open[i]))
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyPatience)
 	defer cancel()

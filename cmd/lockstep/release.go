@@ -39,6 +39,10 @@ other holders finish their work in their own way. The lock is not granted to any
 its holder may still act on it. A holder that does not answer loses the lock when its session
 expires.
 
+The holder of a lease learns of this only when its next extension is refused. The lock is free when
+it releases the lease, or when the lease ends. A lease without a TTL, such as Terraform's, does
+not end by itself, so the command does not wait for it. Use --now when its holder has stopped.
+
 This also clears a lock that was taken with --persistent and stayed locked after its session
 ended.
 
@@ -137,7 +141,7 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 		if f.token != 0 && uint64(h.Token) != f.token {
 			continue
 		}
-		r := render.Released{Grant: h, Since: read.At(h.SinceTime)}
+		r := render.Released{Grant: h, Since: read.At(h.SinceTime), Now: lock.Now}
 		r.Ended, err = f.take(ctx, session, path, h.Token)
 		if errors.Is(err, client.ReasonNotHeld) {
 			err, r.Ended = nil, true // its holder has released it
@@ -153,7 +157,7 @@ func (a *app) release(ctx context.Context, c *client.Client, path string, f rele
 			Detail: fmt.Sprintf("no grant has token %d: lockstep locks shows the tokens", f.token),
 		}
 	}
-	return released, awaitEnds(ctx, c, path, released)
+	return released, a.awaitEnds(ctx, c, path, released)
 }
 
 // take takes one grant from its holder, and reports whether it has ended.
@@ -168,10 +172,12 @@ func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string,
 
 func stands(r render.Released) bool { return !r.Ended }
 
-// awaitEnds polls until all grants have ended or ctx is done, and records which have ended. A grant counts as held until it
-// is known to have ended.
-func awaitEnds(ctx context.Context, c *client.Client, path string, released []render.Released) error {
-	for slices.ContainsFunc(released, stands) && sleep(ctx, lookAgain) {
+func willEnd(r render.Released) bool { return !r.Ended && !r.Endless() }
+
+// awaitEnds polls until all grants have ended that will, or ctx is done, and records which have ended. A grant counts as held until
+// it is known to have ended.
+func (a *app) awaitEnds(ctx context.Context, c *client.Client, path string, released []render.Released) error {
+	for first := true; slices.ContainsFunc(released, willEnd) && sleep(ctx, lookAgain); first = false {
 		lock, _, err := lockAt(ctx, c, path)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the wait is over, and the caller reports the grants that have not ended
@@ -179,9 +185,26 @@ func awaitEnds(ctx context.Context, c *client.Client, path string, released []re
 		if err != nil {
 			return err
 		}
-		for i, r := range released {
-			released[i].Ended = r.Ended || !slices.ContainsFunc(lock.Holders, func(h client.GrantInfo) bool { return h.Token == r.Grant.Token })
+		refresh(released, &lock)
+		if i := slices.IndexFunc(released, func(r render.Released) bool { return r.Grant.Lease && willEnd(r) }); i >= 0 && first {
+			say(a.stderr, "%s", render.AwaitsLease(&released[i]))
 		}
 	}
 	return nil
+}
+
+// refresh notes which grants have ended, and when the others end. An extension may have come just before the revocation.
+func refresh(released []render.Released, lock *client.LockInfo) {
+	ends := make(map[client.Token]client.LogTime, len(lock.Holders))
+	for _, h := range lock.Holders {
+		ends[h.Token] = h.Until
+	}
+	for i := range released {
+		r := &released[i]
+		if end, held := ends[r.Grant.Token]; held {
+			r.Grant.Until, r.Now = end, lock.Now
+		} else {
+			r.Ended = true
+		}
+	}
 }

@@ -14,7 +14,7 @@ import (
 type Loss struct {
 	Principal string `json:"principal"`
 	// Held lists the locks that it holds and can acquire no longer. It keeps them until it releases them
-	// or their sessions end.
+	// or their sessions end. It cannot extend their leases.
 	Held []string `json:"held,omitempty"`
 	// Waiting lists the locks for which its requests wait. These requests end.
 	Waiting []string `json:"waiting,omitempty"`

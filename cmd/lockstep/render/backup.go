@@ -43,9 +43,10 @@ type BackupHolder struct {
 	// Session is 0 for a persistent lock whose session has ended.
 	Session uint64 `json:"session,omitempty"`
 	Label   string `json:"label,omitempty"`
+	Lease   bool   `json:"lease,omitempty"`
 }
 
-// BackupSession is a session in a backup.
+// BackupSession is a session or a lease in a backup.
 type BackupSession struct {
 	Session   uint64        `json:"session"`
 	Principal string        `json:"principal"`
@@ -53,6 +54,9 @@ type BackupSession struct {
 	TTL       time.Duration `json:"ttl_ns"`
 	Grants    uint32        `json:"grants"`
 	Waiters   uint32        `json:"waiters"`
+	// Remaining is the time that a lease had left. It is 0 if the lease has no end or waits.
+	Lease     bool          `json:"lease,omitempty"`
+	Remaining time.Duration `json:"remaining_ns,omitempty"`
 }
 
 // BackupRules are the rules of a namespace in a backup.
@@ -66,10 +70,10 @@ type BackupRules struct {
 // NewBackup collects what a backup contains.
 func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup {
 	b := Backup{File: file, Bytes: bytes, Backup: h, Locks: []BackupLock{}, Sessions: []BackupSession{}, Rules: []BackupRules{}}
-	labels := map[engine.SessionID]string{}
+	places := map[engine.SessionID]int{}
 	for s := range v.Sessions(0) {
-		labels[s.ID] = s.Label
-		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters})
+		places[s.ID] = len(b.Sessions)
+		b.Sessions = append(b.Sessions, BackupSession{uint64(s.ID), s.Principal, s.Label, s.TTL, s.Grants, s.Waiters, s.Lease, 0})
 	}
 	for l := range v.Locks("/", "") {
 		lock := BackupLock{Path: l.Path, Holders: []BackupHolder{}, Delayed: len(l.LockDelays) > 0}
@@ -77,8 +81,14 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 			lock.Value = &l.Value.Data
 		}
 		for _, g := range l.Holders {
-			lock.Holders = append(lock.Holders,
-				BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, uint64(g.Session), labels[g.Session]})
+			s := new(BackupSession)
+			if g.Session != 0 {
+				s = &b.Sessions[places[g.Session]]
+			}
+			if s.Lease && g.Until != 0 {
+				s.Remaining = max(g.Until.Sub(v.Time()), 1)
+			}
+			lock.Holders = append(lock.Holders, BackupHolder{client.Token(g.Token), g.Mode.String(), g.Persistent, s.Session, s.Label, s.Lease})
 		}
 		b.Locks = append(b.Locks, lock)
 	}
@@ -102,11 +112,13 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 	var p page
 	p.say("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
 		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
-		counted(h.Sessions, "session"), counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
+		counted(h.Sessions, "session")+andLeases(", ", h.Leases),
+		counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
 		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
 	if len(b.Passwords) > 0 {
 		p.say("A restore brings back %s, even if revoked since.\n", counted(len(b.Passwords), "password"))
 	}
+	p.WriteString(RestoredLeases(h.Leases))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
 	for _, l := range b.Locks {
 		value := ""
@@ -117,11 +129,14 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 			locks.add(l.Path, onlyIf(l.Delayed, "lock delay"), "", "", "", value)
 		}
 		for _, g := range l.Holders {
-			holder := g.Label
+			session, holder := unlessZero(g.Session), g.Label
+			if g.Lease {
+				session, holder = "", numbered(client.SessionID(g.Session), g.Lease, g.Label)
+			}
 			if g.Persistent {
 				holder = strings.TrimSpace("persistent " + holder)
 			}
-			locks.add(l.Path, g.Mode, number(g.Token), unlessZero(g.Session), holder, value)
+			locks.add(l.Path, g.Mode, number(g.Token), session, holder, value)
 		}
 	}
 	rules := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS")
@@ -129,10 +144,15 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 		rules.add(r.Path, r.Queue, onOff(r.Hierarchy), r.Deadlocks)
 	}
 	sessions := newTable("SESSION>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "WAITS>")
+	leases := newTable("LEASE>", "PRINCIPAL", "LABEL", "TTL>", "LOCKS>", "TIME LEFT>")
 	for _, s := range b.Sessions {
+		if s.Lease {
+			leases.add(number(s.Session), s.Principal, s.Label, ttlOf(s.TTL), number(s.Grants), onlyIf(s.Remaining > 0, span(s.Remaining)))
+			continue
+		}
 		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(s.Grants), number(s.Waiters))
 	}
-	for _, t := range []*table{locks, sessions, rules} {
+	for _, t := range []*table{locks, sessions, leases, rules} {
 		more := len(t.rows) - most
 		t.rows = t.rows[:min(len(t.rows), most)]
 		p.section("\n", t)

@@ -67,7 +67,8 @@ func WriteGap(w io.Writer, f Format, gap *client.CompactedError) error {
 func lockLine(l client.LockInfo) string {
 	parts := []string{l.Path}
 	for _, h := range l.Holders {
-		parts = append(parts, fmt.Sprintf("%v by session %d with token %v", h.Mode, h.Session, h.Token))
+		parts = append(parts, fmt.Sprintf("%v by %s %d with token %v", h.Mode, kindOf(h.Lease), h.Session, h.Token)+
+			onlyIf(h.Lease, " (ends "+endOf(&h, l.Now)+")"))
 	}
 	if l.Value != nil {
 		parts = append(parts, "value "+Text(l.Value))
@@ -90,7 +91,7 @@ func eventLine(e client.Event) string {
 	word(e.Path != "", "%s", e.Path)
 	word(e.Mode != 0, "%v", e.Mode)
 	word(e.Node != "", "on %s in term %d", e.Node, e.Term)
-	word(e.Session != 0, "session=%d", e.Session)
+	word(e.Session != 0, "%s=%d", kindOf(e.Lease), e.Session)
 	word(e.Incarnation > 1, "incarnation=%d", e.Incarnation)
 	word(e.Principal != "", "principal=%s", e.Principal)
 	word(e.Waiter != 0, "waiter=%d", e.Waiter)

@@ -43,7 +43,7 @@ func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error
 		}
 		what := r.Action + onlyIf(r.By != "", ", held by") // the principal is the one who lost the lock
 		held := onlyIf(r.HeldMS > 0, span(time.Duration(r.HeldMS)*time.Millisecond))
-		t.add(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(r.Client, r.Host), held, unlessZero(r.Token), why(r))
+		t.add(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host), held, unlessZero(r.Token), why(r))
 	}
 	// Rows without a path read as rows about the prefix.
 	t.column("PATH", slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
@@ -70,6 +70,14 @@ func Unknown(h *client.History) string {
 		return "the audit logs have not been searched to their beginning"
 	}
 	return ""
+}
+
+// clientOf returns what the client of a record says about itself, and the number of its lease.
+func clientOf(r *client.HistoryRecord) string {
+	if r.Lease {
+		return numbered(r.Session, r.Lease, r.Client)
+	}
+	return r.Client
 }
 
 // why names the operator, if there is one, the reason, and the node that relayed the request.
@@ -131,7 +139,7 @@ func TakenAway(path string, by *client.Revoker) string {
 
 // taken says who took a lock away from whom.
 func taken(r *client.HistoryRecord, now time.Time) string {
-	from, did := cmp.Or(r.Client, r.Principal, "a holder that had gone"), "took %[4]s away from %[3]s"
+	from, did := cmp.Or(clientOf(r), r.Principal, "a holder that had gone"), "took %[4]s away from %[3]s"
 	if r.Action == "revoking" {
 		did = "asked %[3]s to release %[4]s"
 	}

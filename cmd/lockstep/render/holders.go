@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
 )
 
 // mostHolders is how many holders an explanation describes.
@@ -36,7 +35,7 @@ func (t *teller) holder(g *client.GrantInfo) HolderInWords {
 	s := t.sessions[g.Session]
 	who := "nobody any more"
 	if g.Session != 0 {
-		who = cmp.Or(quote.Text(s.Label), fmt.Sprintf("session %d", g.Session))
+		who = cmp.Or(Client(&s), numbered(g.Session, g.Lease, ""))
 	}
 	who += onlyIf(s.Principal != "", ", principal "+s.Principal) + onlyIf(s.Address != "", ", from "+s.Address)
 	when := "for " + t.ago(g.SinceTime)
@@ -60,6 +59,8 @@ func (t *teller) mayFree(g *client.GrantInfo, s *client.SessionInfo) string {
 	switch {
 	case g.Session == 0:
 		return "Its command has failed or was killed, and nothing frees the lock by itself. Check what the command has left behind, then free it."
+	case g.Lease:
+		return mayFreeLease(g, t.Lock.Now)
 	case s.Session == 0:
 		return "You may not see its session."
 	case s.State == client.StateExpired:

@@ -15,7 +15,7 @@ import (
 // Locks is the output of `lockstep locks`.
 type Locks struct {
 	Locks []client.LockInfo `json:"locks"`
-	// Sessions describes the holders. It may have more sessions than that.
+	// Sessions describes the holders.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
 	Read     client.ReadInfo      `json:"read"`
 }
@@ -28,10 +28,11 @@ type Sessions struct {
 	Read       client.ReadInfo `json:"read"`
 }
 
-// PrincipalSum is what the sessions of a principal have together.
+// PrincipalSum is what the sessions and leases of a principal have together.
 type PrincipalSum struct {
 	Principal string  `json:"principal"`
 	Sessions  int     `json:"sessions"`
+	Leases    int     `json:"leases,omitempty"`
 	Grants    uint32  `json:"grants"`
 	Waiters   uint32  `json:"waiters"`
 	Requests  float64 `json:"requests_per_second"`
@@ -48,7 +49,12 @@ func (l *Sessions) Sum() {
 			l.Principals = append(l.Principals, PrincipalSum{Principal: s.Principal})
 		}
 		p := &l.Principals[at]
-		p.Sessions, p.Grants, p.Waiters, p.Requests = p.Sessions+1, p.Grants+s.Grants, p.Waiters+s.Waiters, p.Requests+s.Requests
+		if s.Lease {
+			p.Leases++
+		} else {
+			p.Sessions++
+		}
+		p.Grants, p.Waiters, p.Requests = p.Grants+s.Grants, p.Waiters+s.Waiters, p.Requests+s.Requests
 	}
 	slices.SortStableFunc(l.Principals, func(a, b PrincipalSum) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
@@ -58,7 +64,7 @@ func (l *Sessions) Sum() {
 // Waiters is the output of `lockstep waiters`.
 type Waiters struct {
 	Waiters []client.WaiterInfo `json:"waiters"`
-	// Sessions describes who waits. It may have more sessions than that.
+	// Sessions describes who waits.
 	Sessions []client.SessionInfo `json:"sessions,omitempty"`
 	Read     client.ReadInfo      `json:"read"`
 	// Now is the log time of the answer; 0: unknown.
@@ -85,8 +91,8 @@ func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 			waiters, value = "", ""
 		}
 		for _, h := range lock.Holders {
-			row(lock.Path, lock.State.String(), h.Mode.String(), who.of(h.Session), h.Token.String(), h.Floor.String(),
-				span(l.Read.Passed(h.SinceTime, lock.Now)), until(h.Until, lock.Now))
+			row(lock.Path, lock.State.String(), h.Mode.String(), who.holder(&h), h.Token.String(), h.Floor.String(),
+				span(l.Read.Passed(h.SinceTime, lock.Now)), endOf(&h, lock.Now))
 		}
 		for _, c := range lock.LockDelays {
 			row(lock.Path, "CLOSED", c.Mode.String(), "", c.Token.String(), "", "", until(c.Until, lock.Now))
@@ -105,7 +111,7 @@ type labels map[client.SessionID]string
 func labelsOf(sessions []client.SessionInfo) labels {
 	l := make(labels, len(sessions))
 	for i := range sessions {
-		l[sessions[i].Session] = quote.Text(sessions[i].Label)
+		l[sessions[i].Session] = Client(&sessions[i])
 	}
 	return l
 }
@@ -118,7 +124,15 @@ func (l labels) of(id client.SessionID) string {
 	return cmp.Or(l[id], fmt.Sprintf("session %d", id))
 }
 
-// WriteSessions prints sessions.
+// holder names the client of a grant. A lease may have ended before its label was read.
+func (l labels) holder(g *client.GrantInfo) string {
+	if g.Lease && l[g.Session] == "" {
+		return numbered(g.Session, g.Lease, "")
+	}
+	return l.of(g.Session)
+}
+
+// WriteSessions prints sessions and leases.
 func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	if f != Table {
 		l.Sessions, l.Principals = listed(l.Sessions), listed(l.Principals)
@@ -130,16 +144,22 @@ func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "SILENT>")
 	for i := range l.Sessions {
 		s := &l.Sessions[i]
+		if s.Lease {
+			continue
+		}
 		t.add(number(s.Session), stateOf(s), s.Label, s.Principal, s.Address, perSecond(s.Requests), span(s.TTL), span(s.Grace),
 			number(s.Grants), number(s.Waiters), onlyIf(s.Silence != 0, span(max(s.Silence, s.Heard))))
 	}
 	var p page
-	p.table(t)
+	leases := leaseTable(l.Sessions)
+	p.section("", t)
+	p.section(onlyIf(len(t.rows) > 0, "\n"), leases)
 	if len(l.Sessions) > 1 {
-		sums := newTable("PRINCIPAL", "SESSIONS>", "REQUESTS/S>", "LOCKS>", "WAITING>")
+		sums := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "REQUESTS/S>", "LOCKS>", "WAITING>")
 		for _, sum := range l.Principals {
-			sums.add(sum.Principal, number(sum.Sessions), perSecond(sum.Requests), number(sum.Grants), number(sum.Waiters))
+			sums.add(sum.Principal, number(sum.Sessions), number(sum.Leases), perSecond(sum.Requests), number(sum.Grants), number(sum.Waiters))
 		}
+		sums.column("LEASES>", len(leases.rows) > 0)
 		p.section("\n", sums)
 	}
 	p.age(l.Read)
@@ -237,3 +257,16 @@ func below(prefix string) string {
 }
 
 func example(prefix string) string { return cmp.Or(strings.TrimSuffix(prefix, "/"), "/demo") }
+
+// Involved returns the sessions and leases that hold these locks or have made these requests. Some may appear twice.
+func Involved(locks []client.LockInfo, waiters []client.WaiterInfo) (ids []client.SessionID) {
+	for i := range locks {
+		for k := range locks[i].Holders {
+			ids = append(ids, locks[i].Holders[k].Session)
+		}
+	}
+	for i := range waiters {
+		ids = append(ids, waiters[i].Session)
+	}
+	return ids
+}

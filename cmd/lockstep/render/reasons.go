@@ -19,8 +19,7 @@ type teller struct {
 
 // who returns a session's ID and label.
 func (t *teller) who(id client.SessionID) string {
-	label := quote.Text(t.sessions[id].Label)
-	return "session " + number(id) + onlyIf(label != "", " ("+label+")")
+	return numbered(id, t.sessions[id].Lease, t.sessions[id].Label)
 }
 
 // way describes the mode or permits of a grant or request.
@@ -178,6 +177,9 @@ func (t *teller) holding(g *client.GrantInfo) string {
 			way(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
 	}
 	s := fmt.Sprintf("held (%s) by %s for %s, token %v", way(g.Mode, g.Permits, 0), t.who(g.Session), t.ago(g.SinceTime), g.Token)
+	if t.sessions[g.Session].Lease {
+		return s + ifLeased(t.Explanation, g)
+	}
 	s += onlyIf(g.Until != 0, ", until its hold ends "+until(g.Until, t.Lock.Now))
 	s += onlyIf(g.Revocation != 0, "; it has been asked to release the lock, and may still act on it until it answers")
 	holder := t.sessions[g.Session]
@@ -231,8 +233,12 @@ func (t *teller) advice() []Advice {
 		switch {
 		case g.Session == 0:
 			does = "clear it, after checking what its holder left behind"
+		case t.sessions[g.Session].Lease && g.Until == 0:
+			does, now = "free it now, after making sure that its holder has ended", " --now"
 		case g.Revocation != 0:
 			does, now = "in an emergency: end the grant at once; then only fencing protects your data", " --now"
+		case t.sessions[g.Session].Lease:
+			does = "refuse further extensions, so that the lease ends " + until(g.Until, t.Lock.Now)
 		case t.sessions[g.Session].Left:
 			does, now = "free it, if the pipeline that took it has ended", " --now"
 		case gone(new(t.sessions[g.Session])):
@@ -282,9 +288,11 @@ func Blocked(x *client.Explanation, w *client.ExplainedWaiter) string {
 		case b.Holder != nil && b.Holder.Session == 0:
 			return ", which " + leftLocked(x, b.Holder)
 		case b.Holder != nil && elsewhere:
-			return fmt.Sprintf(", because %s has held %s for %s", labelsOf(x.Sessions).of(b.Holder.Session), b.Path, ago(x, b.Holder.SinceTime))
+			return fmt.Sprintf(", because %s has held %s for %s", labelsOf(x.Sessions).of(b.Holder.Session), b.Path, ago(x, b.Holder.SinceTime)) +
+				ifLeased(x, b.Holder)
 		case b.Holder != nil:
-			return fmt.Sprintf(", which %s has held for %s", labelsOf(x.Sessions).of(b.Holder.Session), ago(x, b.Holder.SinceTime))
+			return fmt.Sprintf(", which %s has held for %s", labelsOf(x.Sessions).of(b.Holder.Session), ago(x, b.Holder.SinceTime)) +
+				ifLeased(x, b.Holder)
 		case b.LockDelay != nil:
 			return fmt.Sprintf(", which stays closed until its lock delay ends %s", until(b.LockDelay.Until, x.Lock.Now))
 		case b.Ahead != nil:
@@ -318,5 +326,5 @@ func Held(x *client.Explanation) string {
 	}
 	s := fmt.Sprintf("%s has been held for %s by %s", x.Lock.Path, ago(x, h.SinceTime), labelsOf(x.Sessions).of(h.Session))
 	more := len(x.Lock.Holders) - 1
-	return s + onlyIf(more > 0, fmt.Sprintf(", and %d more", more))
+	return s + onlyIf(more > 0, fmt.Sprintf(", and %d more", more)) + onlyIf(more == 0, ifLeased(x, h))
 }

@@ -154,8 +154,8 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case leader != nil:
 		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
-			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session"), counted(leader.Locks, "lock"),
-			counted(leader.Waiters, "waiter"), leader.LastToken)
+			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session")+andLeases(", ", leader.Leases),
+			counted(leader.Locks, "lock"), counted(leader.Waiters, "waiter"), leader.LastToken)
 	case c.Quorum:
 		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)

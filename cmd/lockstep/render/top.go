@@ -72,6 +72,8 @@ type TopLock struct {
 	Holders int           `json:"holders"`
 	Held    time.Duration `json:"held_ns"`
 	Holder  string        `json:"holder,omitempty"`
+	// Ends says when that holder's grant ends, if it is that of a lease.
+	Ends string `json:"ends,omitempty"`
 }
 
 // once is the rate from which on a session is shown although it has no lock.
@@ -108,7 +110,8 @@ func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, ses
 		row := TopLock{Path: l.Path, Waiters: l.Waiters, Holders: len(l.Holders)}
 		for _, h := range l.Holders {
 			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
-				row.Held, row.Holder, row.Mode = max(held, 0), who.of(h.Session), h.Mode
+				row.Held, row.Holder, row.Mode = max(held, 0), who.holder(&h), h.Mode
+				row.Ends = onlyIf(h.Lease, endOf(&h, now))
 			}
 		}
 		if w, has := longest[l.Path]; has {
@@ -124,7 +127,7 @@ func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, ses
 		if s.Left {
 			s.Silence = 0 // as it should be
 		}
-		if s.Grants+s.Waiters > 0 || s.Requests >= once {
+		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= once) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, State: s.State, Label: quote.Text(s.Label), Principal: s.Principal,
 				Grants: s.Grants, Waiters: s.Waiters, Silence: s.Silence, Requests: s.Requests, Address: s.Address,
@@ -181,12 +184,13 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		nodes.add(n.Node, n.Status.Role, number(n.Lag), number(n.Status.Clients), onlyIf(known, fmt.Sprintf("%.0f", rate)),
 			span(n.Status.Uptime), n.Status.Version)
 	}
-	locks := newTable("LOCK", "WAITERS>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "HOLDER")
+	locks := newTable("LOCK", "WAITERS>", "WAITED>", "FIRST WAITER", "MODE", "HELD>", "ENDS", "HOLDER")
 	for _, l := range t.Locks {
 		holder := l.Holder + onlyIf(l.Holders > 1, fmt.Sprintf(" and %d more", l.Holders-1))
 		locks.add(l.Path, number(l.Waiters), onlyIf(l.Waiter != "", span(l.Waited)), l.Waiter,
-			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), holder)
+			onlyIf(l.Holders > 0, l.Mode.String()), onlyIf(l.Holders > 0, span(l.Held)), l.Ends, holder)
 	}
+	locks.column("ENDS", slices.ContainsFunc(t.Locks, func(l TopLock) bool { return l.Ends != "" }))
 	sessions := newTable("SESSION>", "STATE", "LOCKS>", "WAITING>", "REQUESTS/S>", "SILENT>", "LABEL", "PRINCIPAL", "ADDRESS")
 	for _, s := range t.Sessions {
 		sessions.add(number(s.Session), s.State.String(), number(s.Grants), number(s.Waiters), perSecond(s.Requests),
@@ -218,6 +222,7 @@ func (t *Top) headline() string {
 			continue
 		}
 		s += " · " + counted(n.Status.Sessions, "session") + onlyIf(t.Jeopardy > 0, fmt.Sprintf(" (%d in jeopardy)", t.Jeopardy))
+		s += andLeases(" · ", n.Status.Leases)
 		s += fmt.Sprintf(" · %s · %s", counted(n.Status.Locks, "lock"), counted(n.Status.Waiters, "waiter"))
 		break
 	}

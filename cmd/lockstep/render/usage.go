@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"io"
+	"slices"
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
@@ -42,11 +43,14 @@ func WriteUsage(w io.Writer, f Format, u Usage) error {
 }
 
 func usageTable(principals []PrincipalUsage) *table {
-	t := newTable("PRINCIPAL", "SESSIONS>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>", "REQUESTS/S>", "MOSTLY FROM")
+	t := newTable("PRINCIPAL", "SESSIONS>", "LEASES>", "LOCKS>", "WAITING>", "LEFT BEHIND>", "VALUES>", "RULES>", "MEMORY>",
+		"REQUESTS/S>", "MOSTLY FROM")
 	for _, p := range principals {
-		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
+		t.add(p.Principal, ofQuota(p.Sessions, p.Quota.Sessions), number(p.Leases),
+			ofQuota(p.Locks, p.Quota.Locks), ofQuota(p.Waiters, p.Quota.Waiters),
 			number(p.Left), number(p.Values), number(p.Rules), Size(int64(p.Memory+p.ValueBytes)), perSecond(p.Requests), p.Busiest)
 	}
+	t.column("LEASES>", slices.ContainsFunc(principals, func(p PrincipalUsage) bool { return p.Leases > 0 }))
 	return t
 }
 

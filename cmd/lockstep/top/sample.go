@@ -44,8 +44,12 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 			return t, err
 		}
 	}
-	list := s.Client.ListSessions(ctx, options...)
+	list := s.Client.ListSessions(ctx, append(options, client.ReadWithoutLeases())...) // they would crowd out the sessions
 	sessions, moreSessions, err := first(list)
+	if err != nil {
+		return t, err
+	}
+	others, err := s.Client.FindSessions(ctx, unlisted(render.Involved(locks, waiters), sessions), options...)
 	if err != nil {
 		return t, err
 	}
@@ -59,8 +63,18 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 		now = locks[0].Now
 	}
 	t.Partial, t.Read = more || moreWaiters || moreSessions, list.Read()
-	t.SetLocks(locks, waiters, sessions, now)
+	t.SetLocks(locks, waiters, append(sessions, others...), now)
 	return t, nil
+}
+
+// unlisted returns the numbers that a listing of sessions lacks, at most maxRead.
+func unlisted(ids []client.SessionID, sessions []client.SessionInfo) []client.SessionID {
+	listed := make(map[client.SessionID]bool, len(sessions))
+	for i := range sessions {
+		listed[sessions[i].Session] = true
+	}
+	ids = slices.DeleteFunc(ids, func(id client.SessionID) bool { return listed[id] })
+	return ids[max(0, len(ids)-maxRead):] // waiters come last, and matter most
 }
 
 // first returns the items of a listing, at most maxRead, and whether there are more.
