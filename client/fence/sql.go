@@ -30,6 +30,10 @@ const maxAttempts = 10
 //
 // Floors are stored as signed 64-bit numbers. Tokens count grants, and stay far below 2^63 even
 // after restores.
+//
+// The files postgresql.sql and mysql.sql in this directory make the same check for other languages,
+// in the same table. On MySQL, create the table with mysql.sql and not with Create. MySQL's default
+// collation gives "/a" and "/A" one floor, so the holder of one may be refused because of the other.
 type SQL struct {
 	// Table is the name of the table, "lockstep_fence" if empty. It is inserted into statements as
 	// it is, so it must not come from untrusted input.

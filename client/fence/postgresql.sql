@@ -1,0 +1,52 @@
+-- Fencing for PostgreSQL: the database refuses the late write of a holder that has lost its lock.
+--
+-- Install it with `psql -1 -v ON_ERROR_STOP=1 -f postgresql.sql`. A second installation keeps all floors.
+-- Callers need the rights SELECT, INSERT and UPDATE on the table.
+--
+--   BEGIN;
+--   SELECT lockstep_fence('/orders/42', 7, 6); -- resource, token, floor
+--   UPDATE orders SET state = 'paid' WHERE id = 42;
+--   COMMIT;
+--
+-- Call it first, in the transaction of the write. It fails with these SQLSTATEs:
+--
+--   LS001  The lock has passed on. Roll back, and stop the work.
+--   22023  No grant has such arguments.
+
+-- fence.SQL in Go uses the same table.
+CREATE TABLE IF NOT EXISTS lockstep_fence (
+  resource VARCHAR(512) NOT NULL PRIMARY KEY,
+  floor    BIGINT NOT NULL,
+  checks   BIGINT NOT NULL
+);
+
+-- The function must not be STRICT: PostgreSQL would skip it for a NULL, and the write would pass.
+CREATE OR REPLACE FUNCTION lockstep_fence(resource text, token bigint, floor bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE CALLED ON NULL INPUT AS $$
+#variable_conflict use_column
+DECLARE
+  highest bigint;
+BEGIN
+  IF (char_length(resource) BETWEEN 1 AND 512 AND 0 <= floor AND floor < token) IS NOT TRUE THEN
+    RAISE 'lockstep_fence: pass a resource of 1 to 512 characters, then the token, then its floor (0 <= floor < token)'
+      USING ERRCODE = '22023';
+  END IF;
+
+  -- Each call changes the row. That locks it until the transaction ends, and fails a transaction with an older snapshot.
+  INSERT INTO lockstep_fence AS seen (resource, floor, checks) VALUES (resource, floor, 1)
+  ON CONFLICT (resource) DO UPDATE SET floor = greatest(seen.floor, excluded.floor), checks = seen.checks + 1
+  RETURNING seen.floor INTO STRICT highest;
+
+  IF token <= highest THEN
+    RAISE 'lockstep_fence: token % is not above the floor % seen at "%"; the writer must stop', token, highest, resource
+      USING ERRCODE = 'LS001';
+  END IF;
+END
+$$;
+
+-- All callers must see the same floors, whatever their search_path is.
+DO $$
+BEGIN
+  EXECUTE format('ALTER FUNCTION lockstep_fence(text, bigint, bigint) SET search_path = %I, pg_temp', current_schema());
+END
+$$;

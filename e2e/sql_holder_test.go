@@ -1,0 +1,77 @@
+//go:build unix
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// sqlHolder takes a lease, and extends it until the file $GO exists. Then it writes $STATE through the database's client, whether it
+// still has the lease or not. It calls the fence if $VERB is set.
+const sqlHolder = `
+lease=$(curl -fsS "$API/Acquire" -d '{"path": "/orders/42", "ttlMs": 1000, "waitMs": -1}')
+numbers=$(echo "$lease" | jq -r '.token + ", " + .floor') secret=$(echo "$lease" | jq '{secret}')
+echo granted
+until [ -e "$GO" ]; do curl -so /dev/null "$API/Extend" -d "$secret"; sleep 0.2; done
+fence="$VERB lockstep_fence('/orders/42', $numbers);"
+echo "BEGIN; ${VERB:+$fence} UPDATE orders SET state = '$STATE'; COMMIT;" | "$@"
+curl -so /dev/null "$API/Release" -d "$secret"
+`
+
+// refusesAStoppedHolder stops a holder until another has taken the lock and written.
+func (s *sqlServer) refusesAStoppedHolder(t *testing.T) {
+	firstInstalled(t, "curl")
+	firstInstalled(t, "jq")
+	_, address := devForLanguages(t)
+	writeLate := func(verb string) *harness.Process {
+		start := func(state, file string) *harness.Process {
+			return harness.Start(t, harness.Command{
+				Path: "/bin/sh", Args: append([]string{"-euc", sqlHolder, "holder"}, s.shell...),
+				Env: []string{"API=" + address + "/lockstep.v1.LeaseService", "VERB=" + verb, "STATE=" + state, "GO=" + file},
+			})
+		}
+		file := filepath.Join(t.TempDir(), "go")
+		old := start("late", file)
+		old.Line(t, "granted")
+		old.Signal(t, syscall.SIGSTOP)
+		next := start("paid", "/")
+		require.Zero(t, next.Wait(t), next.Output())
+		require.NoError(t, os.WriteFile(file, nil, 0o600))
+		old.Signal(t, syscall.SIGCONT)
+		return old
+	}
+
+	old := writeLate("")
+	assert.Zero(t, old.Wait(t), old.Output())
+	assert.Equal(t, "late", s.value(t, "SELECT state FROM orders"), "the lock alone does not stop the late write")
+
+	old = writeLate(s.verb)
+	assert.NotZero(t, old.Wait(t))
+	assert.Contains(t, old.Output(), sqlStale)
+	assert.Equal(t, "paid", s.value(t, "SELECT state FROM orders"))
+}
+
+// devForLanguages starts `lockstepd dev`. It returns the data directory, and the URL that needs no TLS.
+func devForLanguages(t *testing.T) (data, address string) {
+	t.Helper()
+	data = t.TempDir()
+	harness.Prepare(t, data, 3)
+	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"dev", "--data", data}})
+	t.Cleanup(func() { // the nodes must end before their directory is removed
+		p.Signal(t, syscall.SIGINT)
+		p.Wait(t)
+	})
+	harness.Eventually(t, "health", func() bool { return p.Ended() || strings.Contains(p.Output(), "The cluster is healthy") })
+	text, err := os.ReadFile(filepath.Join(data, "client", "http"))
+	require.NoError(t, err, p.Output())
+	return data, strings.TrimSpace(string(text))
+}

@@ -1,0 +1,226 @@
+//go:build unix
+
+package e2e
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/lib/pq"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client/fence"
+	"lockstep/e2e/harness"
+)
+
+// sqlServer is a database server of one test, with the fence and the table orders.
+type sqlServer struct {
+	*sql.DB
+	// shell is the server's own client. It runs the statements of its input, and stops at an error.
+	shell []string
+	// file installs the fence, verb calls it, and parameters are three placeholders.
+	file, verb, parameters string
+	// waiting counts the transactions that wait for a row.
+	waiting string
+	// guard makes the same check in Go.
+	guard fence.SQL
+	// port is set for PostgreSQL.
+	port string
+}
+
+// startPostgreSQL starts a server that ends with the test.
+func startPostgreSQL(t *testing.T) *sqlServer {
+	t.Helper()
+	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
+	bin, dir := filepath.Dir(firstInstalled(t, append([]string{"initdb"}, debian...)...)), sqlDirectory(t)
+	var as []string
+	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
+		const nobody = 65534
+		require.NoError(t, os.Chown(dir, nobody, nobody))
+		id := strconv.Itoa(nobody)
+		as = []string{firstInstalled(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
+	}
+	succeedIn(t, dir, append(as, bin+"/initdb", "-D", dir, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")...)
+	_, port, err := net.SplitHostPort(harness.FreeAddress(t))
+	require.NoError(t, err)
+	command := append(as, bin+"/postgres", "-D", dir, "-h", "127.0.0.1", "-p", port, "-k", "", "-F")
+	p := harness.Start(t, harness.Command{Path: command[0], Args: command[1:], Dir: dir})
+	t.Cleanup(func() { // SIGKILL would leave its shared memory behind
+		p.Signal(t, syscall.SIGQUIT)
+		p.Wait(t)
+	})
+	address := "postgres://postgres@127.0.0.1:" + port + "/postgres?sslmode=disable"
+	s := &sqlServer{
+		DB: connectSQL(t, p, "postgres", address), port: port, guard: fence.SQL{Dollar: true},
+		shell: []string{bin + "/psql", "-X", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose", address},
+		file:  "postgresql.sql", verb: "SELECT", parameters: "$1, $2, $3",
+		waiting: "SELECT count(*) FROM pg_locks WHERE NOT granted",
+	}
+	s.prepare(t)
+	return s
+}
+
+// startMySQL starts MySQL or MariaDB, whichever comes first in PATH. The server ends with the test.
+func startMySQL(t *testing.T) *sqlServer {
+	t.Helper()
+	server, dir := firstInstalled(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
+	options := []string{"--no-defaults", "--datadir=" + dir + "/data", "--innodb-flush-log-at-trx-commit=0"}
+	if os.Geteuid() == 0 {
+		options = append(options, "--user=root")
+	}
+	version := succeedIn(t, dir, server, "--version")
+	t.Log(version)
+	if strings.Contains(version, "MariaDB") {
+		options = append(options, "--innodb-log-file-size=4M", "--debug-no-sync")
+		install := append([]string{firstInstalled(t, "mariadb-install-db")}, options...)
+		succeedIn(t, dir, append(install, "--auth-root-authentication-method=normal", "--skip-test-db", "--force")...)
+	} else {
+		options = append(options, "--mysqlx=off")
+		succeedIn(t, dir, append(append([]string{server}, options...), "--initialize-insecure")...)
+	}
+	socket := dir + "/socket"
+	p := harness.Start(t, harness.Command{Path: server, Args: append(options, "--skip-networking", "--socket="+socket, "--log-bin=log")})
+	_, err := connectSQL(t, p, "mysql", "root@unix("+socket+")/").Exec("CREATE DATABASE shop CHARACTER SET utf8mb4")
+	require.NoError(t, err)
+	s := &sqlServer{
+		// Without a strict sql_mode, the server cuts and converts arguments silently.
+		DB:    connectSQL(t, p, "mysql", "root@unix("+socket+")/shop?sql_mode=''"),
+		shell: []string{firstInstalled(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
+		file:  "mysql.sql", verb: "CALL", parameters: "?, ?, ?",
+		waiting: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'",
+	}
+	s.prepare(t)
+	return s
+}
+
+// sqlDirectory returns a directory that another user can reach, and whose path is short enough for a socket.
+func sqlDirectory(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "lockstep-sql-")
+	require.NoError(t, err)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	return dir
+}
+
+// connectSQL waits until the server accepts connections.
+func connectSQL(t *testing.T, server *harness.Process, driver, address string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open(driver, address)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	db.SetMaxIdleConns(10)
+	harness.Eventually(t, "the database to start", func() bool { return server.Ended() || db.Ping() == nil })
+	require.False(t, server.Ended(), server.Output())
+	return db
+}
+
+func (s *sqlServer) prepare(t *testing.T) {
+	t.Helper()
+	s.install(t)
+	s.run(t, "CREATE TABLE orders (id INT PRIMARY KEY, state TEXT)", "INSERT INTO orders VALUES (42, 'open')")
+}
+
+func (s *sqlServer) install(t *testing.T) {
+	t.Helper()
+	succeedIn(t, "../client/fence", append([]string{"sh", "-c", `"$@" < "$0"`, s.file}, s.shell...)...)
+}
+
+// reset forgets all floors and reopens the order.
+func (s *sqlServer) reset(t *testing.T) {
+	t.Helper()
+	s.run(t, "DELETE FROM lockstep_fence", "UPDATE orders SET state = 'open'")
+}
+
+func (s *sqlServer) run(t *testing.T, statements ...string) {
+	t.Helper()
+	for _, statement := range statements {
+		_, err := s.Exec(statement)
+		require.NoError(t, err, statement)
+	}
+}
+
+// value returns the single result of a query.
+func (s *sqlServer) value(t *testing.T, query string) (value string) {
+	t.Helper()
+	require.NoError(t, s.QueryRow(query).Scan(&value), query)
+	return value
+}
+
+// begin starts a transaction that ends with the test at the latest.
+func (s *sqlServer) begin(t *testing.T, level sql.IsolationLevel) *sql.Tx {
+	t.Helper()
+	tx, err := s.BeginTx(t.Context(), &sql.TxOptions{Isolation: level})
+	require.NoError(t, err)
+	return tx
+}
+
+// call calls the fence in a transaction, and returns the SQLSTATE.
+func (s *sqlServer) call(tx *sql.Tx, resource, token, floor any) string {
+	_, err := tx.Exec(fmt.Sprintf("%s lockstep_fence(%s)", s.verb, s.parameters), resource, token, floor)
+	return sqlState(err)
+}
+
+// check calls the fence in a transaction of its own.
+func (s *sqlServer) check(t *testing.T, resource, token, floor any) string {
+	t.Helper()
+	tx := s.begin(t, sql.LevelDefault)
+	defer tx.Rollback()
+	if state := s.call(tx, resource, token, floor); state != sqlAccepted {
+		return state
+	}
+	return sqlState(tx.Commit())
+}
+
+// The SQLSTATEs that the tests expect.
+const (
+	sqlAccepted      = "00000"
+	sqlStale         = "LS001"
+	sqlInvalid       = "22023"
+	sqlNoTransaction = "25000"
+	sqlTryAgain      = "40001"
+)
+
+func sqlState(err error) string {
+	if err == nil {
+		return sqlAccepted
+	}
+	if e, is := errors.AsType[*pq.Error](err); is {
+		return string(e.Code)
+	}
+	if e, is := errors.AsType[*mysql.MySQLError](err); is {
+		return string(e.SQLState[:])
+	}
+	return err.Error()
+}
+
+// firstInstalled returns the path of the first program that exists. It skips the test if none does.
+func firstInstalled(t *testing.T, programs ...string) string {
+	t.Helper()
+	for _, program := range programs {
+		if path, err := exec.LookPath(program); err == nil {
+			return path
+		}
+	}
+	t.Skipf("%s is not installed: .ci/run names the packages", programs[0])
+	return ""
+}
+
+// succeedIn runs a command in a directory, and returns its output.
+func succeedIn(t *testing.T, dir string, command ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%v: %s", command, out)
+	return string(out)
+}
