@@ -192,6 +192,10 @@ e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp
 	  echo 'the upgrade test is skipped: `make previous` says why'; fi
 	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_PREVIOUS='$(abspath $(PREVIOUS_BIN))' $(GO_TEST) -count=1 -timeout 20m $(CHOSEN) ./e2e/... | $(REPORT)
 
+.PHONY: languages
+languages: service ## run all programs of docs/languages.md, also Rust and C#, which e2e leaves out (needs cargo and dotnet)
+	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_ALL_LANGUAGES=1 $(GO_TEST) -count=1 -timeout 30m -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
+
 # With the guest's flags, so that it compiles little that the guest has not.
 .PHONY: wasip1
 wasip1: woven ## everything the simulator runs compiles without files and sockets

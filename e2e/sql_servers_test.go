@@ -42,7 +42,7 @@ type sqlServer struct {
 func startPostgreSQL(t *testing.T) *sqlServer {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	bin, dir := filepath.Dir(firstInstalled(t, append([]string{"initdb"}, debian...)...)), sqlDirectory(t)
+	bin, dir := filepath.Dir(firstInstalled(t, append(debian, "initdb")...)), sqlDirectory(t)
 	var as []string
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534
