@@ -51,6 +51,9 @@ func proxy(plan *launch.Plan, cfg *tls.Config) http.Handler {
 	return &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "https", Host: cfg.ServerName})
+			// Java asks for an upgrade to HTTP/2 by default. HTTP/2 itself forbids these headers.
+			r.Out.Header.Del("Upgrade")
+			r.Out.Header.Del("Connection")
 			if origins := r.In.Header["Origin"]; origins != nil { // the node judges it, even if the header Connection names it
 				r.Out.Header["Origin"] = origins
 			}
