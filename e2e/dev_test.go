@@ -30,9 +30,17 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	assert.Less(t, time.Since(began), time.Minute+2*pace.Late())
 	t.Logf("healthy after %v", time.Since(began))
 
+	written, err := os.ReadFile(filepath.Join(data, "client", "http"))
+	require.NoError(t, err)
+	api := strings.TrimSpace(string(written))
+	for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
+		out, _ := exec.Command("curl", "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()
+		assert.Contains(t, string(out), "Lockstep-Reason: not_permitted", header)
+	}
+
 	for i, script := range readmeScripts(t) {
 		t.Run(string(rune('a'+i)), func(t *testing.T) {
-			shell := exec.Command("sh", "-eux", "-c", script)
+			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = workplace(t)
 			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data)
 			out, err := shell.CombinedOutput()
@@ -69,13 +77,15 @@ func TestNodesDieWithTheirSupervisor(t *testing.T) {
 
 var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 
-// readmeScripts returns the README's code blocks that are marked to be run.
+// readmeScripts returns the code blocks of the README and of docs/http.md that are marked to be run.
 func readmeScripts(t *testing.T) []string {
 	t.Helper()
 	readme, err := os.ReadFile("../README.md")
 	require.NoError(t, err)
+	http, err := os.ReadFile("../docs/http.md")
+	require.NoError(t, err)
 	var scripts []string
-	for _, m := range marked.FindAllStringSubmatch(string(readme), -1) {
+	for _, m := range marked.FindAllStringSubmatch(string(readme)+string(http), -1) {
 		scripts = append(scripts, m[1])
 	}
 	require.NotEmpty(t, scripts, "the README marks nothing to be run")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -447,8 +448,10 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 		for name, err := range errs {
 			assert.ErrorIs(t, err, serve.ErrEnded, name)
 		}
+		assert.True(t, h.Ended())
+		servesNothing := []string{"Close", "Principal", "Ended", "IgnoreEvents", "Begin", "End", "Decoding", "Sending"}
 		for method := range reflect.TypeOf(h.Caller).Methods() {
-			if method.Name != "Close" && method.Name != "Principal" {
+			if !slices.Contains(servesNothing, method.Name) {
 				assert.Contains(t, errs, method.Name)
 			}
 		}

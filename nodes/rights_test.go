@@ -131,7 +131,7 @@ var attacks = map[protoreflect.Name]attack{
 		s := f.GetStatus()
 		return s.GetCountsHidden() &&
 			s.GetSessions()+s.GetLocks()+s.GetWaiters()+s.GetValues()+s.GetLastToken()+s.GetRequests()+s.GetClients()+s.GetDigestIndex() == 0 &&
-			s.GetDigest() == "" && s.GetBackups() == nil
+			s.GetLeases() == 0 && s.GetDigest() == "" && s.GetBackups() == nil
 	}},
 	"convert": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Convert{Convert: &lockstepv1.Convert{
@@ -208,9 +208,28 @@ var attacks = map[protoreflect.Name]attack{
 		usage := f.GetAcl().GetUsage()
 		return len(f.GetAcl().GetRules()) == 1 && !f.GetAcl().GetOperator() && len(usage) == 1 && usage[0].GetPrincipal() == "stranger"
 	}},
+	"acquire_lease": {func(*attacker) *lockstepv1.ClientFrame { return leaseFrame("/victim/1", []byte("0123456789abcdef")) }, forbidden},
+	"extend_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: leaked}}}
+	}, forbidden},
+	"release_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: leaked}}}
+	}, forbidden},
+	"await_lease": {func(*attacker) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leaked}}}
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetDone() != nil }},
 	"list_left": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{Prefix: "/victim"}}}
 	}, forbidden},
+}
+
+// leaked is the secret of a lease of the victim.
+var leaked = []byte("the secret of a lease")
+
+func leaseFrame(path string, secret []byte) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{
+		AcquireLease: &lockstepv1.AcquireLease{Secret: secret, Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE},
+	}}
 }
 
 // A client with a valid certificate learns and changes nothing of what its rights do not cover, at the
@@ -229,6 +248,7 @@ func TestStrangerGetsNothingFromAnyRequest(t *testing.T) {
 		waits.GetAcquire().Owner = 3
 		require.NotNil(t, victim.ops.Must(waits).GetQueued())
 
+		require.NotNil(t, victim.ops.Must(leaseFrame("/victim/leased/"+hush, leaked)).GetLeased())
 		a := &attacker{guest: newGuest(t, c, "stranger", c.Leader()), victim: victim.session, grant: grant}
 		a.acquire("/mine/1")
 		body := new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()

@@ -200,7 +200,7 @@ func (s *Server) route(r *http.Request) (route, error) {
 	media := r.Header.Get("Content-Type")
 	grpc := strings.HasPrefix(media, "application/grpc")
 	switch {
-	case r.Method == "LOCK" || r.Method == "UNLOCK":
+	case ofTerraform(r):
 		to = route{Handler: http.HandlerFunc(terraform), most: maxBody}
 	case !found && grpc:
 		return to, failure(connect.CodeUnimplemented, "unknown_method", "there is no method %.100q: server reflection lists them", r.URL.Path)

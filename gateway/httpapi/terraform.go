@@ -38,6 +38,8 @@ type lockedError struct{ lockInfo }
 
 func (l *lockedError) Error() string { return "locked by " + l.Who }
 
+func ofTerraform(r *http.Request) bool { return r.Method == "LOCK" || r.Method == "UNLOCK" }
+
 func terraform(w http.ResponseWriter, r *http.Request) {
 	c := callOf(r.Context())
 	var info lockInfo

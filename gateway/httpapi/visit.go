@@ -55,7 +55,9 @@ func (v *visit) call(w http.ResponseWriter, r *http.Request) (*call, error) {
 
 func (v *visit) identify(r *http.Request) (transport.Peer, error) {
 	authorization := r.Header.Get("Authorization")
-	if authorization == "" {
+	user, password, basic := r.BasicAuth()
+	// Terraform sends the password of the server that has its state to this one, too.
+	if authorization == "" || basic && ofTerraform(r) && !strings.HasPrefix(password, "lockstep_") {
 		peer, err := v.Certified()
 		if errors.Is(err, certs.ErrNoCertificate) {
 			return peer, unauthenticated("the request has no credentials: show a client certificate, or send a password of `lockstep passwords`")
@@ -64,7 +66,6 @@ func (v *visit) identify(r *http.Request) (transport.Peer, error) {
 		}
 		return peer, nil
 	}
-	user, password, basic := r.BasicAuth()
 	if !basic {
 		var scheme string
 		if scheme, password, _ = strings.Cut(authorization, " "); !strings.EqualFold(scheme, "Bearer") {

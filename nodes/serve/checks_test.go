@@ -41,6 +41,12 @@ func whole() []*lockstepv1.ClientFrame {
 			Quotas:  []*lockstepv1.Quota{{Namespace: "/a", Locks: 1}, {Principal: "p", Locks: 1}},
 			Revoked: []*lockstepv1.RevokedCertificate{{Principal: "p", Serial: "1"}},
 		}}}},
+		{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: &lockstepv1.AcquireLease{
+			Secret: secret, Label: "l", Path: "/a", Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: []byte("v"),
+		}}},
+		{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: secret, Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: secret, Path: "/a"}}},
+		{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: secret}}},
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -60,10 +61,12 @@ func TestServicesAndRowsAgree(t *testing.T) {
 	}
 	rows := map[protoreflect.FullName]int{}
 	for name := range table {
-		rows[bodies.Fields().ByName(name).Message().FullName()]++
+		if !strings.HasSuffix(string(name), "_lease") { // LeaseService wraps them
+			rows[bodies.Fields().ByName(name).Message().FullName()]++
+		}
 	}
 	assert.Equal(t, rows, methods, "each request has one method in client.proto")
-	assert.Equal(t, []protoreflect.Name{"Watch", "Backup"}, streamed, "only Node.Watch and Caller.Backup answer without a row")
+	assert.Equal(t, []protoreflect.Name{"Follow", "Watch", "Backup"}, streamed, "only Caller.Next, Node.Watch and Caller.Backup have no row")
 }
 
 // eachRequest calls f with an empty request of each kind.

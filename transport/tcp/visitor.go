@@ -25,7 +25,7 @@ func visits(hello *tls.ClientHelloInfo) bool {
 // forVisitors returns a copy of a server's configuration that negotiates HTTP, and needs no certificate.
 func forVisitors(cfg *tls.Config) *tls.Config {
 	cfg = cfg.Clone()
-	cfg.NextProtos, cfg.ClientAuth = []string{"h2", "http/1.1"}, tls.RequestClientCert
+	cfg.NextProtos, cfg.ClientAuth = []string{"h2", "http/1.1", "http/1.0"}, tls.RequestClientCert
 	return cfg
 }
 

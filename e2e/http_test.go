@@ -1,0 +1,104 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+)
+
+// curlAcquire asks for a shared lock, and returns the headers and the body of the answer.
+func curlAcquire(address string, args ...string) string {
+	args = append(args, "-si", address+"/lockstep.v1.LeaseService/Acquire", "-d", `{"path":"/curl","mode":"MODE_SHARED"}`)
+	out, _ := exec.Command("curl", args...).CombinedOutput()
+	return string(out)
+}
+
+func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	node := c.WaitLeader(t)
+	foreign, _ := harness.Prepare(t, t.TempDir(), 1)
+	as := func(file string, more ...string) string {
+		return curlAcquire("https://"+node.Address,
+			append(more, "--cacert", filepath.Join(c.Data, "client", "ca.pem"), "--cert", file+".pem", "--key", file+"-key.pem")...)
+	}
+	kept := dialLeases(t, c, node)
+	require.NoError(t, kept.pair("/kept")())
+	// HTTP/2 has no deadline for the first request.
+	stranger, err := tls.Dial("tcp", node.Address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
+	require.NoError(t, err)
+	defer stranger.Close()
+	_, err = io.WriteString(stranger, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00")
+	require.NoError(t, err)
+
+	for _, version := range []string{"--http1.0", "--http1.1", "--http2", "--no-alpn"} {
+		assert.Contains(t, as(filepath.Join(c.Data, "client", "client"), version), `"token":`, version)
+	}
+	assert.Regexp(t, "(?s) 401.*trusts only", as(filepath.Join(foreign.ClientDir(), "client")))
+	assert.Regexp(t, "(?s) 401.*not the principal of a client", as(filepath.Join(c.Data, node.Name, "node")))
+	assert.Regexp(t, "(?s) 401.*no credentials", curlAcquire("https://"+node.Address, "--insecure"))
+	assert.Regexp(t, "(?s) 400.*use https://", curlAcquire("http://"+node.Address))
+
+	require.NoError(t, stranger.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = io.ReadAll(stranger)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
+	require.NoError(t, kept.pair("/kept")())
+}
+
+// TestOpenTofuLocksItsState runs the real program. TestTerraformLocksAState in gateway/httpapi needs none.
+func TestOpenTofuLocksItsState(t *testing.T) {
+	t.Parallel()
+	tofu, err := exec.LookPath("tofu")
+	if err != nil {
+		t.Skip("tofu is not installed")
+	}
+	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
+	states := httptest.NewServer(http.NotFoundHandler())
+	defer states.Close()
+	page, err := os.ReadFile("../docs/http.md")
+	require.NoError(t, err)
+	_, backend, _ := strings.Cut(string(page), "```hcl")
+	backend, _, _ = strings.Cut(backend, "```")
+	backend = strings.NewReplacer("https://state.example.com", states.URL, "n1.example.com:7411", c.WaitLeader(t).Address).Replace(backend)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(backend+`resource "terraform_data" "x" {}`), 0o600))
+	env := []string{"TF_CLI_ARGS=-no-color", "TF_HTTP_USERNAME=state", "TF_HTTP_PASSWORD=of the state's server"}
+	for variable, file := range map[string]string{"CA_CERTIFICATE": "ca.pem", "CERTIFICATE": "client.pem", "PRIVATE_KEY": "client-key.pem"} {
+		pem, err := os.ReadFile(filepath.Join(c.Data, "client", file))
+		require.NoError(t, err)
+		env = append(env, fmt.Sprintf("TF_HTTP_CLIENT_%s_PEM=%s", variable, pem))
+	}
+	start := func(args ...string) *harness.Process {
+		return harness.Start(t, harness.Command{Path: tofu, Args: append([]string{"-chdir=" + dir}, args...), Env: env, Input: true})
+	}
+	run := func(code int, args ...string) *harness.Process {
+		p := start(args...)
+		require.Equal(t, code, p.Wait(t), p.Output())
+		return p
+	}
+	run(0, "init")
+	run(0, "plan")
+	crashes := start("apply")
+	crashes.Line(t, "Do you want to perform")
+	crashes.Kill(t)
+	refused := run(1, "plan").Output()
+	require.Contains(t, refused, "OperationTypeApply")
+	_, id, _ := strings.Cut(refused, "  ID:")
+	waits := start("plan", "-lock-timeout=1m")
+	run(0, "force-unlock", "-force", strings.Fields(id)[0])
+	require.Zero(t, waits.Wait(t), waits.Output())
+}
