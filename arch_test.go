@@ -66,7 +66,7 @@ var rules = []rule{
 	}, "the simulator needs no command"},
 	{
 		"gateway",
-		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs"},
+		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"docs/examples", []string{"client"}, "examples import what users import"},

@@ -83,7 +83,7 @@ func TestOpenTofuLocksItsState(t *testing.T) {
 		env = append(env, fmt.Sprintf("TF_HTTP_CLIENT_%s_PEM=%s", variable, pem))
 	}
 	start := func(args ...string) *harness.Process {
-		return harness.Start(t, harness.Command{Path: tofu, Args: append([]string{"-chdir=" + dir}, args...), Env: env, Input: true})
+		return harness.Start(t, harness.Command{Path: tofu, Args: append([]string{"-chdir=" + dir}, args...), Env: env})
 	}
 	run := func(code int, args ...string) *harness.Process {
 		p := start(args...)

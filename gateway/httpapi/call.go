@@ -30,6 +30,7 @@ type call struct {
 	out             writer
 	// charged pays for the request. It may end before the request does.
 	charged *serve.Caller
+	held    int
 	// sessions must be bound before each frame.
 	sessions []session
 	// counted is set once a frame has counted towards the principal's quota.
@@ -78,7 +79,7 @@ func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 	if err != nil {
 		return nil, err
 	}
-	c.counted = true
+	c.counted = c.counted || ctx.Err() == nil
 	answer, err := c.bindAndHandle(ctx, from, f)
 	if codeOf(err) == lockstepv1.Code_CODE_NOT_BOUND { // the leader forgets sessions that are gone: binding says why
 		from.forget()
@@ -106,10 +107,17 @@ func handle(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) 
 }
 
 // count lets a request that has led to no frame count towards the quota, like a malformed frame.
-func (c *call) count() {
-	if !c.counted {
-		_, _ = serve.Handle(c, c.charged, new(lockstepv1.ClientFrame))
+// It returns an error if the quota is used up.
+func (c *call) count() error {
+	if c.counted {
+		return nil
 	}
+	c.counted = true
+	_, err := serve.Handle(context.Background(), c.charged, new(lockstepv1.ClientFrame)) // also if the caller has left
+	if codeOf(err) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
+		return nil
+	}
+	return err
 }
 
 // pause reports whether ctx has lasted for d.

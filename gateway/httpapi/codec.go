@@ -9,6 +9,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
 
 	"lockstep/transport"
 )
@@ -62,7 +64,7 @@ func (in *input) decode(m proto.Message) (err error) {
 	}
 	if in.json {
 		err = protojson.Unmarshal(in.data, m)
-	} else if err = transport.DecodeMessage(in.data, m); err == nil && len(m.ProtoReflect().GetUnknown()) > 0 {
+	} else if err = transport.DecodeMessage(in.data, m); err == nil && hasUnknown(m) {
 		return invalid("the request has a field that this node does not know: is the client newer than the node?")
 	}
 	if err == nil {
@@ -75,4 +77,12 @@ func (in *input) decode(m proto.Message) (err error) {
 	}
 	return invalid("the body is malformed: %.200s; send an object with some of {%s}",
 		strings.TrimSpace(strings.TrimPrefix(err.Error(), "proto:")), strings.Join(names, ", "))
+}
+
+func hasUnknown(m proto.Message) (has bool) {
+	_ = protorange.Range(m.ProtoReflect(), func(at protopath.Values) error {
+		has = has || at.Index(-1).Step.Kind() == protopath.UnknownAccessStep
+		return nil
+	})
+	return has
 }

@@ -63,6 +63,11 @@ func (l *lane) run() (handOver bool) {
 		l.status, l.answered = http.StatusOK, false
 		clear(l.header)
 		l.server.http.Handler.ServeHTTP(l, r)
+		if l.listened != nil {
+			l.readBy(time.Now())
+			<-l.listened
+			l.listened = nil
+		}
 		if !l.answered {
 			_, _ = l.Write(nil)
 		}
@@ -125,10 +130,6 @@ func (l *lane) idle() {
 		l.readBy(time.Now().Add(idleFor))
 		l.idleSince = time.Now()
 	}
-	if l.listened != nil {
-		<-l.listened
-		l.listened = nil
-	}
 }
 
 // listen returns a context that ends when the caller leaves. A request may call it once, after it has read its body.
@@ -139,7 +140,7 @@ func (l *lane) listen(ctx context.Context) context.Context {
 	l.readBy(time.Time{})
 	go func() {
 		defer close(listened)
-		if _, err := l.in.Peek(1); err != nil {
+		if _, err := l.in.Peek(laneBuffer); err != nil { // a caller that sends so much ahead counts as present
 			cancel(err)
 		}
 	}()

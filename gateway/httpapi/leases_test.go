@@ -2,7 +2,10 @@ package httpapi
 
 import (
 	"crypto/rand"
+	"io"
+	"net/http"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -161,18 +164,25 @@ func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
 }
 
 func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: it takes ten thousand requests")
+	}
 	inBed(t, func(t *testing.T, b *bed) {
 		node := b.Leader()
-		greedy, other := b.user("a", node), b.user("b", node)
+		greedy, other := b.user("a", node).overHTTP2(), b.user("b", node)
+		greedy.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{StrictMaxConcurrentRequests: true} // as gRPC clients do
+		own := greedy.want("200", "Lease/Acquire", `{"path":"/y"}`).field("secret")
 		other.want("200", "Lease/Acquire", forever, rand.Text())
 		outcomes, counts := make(chan string, 10_000), map[string]int{}
 		for i := range cap(outcomes) {
-			go func() { outcomes <- greedy.post("Lease/Acquire", `{"path":"/x","waitMs":2000}`).outcome }()
+			withoutLength := io.MultiReader(strings.NewReader(`{"path":"/x","waitMs":2000}`))
+			go func() { outcomes <- greedy.send(http.MethodPost, acquirePath, withoutLength).outcome }()
 			if i%500 == 0 {
 				time.Sleep(20 * time.Millisecond)
 			}
 		}
 		other.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":100}`)
+		greedy.leavingAfter(time.Second).want("200", "Lease/Extend", bySecret, own)
 		for range cap(outcomes) {
 			counts[<-outcomes]++
 		}

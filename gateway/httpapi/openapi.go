@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -23,8 +22,6 @@ type object = map[string]any
 // describe needs no credentials: the description is the same for all clusters.
 func describe(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Connection", "close") // as in turnAway
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeWithin))
 	_, _ = w.Write(description()) // it fails if the caller has gone
 }
 

@@ -31,7 +31,6 @@ func (s *Server) servesOrigin(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Access-Control-Allow-Methods", "GET, POST")
 	h.Set("Access-Control-Allow-Headers", r.Header.Get("Access-Control-Request-Headers"))
 	h.Set("Access-Control-Max-Age", "3600")
-	h.Set("Connection", "close") // as in turnAway
-	w.WriteHeader(http.StatusNoContent)
+	answerAndClose(w, r, func() { w.WriteHeader(http.StatusNoContent) })
 	return false
 }

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -36,6 +37,8 @@ const (
 	maxList   = 1 << 20
 	// overhead is about what a request takes beside its body: a stack, headers and buffers.
 	overhead = 16 << 10
+	// maxStreams is more than a principal may have waiting leases. Otherwise a gRPC client would queue a release behind them.
+	maxStreams = 4096
 	// farewell is how long a connection stays after its last answer, for the rest of the request.
 	farewell = 250 * time.Millisecond
 )
@@ -91,7 +94,10 @@ func New(cfg Config, node Node, logger *slog.Logger) *Server {
 	s.http = &http.Server{
 		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
-		HTTP2: &http.HTTP2Config{MaxReadFrameSize: 16 << 10, MaxReceiveBufferPerConnection: 2 * maxBody, MaxReceiveBufferPerStream: maxBody},
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
+			MaxReceiveBufferPerConnection: 2 * maxBody, MaxReceiveBufferPerStream: maxBody,
+		},
 		// Anybody can cause these lines.
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, v net.Conn) context.Context { return context.WithValue(ctx, visitKey{}, v) },
@@ -130,45 +136,62 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.URL.Path == descriptionPath && r.Method == http.MethodGet {
-		describe(w)
+		answerAndClose(w, r, func() { describe(w) })
 		return
 	}
-	c, err := r.Context().Value(visitKey{}).(*visit).call(w, r)
+	c, err := visitOf(r).call(w, r)
 	if err != nil {
 		turnAway(w, r, err)
 		return
 	}
-	defer c.count()
+	defer c.end()
 	to, err := s.route(r)
-	if err != nil {
-		turnAway(w, r, err)
-		return
+	if err == nil {
+		err = c.begin(w, r, to)
 	}
+	switch {
+	case err != nil:
+		turnAway(w, r, err)
+	case to.takesDirectly(r):
+		to.serveDirectly(c, r)
+	default:
+		if r = r.WithContext(c); !to.talks {
+			r.Body = io.NopCloser(bytes.NewReader(c.body))
+		}
+		to.ServeHTTP(&c.out, r)
+	}
+}
+
+// begin charges the caller for a request, and reads the body. end must follow, also after an error.
+func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err error) {
 	size := r.ContentLength
 	if size < 0 {
 		size, r.Body = to.most, http.MaxBytesReader(w, r.Body, to.most)
 	}
-	if err := c.charged.Begin(int(size) + overhead); err != nil {
-		turnAway(w, r, err)
-		return
+	if to.streams {
+		err = c.count()
 	}
-	defer c.charged.End(int(size) + overhead)
-	if !to.talks {
-		if c.body, err = readBody(r); err != nil {
-			turnAway(w, r, err)
-			return
-		}
-		c.charged.Decoding(c, len(c.body))
+	if err = cmp.Or(err, c.hold(int(size)+overhead)); err != nil || to.talks {
+		return err
 	}
-	if to.takesDirectly(r) {
-		to.serveDirectly(c, r)
-		return
+	if c.body, err = readBody(r); err != nil {
+		return err
 	}
-	r = r.WithContext(c)
-	if !to.talks {
-		r.Body = io.NopCloser(bytes.NewReader(c.body))
+	c.charged.Decoding(c, len(c.body))
+	return c.hold(len(c.body) + overhead)
+}
+
+// hold sets how many bytes the caller is charged for.
+func (c *call) hold(bytes int) error {
+	err := c.charged.Hold(bytes - c.held)
+	if err == nil {
+		c.held = bytes
 	}
-	to.ServeHTTP(&c.out, r)
+	return err
+}
+
+func (c *call) end() {
+	_, _ = c.count(), c.hold(0) // the request is over
 }
 
 // readBody reads a body whose size is bounded.
@@ -220,13 +243,8 @@ func (s *Server) route(r *http.Request) (route, error) {
 	return to, nil
 }
 
-// turnAway answers with an error and ends the connection. The node bounds handshakes, and so also requests that no quota counts.
-// With HTTP/2 only the second error ends it, because curl 7.88 loses the body of an answer that follows a GOAWAY.
 func turnAway(w http.ResponseWriter, r *http.Request, err error) {
-	if r.ProtoMajor == 1 || r.Context().Value(visitKey{}).(*visit).warned.Swap(true) {
-		w.Header().Set("Connection", "close")
-	}
-	writeError(w, r, err)
+	answerAndClose(w, r, func() { writeError(w, r, err) })
 }
 
 // surviving logs a panic as an error. It ends only its request.

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"regexp"
@@ -10,9 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/share"
 )
 
@@ -34,7 +38,7 @@ func TestBadInputGetsATypedError(t *testing.T) {
 			{u.post("Lease/Acquire", `{"path":"/x","ttlMs":1,"untilReleased":true}`), "400 invalid", "leave one out"},
 			{u.post("Lease/Acquire", `{"path":"/x","secret":"short"}`), "400 invalid", "5 bytes"},
 			{u.with(headerKey, "short").post("Lease/Acquire", `{"path":"/x"}`), "400 invalid", "5 bytes"},
-			{u.with("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x78\x01"), "400 invalid", "does not know"},
+			{u.with("Content-Type", "application/proto").post("Lease/Acquire", "\x0a\x02/x\x4a\x02\x78\x01"), "400 invalid", "does not know"},
 			{u.post("Lock/Acquire", `{"path":"/x"}`), "400 invalid", "LeaseService"},
 			{u.post("Lock/Watch", `{}`), "400 invalid", "stream"},
 			{u.post("Lease/Take", `{}`), "404 unknown_method", descriptionPath},
@@ -77,6 +81,7 @@ func TestMalformedRequestsCountTowardsTheQuota(t *testing.T) {
 			u.want("400 invalid", "Lease/Acquire", "{")
 		}
 		require.Equal(t, "1", u.want("503 busy", "Lease/Acquire", `{"path":"/open/x"}`).header.Get("Retry-After"))
+		require.Contains(t, u.with("Content-Type", "application/connect+json").post("Cluster/Backup", "").body, "busy")
 	})
 }
 
@@ -164,5 +169,22 @@ func TestALaneAnswersLikeTheOtherServer(t *testing.T) {
 				assert.Equal(t, itsStatus+test.want, strings.Join(got, " "), test.sent)
 			}
 		}
+	})
+}
+
+func TestAStrangerCannotKeepAConnectionOfHTTP2(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		u, dials := b.user("", "n1").overHTTP2(), 0
+		u.Transport.(*http.Transport).DialContext = func(context.Context, string, string) (net.Conn, error) {
+			dials++
+			return dial(b.servers["n1"], ""), nil
+		}
+		for _, via := range []connect.ClientOption{connect.WithGRPC(), connect.WithGRPCWeb(), connect.WithProtoJSON()} {
+			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{}, via)
+			require.False(t, watch.Receive())
+			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
+			time.Sleep(time.Second)
+		}
+		require.Equal(t, 2, dials)
 	})
 }

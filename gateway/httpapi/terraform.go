@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -72,12 +73,8 @@ func (c *call) lockState(path string, info lockInfo) error {
 	_, _, err = c.claim(c, &lockstepv1.AcquireLease{
 		Secret: []byte(secret), Label: c.label("Terraform of " + info.Who), Path: path, Mode: lockstepv1.Mode_MODE_EXCLUSIVE, Data: value,
 	})
-	if err == nil {
-		return nil
-	}
 	if reasonOf(err) != lockstepv1.Reason_REASON_HELD {
-		c.withdraw(c, []byte(secret), err)
-		return err
+		return err // a lease of unknown outcome must not be withdrawn: a repetition may have adopted it
 	}
 	holder, err := c.stateHolder(path)
 	if err != nil {
@@ -129,7 +126,8 @@ func (c *call) force(path string, token uint64) error {
 func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	answer, err := c.ask(c, frameOf(&lockstepv1.Explain{Path: path, Limit: 1}))
 	lock := answer.GetExplanation().GetLock()
-	if value := lock.GetValue(); value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && holder.ID != "" {
+	value := lock.GetValue()
+	if value.GetGrant() != 0 && json.Unmarshal(value.GetData(), &holder) == nil && strings.HasPrefix(holder.Secret, serve.OwnSecret) {
 		holder.token, holder.Path = value.GetGrant(), cmp.Or(holder.Path, path)
 		return holder, nil
 	}

@@ -45,7 +45,8 @@ func TestTerraformLocksAState(t *testing.T) {
 		a.state("200", "LOCK", "three")
 		root.state("200", "UNLOCK", "")
 
-		other.want("200", "Lease/Acquire", `{"path":"/open/prod","label":"a script"}`)
+		other.want("200", "Lease/Acquire", `{"path":"/open/prod","label":"a script","secret":"0123456789abcdef","value":%q}`,
+			`{"ID":"four","Secret":"0123456789abcdef"}`)
 		require.Equal(t, "b (a script)", a.state("423 held", "LOCK", "four").field("Who"))
 		root.state("423 held", "UNLOCK", "")
 		a.state("400 invalid", "LOCK", "")

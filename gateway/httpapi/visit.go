@@ -8,11 +8,13 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	passwords "lockstep/transport/password"
 )
 
 // visit is a connection with its callers. A proxy may send the requests of several principals over one connection.
@@ -23,6 +25,8 @@ type visit struct {
 	address string
 	// warned is set when a request was turned away.
 	warned atomic.Bool
+	// uncharged counts the requests for which no principal pays.
+	uncharged atomic.Int32
 
 	mu      sync.Mutex
 	callers map[transport.Peer]*caller
@@ -30,6 +34,35 @@ type visit struct {
 }
 
 type visitKey struct{}
+
+func visitOf(r *http.Request) *visit { return r.Context().Value(visitKey{}).(*visit) }
+
+// maxUncharged bounds the requests of a connection that wait for the check of their password, or for the caller to read a refusal.
+const maxUncharged = 32
+
+// beginUncharged aborts the request if there are too many. Its caller must have deferred the decrement.
+func (v *visit) beginUncharged() {
+	if v.uncharged.Add(1) > maxUncharged {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// answerAndClose sends an answer for which no principal pays, and ends the connection. The node bounds handshakes, and so these answers.
+// With HTTP/2 only the second one ends it, because curl 7.88 loses the body of an answer that follows a GOAWAY.
+func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
+	v := visitOf(r)
+	defer v.uncharged.Add(-1)
+	v.beginUncharged()
+	if r.ProtoMajor == 1 || v.warned.Swap(true) {
+		w.Header().Set("Connection", "close")
+	}
+	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
+		control := http.NewResponseController(w)
+		_ = control.SetWriteDeadline(time.Now().Add(readWithin))
+		defer control.Flush() //nolint:errcheck // it fails if the caller has gone
+	}
+	write()
+}
 
 // caller is a serve.Caller with the sessions that it has bound.
 type caller struct {
@@ -57,7 +90,7 @@ func (v *visit) identify(r *http.Request) (transport.Peer, error) {
 	authorization := r.Header.Get("Authorization")
 	user, password, basic := r.BasicAuth()
 	// Terraform sends the password of the server that has its state to this one, too.
-	if authorization == "" || basic && ofTerraform(r) && !strings.HasPrefix(password, "lockstep_") {
+	if authorization == "" || basic && ofTerraform(r) && !strings.HasPrefix(password, passwords.Prefix) {
 		peer, err := v.Certified()
 		if errors.Is(err, certs.ErrNoCertificate) {
 			return peer, unauthenticated("the request has no credentials: show a client certificate, or send a password of `lockstep passwords`")
@@ -72,6 +105,8 @@ func (v *visit) identify(r *http.Request) (transport.Peer, error) {
 			return transport.Peer{}, unauthenticated("the header Authorization is malformed: send a password as Basic or as Bearer")
 		}
 	}
+	defer v.uncharged.Add(-1)
+	v.beginUncharged()
 	peer, err := v.node.Authenticate(r.Context(), user, password, v.address)
 	if codeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
 		v.Report(err)

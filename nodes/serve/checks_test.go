@@ -47,6 +47,9 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: secret}}},
+		{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: h, Password: &lockstepv1.Password{
+			Id: "0123456789ab", Principal: "p", Note: "n", Hash: []byte(strings.Repeat("h", 32)), Networks: []string{"10.0.0.0/8"},
+		}}}},
 		{Body: &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{Session: 1, Owner: 1, Path: "/a", Token: 1}}},
 		{Body: &lockstepv1.ClientFrame_ListLocks{ListLocks: &lockstepv1.ListLocks{Prefix: "/a", Consistency: c, After: "/a/b"}}},
 		{Body: &lockstepv1.ClientFrame_ListWaiters{ListWaiters: &lockstepv1.ListWaiters{Prefix: "/a/", AfterPath: "/a/b"}}},
@@ -139,6 +142,8 @@ func eachText(m protoreflect.Message, f func(field protoreflect.FieldDescriptor,
 			eachText(v.Message(), f)
 		case field.Kind() == protoreflect.BytesKind:
 			f(field, string(v.Bytes()), func(s string) { m.Set(field, protoreflect.ValueOfBytes([]byte(s))) })
+		case isText(field) && field.IsList():
+			f(field, v.List().Get(0).String(), func(s string) { v.List().Set(0, protoreflect.ValueOfString(s)) })
 		case isText(field):
 			f(field, v.String(), func(s string) { m.Set(field, protoreflect.ValueOfString(s)) })
 		}

@@ -13,23 +13,15 @@ import (
 // encodingByte is about how long a byte of JSON takes to write.
 const encodingByte = 20 * time.Nanosecond
 
-// Begin counts a request of so many bytes as a stream of the principal, until End. The error is a *ProblemError.
-func (c *Caller) Begin(bytes int) error {
-	account := c.conn.account
-	if err := account.Take(share.Streams, 1); err != nil {
-		return &ProblemError{exhausted(err)}
-	}
-	if err := account.Take(share.Frames, int64(bytes)); err != nil {
-		account.Add(share.Streams, -1)
+// Hold charges for more bytes of unfinished requests, or returns a *ProblemError. A negative number gives bytes back, also if the
+// caller has ended.
+func (c *Caller) Hold(bytes int) error {
+	if bytes <= 0 {
+		c.conn.account.Add(share.Frames, int64(bytes))
+	} else if err := c.conn.account.Take(share.Frames, int64(bytes)); err != nil {
 		return &ProblemError{exhausted(err)}
 	}
 	return nil
-}
-
-// End follows a Begin with the same bytes, also if the caller has ended.
-func (c *Caller) End(bytes int) {
-	c.conn.account.Add(share.Frames, -int64(bytes))
-	c.conn.account.Add(share.Streams, -1)
 }
 
 // Decoding delays a large request before it is decoded, as a stream would.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 
@@ -12,6 +13,7 @@ import (
 
 	"lockstep/transport"
 	"lockstep/transport/certs"
+	"lockstep/transport/internal/fair"
 )
 
 // Deps are the dependencies of a Gate.
@@ -38,8 +40,9 @@ type Gate struct {
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// visitors holds those that have a certificate.
+	// visitors holds those that have a certificate. unknown counts the others until Vouch.
 	visitors map[*Visitor]struct{}
+	unknown  fair.Tally[netip.Prefix]
 }
 
 // New returns a Gate.
@@ -128,6 +131,10 @@ func (g *Gate) Report(remote net.Addr, why error) {
 	g.handshakes.mu.Lock()
 	g.handshakes.suspects.add(HostOf(remote), g.deps.Clock.Now())
 	g.handshakes.mu.Unlock()
+	g.tell(remote, why)
+}
+
+func (g *Gate) tell(remote net.Addr, why error) {
 	g.refusals.note(remote, why)
 	if report := g.deps.Refused; report != nil {
 		report(remote.String(), why)

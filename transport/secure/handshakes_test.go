@@ -267,7 +267,7 @@ func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
 			for range connections {
 				a, end, err := f.begin(address)
 				require.NoError(t, err)
-				a.accept(nodeCertificate("n9", 1))
+				a.accept(nodeOf(nodeCertificate("n9", 1)))
 				end()
 			}
 			synctest.Wait()
@@ -296,7 +296,7 @@ func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
 		connect := func(address string, serial int64) {
 			a, end, err := f.begin(address)
 			require.NoError(t, err)
-			a.accept(nodeCertificate("n2", serial))
+			a.accept(nodeOf(nodeCertificate("n2", serial)))
 			end()
 		}
 		for range maxOfNode + 1 {

@@ -12,11 +12,15 @@ import (
 	"lockstep/transport/certs"
 )
 
-// vouchWithin is how long a Visitor may stay before it has shown who it is.
-const vouchWithin = 10 * time.Second
+const (
+	// vouchWithin is how long a Visitor may stay before it has shown who it is.
+	vouchWithin = 10 * time.Second
+	// maxUnknown is how many such Visitors without a certificate one host may have while no other host has any.
+	maxUnknown = 2 * maxHandshakes
+)
 
 // Visitor is a connection of another protocol after its TLS handshake. Its peer may have a password in the place of a certificate. So
-// it counts as an unfinished handshake until Vouch, and is closed after ten seconds without. Its methods may be called from any goroutine.
+// its host may have only a few before Vouch, and each for ten seconds. Its methods may be called from any goroutine.
 type Visitor struct {
 	net.Conn
 	gate *Gate
@@ -43,13 +47,32 @@ func (g *Gate) Visit(a *Arrival, conn net.Conn, shown []*x509.Certificate) {
 	if len(shown) > 0 {
 		v.certified, v.refused = g.Admit(a, conn.RemoteAddr(), shown)
 	}
-	if v.certified != nil {
-		g.mu.Lock()
-		g.visitors[v] = struct{}{}
-		g.mu.Unlock()
-	}
 	v.patience = g.deps.Clock.AfterFunc(vouchWithin, func() { _ = conn.Close() })
+	g.mu.Lock()
+	room := v.certified != nil || g.unknown.Fits(a.host, 1, maxUnknown)
+	if v.certified != nil {
+		g.visitors[v] = struct{}{}
+	} else {
+		g.unknown.Add(a.host, 1)
+	}
+	g.mu.Unlock()
+	if !room {
+		_ = v.Close()
+		return
+	}
 	(*g.host.Load())(v)
+}
+
+// endProbation reports whether the visitor has counted as unknown until now. The caller holds mu.
+func (v *Visitor) endProbation() bool {
+	v.patience.Stop()
+	if v.certified != nil || v.vouched || v.closed {
+		return false
+	}
+	v.gate.mu.Lock()
+	defer v.gate.mu.Unlock()
+	v.gate.unknown.Add(v.arrival.host, -1)
+	return true
 }
 
 // Certified returns who the peer is by its certificate, or an error of package certs.
@@ -64,25 +87,23 @@ func (v *Visitor) Certified() (transport.Peer, error) {
 func (v *Visitor) Vouch() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.certified == nil && !v.vouched && !v.closed {
+	if v.endProbation() {
 		v.arrival.accept("" /* node */)
 	}
 	v.vouched = true
-	v.patience.Stop()
 }
 
-// Report tells the Gate that the peer's password was refused; see Gate.Report.
-func (v *Visitor) Report(why error) { v.gate.Report(v.RemoteAddr(), why) }
+// Report tells the log and Deps.Refused that the peer was refused. Its host becomes no suspect: it may be a proxy for many callers.
+func (v *Visitor) Report(why error) { v.gate.tell(v.RemoteAddr(), why) }
 
 // Close implements net.Conn.
 func (v *Visitor) Close() error {
 	v.mu.Lock()
-	if !v.closed {
+	if v.endProbation(); !v.closed {
 		v.arrival.End()
 	}
 	v.closed = true
 	v.mu.Unlock()
-	v.patience.Stop()
 	v.gate.mu.Lock()
 	delete(v.gate.visitors, v)
 	v.gate.mu.Unlock()

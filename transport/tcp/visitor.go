@@ -13,6 +13,8 @@ import (
 const (
 	// visitorWrite is how long a visitor may take to read one record.
 	visitorWrite = 30 * time.Second
+	// visitorPadding is how many bytes a visitor may add to each record. Java adds 16.
+	visitorPadding = 512
 	// visitorProbe is the pause between the kernel's keep-alives. Three of them end a connection whose peer has vanished.
 	visitorProbe = 3 * time.Second
 )
@@ -49,7 +51,13 @@ type decrypted struct {
 	reader renewing
 }
 
-func (d decrypted) Read(p []byte) (int, error) { return d.reader.Read(p) }
+func (d decrypted) Read(p []byte) (int, error) {
+	n, err := d.reader.Read(p)
+	if n > 0 {
+		d.reader.below.left += visitorPadding
+	}
+	return n, err
+}
 
 // blocking is a socket whose Write waits for the peer, as net/http expects.
 type blocking struct{ *socket }

@@ -1,0 +1,40 @@
+package secure_test
+
+import (
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport/secure"
+)
+
+func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := secure.New(secure.Deps{})
+		var hosted []*secure.Visitor
+		g.SetHost(func(v *secure.Visitor) { hosted = append(hosted, v) })
+		visit := func(host byte) {
+			a, err := g.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(10, 0, 0, host)}, true /* verified */, secure.WeightTCP)
+			require.NoError(t, err)
+			require.NoError(t, a.Proceed(nil))
+			conn, _ := net.Pipe()
+			g.Visit(a, conn, nil)
+			time.Sleep(5 * time.Millisecond)
+		}
+		for range 513 {
+			visit(1)
+		}
+		require.Len(t, hosted, 512)
+		hosted[0].Vouch()
+		visit(1)
+		visit(2)
+		require.Len(t, hosted, 514)
+		time.Sleep(10 * time.Second)
+		require.NoError(t, hosted[0].SetDeadline(time.Time{}))
+		require.ErrorIs(t, hosted[1].SetDeadline(time.Time{}), io.ErrClosedPipe)
+	})
+}
