@@ -53,7 +53,7 @@ func (f flood) connect(address string) (end func()) {
 	f.t.Helper()
 	a, end, err := f.begin(address)
 	require.NoError(f.t, err, address)
-	a.accept(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
+	a.accept(nodeOf(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}}))
 	return end
 }
 
@@ -323,7 +323,7 @@ func TestSuccessMakesRoomAtOnce(t *testing.T) {
 		for _, a := range arrivals {
 			require.NoError(t, a.Proceed(nil))
 			require.LessOrEqual(t, f.All, int64(maxHandshakes))
-			a.accept(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}})
+			a.accept(nodeOf(&x509.Certificate{Subject: pkix.Name{CommonName: "someone"}}))
 		}
 		assert.Empty(t, f.queues)
 	})
