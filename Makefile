@@ -453,6 +453,10 @@ lint: tidy-check $(LINTER) $(BUF) ## golangci-lint (formatting too), buf lint an
 	$(LINTER) run --allow-parallel-runners ./...
 	$(BUF) lint
 
+.PHONY: mypy
+mypy: ## check the types of the Python client (`make npm` checks those of the TypeScript client)
+	cd client/python && mypy --strict --cache-dir '$(abspath $(BIN))/mypy' lockstep tests
+
 .PHONY: fmt
 fmt: $(LINTER) $(BUF) ## format Go and protobuf
 	$(LINTER) fmt ./...
@@ -485,7 +489,7 @@ CI_FIRST := generate-check build guest wasip1 checker
 CI_CLOCKS := e2e chaos-ci package unit probes cover race
 # These come out the same however slowly they run, and get the processor only while the others leave it idle. The simulator
 # goes first, because it hardly uses the disk, on which the nodes of the first three wait.
-CI_IDLE := plans mutants-ci sim-ci tla-trace tla alerts lint
+CI_IDLE := plans mutants-ci sim-ci tla-trace tla alerts mypy lint
 
 # A part's output is printed when it ends, and is in bin/ci meanwhile. After a failure no other part begins.
 .PHONY: ci

@@ -12,8 +12,8 @@ import (
 	"lockstep/client"
 )
 
-// Validity is an interval of true time in which a client considered an exclusive grant valid. One
-// process records all intervals, with one clock.
+// Validity is an interval of true time in which a client considered an exclusive grant valid. All
+// intervals are measured with one clock.
 type Validity struct {
 	Path       string
 	Client     string
@@ -52,10 +52,15 @@ func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held
 	if !held && until.Before(record.End) {
 		record.End = until
 	}
+	b.Add(record)
+	return held
+}
+
+// Add records an interval.
+func (b *Validities) Add(v Validity) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.all = append(b.all, record)
-	return held
+	b.all = append(b.all, v)
 }
 
 // All returns the intervals recorded so far.

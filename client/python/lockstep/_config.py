@@ -35,6 +35,7 @@ class Finder:
         self._name = asked.cluster
         self._password = (asked.password or ("" if asked.cert else _env("PASSWORD"))).strip()
         self._endpoints: list[str] = []
+        self._endpoints_at = ""
         self._certificates: list[str] = []
 
     def find(self) -> Config:
@@ -49,7 +50,9 @@ class Finder:
                     source()
         except OSError as error:
             raise ConfigError(f"cannot read the configuration: {error}") from None
-        ca, cert, key = map(os.path.abspath, self._certificates)
+        for address in self._endpoints:
+            split_address(address, self._endpoints_at)
+        ca, cert, key = (os.path.abspath(file) for file in self._certificates)
         if self._password:
             cert = key = ""
         return Config(tuple(self._endpoints), self._name, ca, cert, key, self._password)
@@ -89,8 +92,7 @@ class Finder:
         if not self._endpoints:
             listed = re.split("[,\n]", addresses) if isinstance(addresses, str) else addresses
             self._endpoints = [address.strip() for address in listed if address.strip()]
-            for address in self._endpoints:
-                split_address(address, at)
+            self._endpoints_at = at
 
     def _three(self, *given: str) -> None:
         if self._certificates or not any(given):

@@ -49,8 +49,8 @@ class Lease:
         self.lost = threading.Event()
         self.granted: futures.Future[Json] = futures.Future()
         self._ended: futures.Future[None] = futures.Future()
-        for future in self.granted, self._ended:
-            future.set_running_or_notify_cancel()  # now a task that is cancelled does not cancel them
+        self.granted.set_running_or_notify_cancel()  # now a task that is cancelled does not cancel them
+        self._ended.set_running_or_notify_cancel()
         self._pid = os.getpid()
 
     def inherited(self) -> bool:

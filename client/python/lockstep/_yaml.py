@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from ._errors import ConfigError
 
-_QUOTED = r"""'(?:[^']|'')*'|"(?:[^"\\]|\\["\\tn]|\\x[0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}|\\U000[0-9a-fA-F]{5})*\""""
+_QUOTED = r"""'(?:[^']|'')*'|"(?:[^"\\]|\\["\\tn ]|\\x[0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}|\\U000[0-9a-fA-F]{5})*\""""
 _START = r"""(?![\s,\[\]{}#&*!|>'"%@`]|[-?:](?:\s|$))"""
 _TEXT = rf"{_QUOTED}|{_START}(?:[^ \t:]|:(?=\S)| +(?=[^\s#:]))+"
 _ITEM = rf"{_QUOTED}|{_START}[^\s,\[\]{{}}]+(?<!:)"
@@ -29,7 +29,7 @@ class Node:
 def parse(name: str, text: str) -> Node:
     root = last = Node(name)
     blocks: list[tuple[float, Node]] = []  # the open mappings and lists, with the indentation of their entries
-    for number, line in enumerate(text.split("\n"), 1):
+    for number, line in _unfolded(text):
         if line.strip()[:1] in ("", "#") or (line == "---" and not blocks):
             continue
         node = Node(f"{name}:{number}")
@@ -56,6 +56,24 @@ def parse(name: str, text: str) -> Node:
     return root
 
 
+def _unfolded(text: str) -> list[tuple[int, str]]:
+    """Numbers the lines, and joins those over which a long value was spread."""
+    lines: list[tuple[int, str]] = []
+    for number, line in enumerate(text.split("\n"), 1):
+        if lines and _continues(lines[-1][1], line):
+            lines[-1] = (lines[-1][0], f"{lines[-1][1].rstrip()} {line.lstrip()}")
+        else:
+            lines.append((number, line))
+    return lines
+
+
+def _continues(before: str, line: str) -> bool:
+    begun = re.match(rf"( *)(?:{_TEXT}): +([^\s#].*)", before)
+    if not begun or not line.startswith(begun[1] + " "):
+        return False
+    return not re.fullmatch(_LINE, before) or bool(re.fullmatch(_TEXT, f"{begun[2]} {line.strip()}"))
+
+
 def _value(node: Node, text: str) -> str | list[Node]:
     if text in ("~", "null", "Null", "NULL"):
         raise node.wrong("this has no value: set one, or remove the line")
@@ -68,5 +86,6 @@ def _unquote(text: str) -> str:
     if text[0] == "'":
         return text[1:-1].replace("''", "'")
     if text[0] == '"':
+        text = re.sub(r"(\\\\)|\\( )", r"\1\2", text)  # Python has no escape for a space
         return text[1:-1].encode("ascii", "backslashreplace").decode("unicode_escape")
     return text

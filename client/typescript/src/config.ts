@@ -46,6 +46,7 @@ class Finder {
   name: string;
   password: string;
   endpoints: string[] = [];
+  endpointsAt = "";
   certificates?: string[];
 
   constructor(readonly asked: ClientOptions) {
@@ -61,6 +62,7 @@ class Finder {
     for (const source of sources) {
       if (!(this.endpoints.length && this.certificates)) source.call(this);
     }
+    for (const address of this.endpoints) splitAddress(address, this.endpointsAt);
     const [ca = "", cert = "", key = ""] = (this.certificates ?? []).slice(0, this.password ? 1 : 3).map((file) => resolve(file));
     const config = { endpoints: this.endpoints, cluster: this.name, ca, cert, key, password: this.password };
     return Object.defineProperty(config, "password", { enumerable: false }); // keeps it out of logs
@@ -106,7 +108,7 @@ class Finder {
   addresses(addresses: readonly string[], at: string): void {
     if (this.endpoints.length) return;
     this.endpoints = addresses.map((address) => address.trim()).filter(Boolean);
-    for (const address of this.endpoints) splitAddress(address, at);
+    this.endpointsAt = at;
   }
 
   three(...given: (string | undefined)[]): void {

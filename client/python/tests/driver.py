@@ -1,0 +1,77 @@
+"""The processes of e2e/clients_*_test.go. client/typescript/test/driver.ts does the same."""
+
+import asyncio
+import dataclasses
+import json
+import os
+import sys
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import lockstep
+
+
+def count(folder: str, number: str) -> None:
+    """Adds 50 to a counter. Every second process uses asyncio."""
+    counter, added = Path(folder, "counter"), 0
+    request = lockstep.lock("/counter", ttl=6, margin=2)
+
+    def add(grant: lockstep.Grant) -> None:
+        nonlocal added
+        begin = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        grant.check()
+        value = int(counter.read_text())
+        time.sleep(0.002)
+        while Path(folder, f"pause-{value}").exists():
+            time.sleep(0.01)
+        end = time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        grant.check()
+        with counter.open("r+") as file:
+            file.write(f"{value + 1:04}")
+        added += 1
+        print("held", grant.token, grant.floor, begin, end)
+
+    async def add_in_task() -> None:
+        async with request as grant:
+            add(grant)
+
+    print("ready")
+    input()
+    while added < 50:
+        with suppress(lockstep.LockLost):
+            if int(number) % 2:
+                asyncio.run(add_in_task())
+            else:
+                with request as grant:
+                    add(grant)
+
+
+def hold(path: str, ttl: str) -> None:
+    """Holds a lock until a line arrives."""
+
+    def on_lost(loss: lockstep.LockLost) -> None:
+        now, left = time.time(), grant.remaining()
+        print("lost", loss.reason, int(now * 1000), int(left * 1000))
+
+    with lockstep.lock(path, ttl=float(ttl), margin=float(ttl) / 4, value="mine", on_lost=on_lost) as grant:
+        print("holds", grant.token)
+        input()
+    print("released")
+
+
+def find(cases: str) -> None:
+    """Prints the configuration of each case."""
+    for case in json.loads(Path(cases).read_bytes()):
+        os.environ.update(case["env"])
+        os.chdir(case["dir"])
+        try:
+            print(json.dumps(dataclasses.asdict(lockstep.Client(**case["options"]).config)))
+        except lockstep.ConfigError as error:
+            print(json.dumps({"error": str(error)}))
+
+
+try:
+    globals()[sys.argv[1]](*sys.argv[2:])
+except lockstep.Error as failure:
+    sys.exit(f"failed {type(failure).__name__} {failure}")

@@ -1,0 +1,165 @@
+//go:build unix
+
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/e2e/harness"
+	"lockstep/internal/clientfile"
+	"lockstep/internal/locate"
+)
+
+// clientFiles lets the real commands write files, and then edits copies of one.
+const clientFiles = `
+lockstepd certs init --dir pki --cluster orders
+long="$(printf 'long name %.0s' {1..12})end"
+odd="it's \"é😀\": ${long// /  #}"
+for dir in shop "$long" "$odd"; do
+  lockstepd certs client shop --authority pki --dir "$dir" --endpoints '10.0.0.1:7411,[::1]:7412'
+done
+add() { lockstep config add "$1" --endpoints "$2" --ca "$3/ca.pem" --cert "$3/client.pem" --key "$3/client-key.pem" "${@:4}"; }
+export HOME=$PWD/home XDG_CONFIG_HOME=
+add orders "$(echo node-{1..9}.example.com:7411 | tr ' ' ,)" shop
+add 123 b:1 "$odd" --transport tcp
+lockstep config use 123
+XDG_CONFIG_HOME=$PWD/xdg add billing c:1 "$long"
+grep -v ^default home/.config/lockstep/client.yaml > several.yaml
+edit() { sed "$2" shop/client.yaml > "edited-$1.yaml"; }
+edit comments 's/$/ # why/'
+edit windows $'s/$/\r/'
+edit list $'s/endpoints:.*/endpoints:\\\n    - a:1\\\n    - "b:2"/'
+edit quotes "s/ca.pem/'a'' #b'/"
+edit misspelled 's/cert:/crt:/'
+edit missing '/key:/d'
+edit twice '/ca:/p'
+edit null 's/ca.pem/null/'
+edit port 's/:7411//'
+edit text 's/endpoints:.*/endpoints: a:1/'
+edit empty d
+`
+
+// clientSetting is the input of a search for the configuration.
+type clientSetting struct {
+	Dir     string            `json:"dir"`
+	Env     map[string]string `json:"env"`
+	Options struct {
+		Endpoints []string `json:"endpoints,omitempty"`
+		CA        string   `json:"ca"`
+		Cert      string   `json:"cert"`
+		Key       string   `json:"key"`
+		Data      string   `json:"data"`
+		Cluster   string   `json:"cluster"`
+		Config    string   `json:"config"`
+	} `json:"options"`
+}
+
+type clientFinding struct {
+	Endpoints                     []string
+	Cluster, CA, Cert, Key, Error string
+}
+
+func drawClientSetting(rng *rand.Rand, dir string) (s clientSetting) {
+	oneIn := func(n int, values ...string) string {
+		if rng.IntN(n) > 0 {
+			return ""
+		}
+		return strings.ReplaceAll(values[rng.IntN(len(values))], "@", dir)
+	}
+	three := func(from string) (ca, cert, key string) {
+		return strings.Repeat(from+"-ca", min(rng.IntN(8), 1)), from + "-cert", strings.Repeat(from+"-key", min(rng.IntN(8), 1))
+	}
+	files := []string{"@/shop/client.yaml", "../shop/client.yaml", "@/several.yaml", "@/absent.yaml", os.DevNull}
+	s.Dir = oneIn(1, "@/checkout", "@/pki")
+	s.Env = map[string]string{
+		"HOME": oneIn(2, "@/home"), "XDG_CONFIG_HOME": oneIn(4, "@/xdg", "../xdg"),
+		locate.EnvEndpoints: oneIn(4, "e:1", " e:1, ,f:2", "no-port"), locate.EnvData: oneIn(4, "@/other", "../checkout/data", "absent"),
+		locate.EnvCluster: oneIn(4, "orders", "123", "billing"), locate.EnvConfig: oneIn(4, files...),
+		locate.EnvCA: "", locate.EnvCert: "", locate.EnvKey: "",
+	}
+	o := &s.Options
+	o.Endpoints, o.Data = strings.Fields(oneIn(5, "o:1 p:2")), oneIn(8, "@/other")
+	o.Cluster, o.Config = oneIn(5, "orders", "billing"), oneIn(5, files...)
+	if rng.IntN(4) == 0 {
+		s.Env[locate.EnvCA], s.Env[locate.EnvCert], s.Env[locate.EnvKey] = three("variable")
+	}
+	if rng.IntN(5) == 0 {
+		o.CA, o.Cert, o.Key = three("option")
+	}
+	return s
+}
+
+// find returns what the Go client finds. Of an error, it returns a pattern with its file and line.
+func (s clientSetting) find(t *testing.T) clientFinding {
+	t.Helper()
+	t.Chdir(s.Dir)
+	for name, value := range s.Env {
+		t.Setenv(name, value)
+	}
+	o := s.Options
+	found, err := locate.Find(locate.Request{
+		Endpoints: o.Endpoints, CA: o.CA, Cert: o.Cert, Key: o.Key, DataDir: o.Data, Cluster: o.Cluster, ConfigFile: o.Config,
+	})
+	if inFile, is := errors.AsType[*clientfile.Error](err); is {
+		return clientFinding{Error: fmt.Sprintf(`^\Q%v: \E`, clientfile.Origin{File: inFile.File, Line: inFile.Line})}
+	} else if err != nil {
+		return clientFinding{Error: "."}
+	}
+	full := func(v locate.Value) string {
+		path, err := filepath.Abs(v.Value)
+		require.NoError(t, err)
+		return path
+	}
+	return clientFinding{found.Endpoints, found.Cluster.Value, full(found.CA), full(found.Cert), full(found.Key), ""}
+}
+
+func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
+	t.Helper()
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	require.NoError(t, err)
+	succeedIn(t, dir, clientFiles)
+	harness.Prepare(t, dir+"/checkout/data", 3)
+	harness.Prepare(t, dir+"/other", 1)
+	edited, err := filepath.Glob(dir + "/edited-*")
+	require.NoError(t, err)
+	require.NotEmpty(t, edited)
+	settings, rng := make([]clientSetting, 500), rand.New(rand.NewPCG(1, 0))
+	for i := range settings {
+		if settings[i] = drawClientSetting(rng, dir); i < len(edited) {
+			settings[i] = clientSetting{Dir: dir, Env: map[string]string{locate.EnvConfig: edited[i]}}
+		}
+	}
+	encoded, err := json.Marshal(settings)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(dir+"/cases.json", encoded, 0o600))
+	lines := map[string][]string{}
+	for _, l := range all {
+		p := l.start(t, "", nil, "driver", "find", dir+"/cases.json")
+		require.Zero(t, p.Wait(t), p.Output())
+		lines[l.name] = p.Lines()
+	}
+	usable := 0
+	for i, s := range settings {
+		want := s.find(t)
+		for name, printed := range lines {
+			var got clientFinding
+			require.NoError(t, json.Unmarshal([]byte(printed[i]), &got))
+			if want.Error != "" {
+				require.Regexp(t, want.Error, got.Error, "%s with %+v", name, s)
+				continue
+			}
+			require.Equal(t, want, got, "%s with %+v", name, s)
+			usable++
+		}
+	}
+	require.Greater(t, usable, len(all)*len(settings)/3)
+}

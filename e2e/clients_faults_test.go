@@ -1,0 +1,150 @@
+//go:build unix
+
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/chaos/process/relay"
+	"lockstep/client"
+	"lockstep/e2e/harness"
+	"lockstep/engine"
+)
+
+func (l installedClient) countsWhileLeadersDie(t *testing.T) {
+	c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "counter"), []byte("0000"), 0o600))
+	counter := func() int {
+		text, err := os.ReadFile(filepath.Join(dir, "counter"))
+		require.NoError(t, err)
+		n, err := strconv.Atoi(string(text))
+		require.NoError(t, err)
+		return n
+	}
+	// A holder pauses if the count gets far ahead of a kill. So each kill falls into the run, however slow this test is.
+	kills := []int{150, 450, 750}
+	pause := func(kill int) string { return filepath.Join(dir, fmt.Sprint("pause-", kill+200)) }
+	for _, kill := range kills {
+		require.NoError(t, os.WriteFile(pause(kill), nil, 0o600))
+	}
+	processes := make([]*harness.Process, 20)
+	for i := range processes {
+		processes[i] = l.start(t, c.Data, nil, "driver", "count", dir, strconv.Itoa(i))
+	}
+	for _, p := range processes {
+		p.Line(t, "ready")
+	}
+	for _, p := range processes {
+		p.Send("")
+	}
+	for _, kill := range kills {
+		harness.Eventually(t, fmt.Sprint("a count of ", kill), func() bool { return counter() >= kill })
+		leader := c.WaitLeader(t)
+		leader.Kill(t)
+		t.Logf("killed %s at %d", leader.Name, counter())
+		require.Less(t, counter(), 1000)
+		require.NoError(t, os.Remove(pause(kill)))
+		leader.Start(t)
+	}
+	validities := reportedValidities(t, processes)
+	require.NoError(t, validities.Check())
+	require.Len(t, validities.All(), 1000)
+	require.Equal(t, 1000, counter())
+}
+
+// reportedValidities waits for the processes. They all read the same monotonic clock.
+func reportedValidities(t *testing.T, processes []*harness.Process) *harness.Validities {
+	t.Helper()
+	validities := new(harness.Validities)
+	for i, p := range processes {
+		require.Zero(t, p.Wait(t), p.Output())
+		for _, line := range p.Lines() {
+			v := harness.Validity{Path: "/counter", Client: strconv.Itoa(i)}
+			var begin, end int64
+			if _, err := fmt.Sscanf(line, "held %d %d %d %d", &v.Token, &v.Floor, &begin, &end); err != nil {
+				require.Regexp(t, "^ready$|stays taken|--trace-warnings", line, p.Output())
+				continue
+			}
+			v.Begin, v.End = time.Unix(0, begin), time.Unix(0, end)
+			validities.Add(v)
+		}
+	}
+	return validities
+}
+
+// clientsLeaveAFrozenNode stops the only node that the clients were told of. Holders keep their locks, and waiters their places.
+func clientsLeaveAFrozenNode(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{})
+	leader := c.WaitLeader(t)
+	observer, env := c.Client(t), []string{"LOCKSTEP_ENDPOINTS=" + leader.Address}
+	var processes []*harness.Process
+	for _, l := range all {
+		holder := l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "16")
+		holder.Line(t, "holds ")
+		processes = append(processes, holder, l.start(t, c.Data, env, "driver", "hold", "/"+l.name, "16"))
+	}
+	harness.Eventually(t, "the waiters", func() bool { return len(waitersBelow(t, observer, "/")) == len(all) })
+	places := waitersBelow(t, observer, "/")
+	logTime := func() (latest time.Duration) {
+		for _, n := range c.Followers(leader) {
+			if s := c.Status(n); s != nil {
+				latest = max(latest, time.Duration(s.LogTime))
+			}
+		}
+		return latest
+	}
+
+	leader.Process.Signal(t, syscall.SIGSTOP)
+	frozen := logTime()
+	harness.Eventually(t, "the end of unrepeated requests", func() bool {
+		time.Sleep(100 * time.Millisecond)
+		return logTime() > frozen+engine.ClaimWithin+time.Second || len(waitersBelow(t, observer, "/")) < len(all)
+	})
+	require.Equal(t, places, waitersBelow(t, observer, "/"))
+	for _, p := range processes {
+		p.Send("")
+		p.Line(t, "released")
+	}
+}
+
+// clientsTellOfALossInTime lets the requests of holders hang. A rival still reaches the node, over QUIC.
+func clientsTellOfALossInTime(t *testing.T, c *harness.Cluster, all []installedClient) {
+	t.Helper()
+	const margin = time.Second
+	rival := c.Client(t, client.WithTransport("quic"))
+	holders, taken := make([]*harness.Process, len(all)), make([]chan time.Time, len(all))
+	for i, l := range all {
+		holders[i], taken[i] = l.start(t, c.Data, nil, "driver", "hold", "/cut/"+l.name, "4"), make(chan time.Time, 1)
+		holders[i].Line(t, "holds ")
+		go func() {
+			defer close(taken[i])
+			if _, err := rival.Acquire(t.Context(), "/cut/"+l.name); err == nil {
+				taken[i] <- time.Now()
+			}
+		}()
+	}
+	pace := harness.StartPace(t)
+	c.Relay.Block(relay.TCP)
+	for i, p := range holders {
+		var told, left int64
+		_, err := fmt.Sscanf(p.Line(t, "lost "), "not_extended %d %d", &told, &left)
+		require.NoError(t, err, p.Output())
+		p.Send("")
+		if at := <-taken[i]; left > 0 || pace.Late() < margin/2 {
+			require.Positive(t, left, "%s was told too late", all[i].name)
+			require.Less(t, told+left, at.UnixMilli(), "the validity of %s overlaps that of its rival", all[i].name)
+		}
+	}
+	for _, p := range holders {
+		p.Line(t, "failed LockLost")
+	}
+}

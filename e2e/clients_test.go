@@ -1,0 +1,151 @@
+//go:build unix
+
+package e2e
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/client"
+	"lockstep/e2e/harness"
+)
+
+// installedClient is the package of a language, installed in a folder with its test programs.
+type installedClient struct {
+	name, interpreter, dir, extension string
+}
+
+// TestClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
+func TestClients(t *testing.T) {
+	for _, program := range []string{"python3", "flit", "node", "npm"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skipf("%s is not installed", program)
+		}
+	}
+	all := []installedClient{installWheel(t), installTarball(t)}
+	t.Run("configuration", func(t *testing.T) { clientsFindWhatGoFinds(t, all) })
+	for _, l := range all {
+		t.Run(l.name+" counts", l.countsWhileLeadersDie)
+	}
+	// These mostly sleep.
+	t.Run("frozen node", func(t *testing.T) {
+		t.Parallel()
+		clientsLeaveAFrozenNode(t, all)
+	})
+	t.Run("one node", func(t *testing.T) {
+		t.Parallel()
+		c := harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true})
+		for _, l := range all {
+			t.Run(l.name+" API", func(t *testing.T) {
+				p := l.start(t, c.Data, []string{"PATH=" + filepath.Dir(harness.Binary(t, "lockstep")) + ":" + os.Getenv("PATH")}, "api")
+				require.Zero(t, p.Wait(t), p.Output())
+				require.Regexp(t, `Ran [1-9]|pass [1-9]`, p.Output())
+			})
+			t.Run(l.name+" credentials", func(t *testing.T) { l.provesWhoItIs(t, c) })
+			t.Run(l.name+" interrupt", func(t *testing.T) { l.withdrawsAtCtrlC(t, c) })
+		}
+		t.Run("cut off", func(t *testing.T) { clientsTellOfALossInTime(t, c, all) })
+	})
+}
+
+// succeedIn runs a shell script in a folder, with the checkout in $root and the programs under test in its PATH.
+func succeedIn(t *testing.T, dir, script string) {
+	t.Helper()
+	root, err := filepath.Abs("..")
+	require.NoError(t, err)
+	cmd := exec.CommandContext(t.Context(), "bash", "-euc", script)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "root="+root, "PATH="+filepath.Dir(harness.Binary(t, "lockstep"))+":"+os.Getenv("PATH"))
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+}
+
+func installWheel(t *testing.T) installedClient {
+	t.Helper()
+	l := installedClient{"python", cmp.Or(os.Getenv("LOCKSTEP_E2E_PYTHON"), "python3"), t.TempDir(), ".py"}
+	succeedIn(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
+		python3 -m pip install --no-index --target . ./*.whl
+		test -e lockstep/py.typed
+		cp "$root"/client/python/tests/*.py .`)
+	return l
+}
+
+// installTarball needs no registry once the checkout has its modules.
+func installTarball(t *testing.T) installedClient {
+	t.Helper()
+	l := installedClient{"typescript", cmp.Or(os.Getenv("LOCKSTEP_E2E_NODE"), "node"), t.TempDir(), ".js"}
+	succeedIn(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
+		modules=$root/client/typescript/node_modules
+		echo '{"type": "module"}' > package.json
+		tar -C "$modules" -czf yaml.tgz yaml
+		npm install --offline --no-audit --no-fund ./*.tgz
+		cp "$root"/client/typescript/test/*.ts .
+		"$modules"/.bin/tsc --strict --skipLibCheck --target es2022 --lib es2022 --module nodenext --typeRoots "$modules"/@types ./*.ts`)
+	return l
+}
+
+func (l installedClient) start(t *testing.T, data string, env []string, program string, args ...string) *harness.Process {
+	t.Helper()
+	interpreter, err := exec.LookPath(l.interpreter)
+	require.NoError(t, err)
+	return harness.Start(t, harness.Command{
+		Path: interpreter, Args: append([]string{program + l.extension}, args...), Dir: l.dir,
+		Env: append([]string{"LOCKSTEP_DATA=" + data, "PYTHONUNBUFFERED=1", "NODE_EXTRA_CA_CERTS="}, env...),
+	})
+}
+
+func (l installedClient) provesWhoItIs(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	observer, foreign, path := c.Client(t), t.TempDir(), "/credentials/"+l.name
+	harness.Prepare(t, foreign, 1)
+	password, issued, err := observer.Admin().IssuePassword(t.Context(), "ci", "", client.PasswordLimits{})
+	require.NoError(t, err)
+	ca := "LOCKSTEP_CA=" + c.Data + "/client/ca.pem"
+	hold := func(data string, env ...string) *harness.Process {
+		return l.start(t, data, append(env, "LOCKSTEP_ENDPOINTS="+c.Nodes[0].Address), "driver", "hold", path, "30")
+	}
+
+	p := hold("", ca, "LOCKSTEP_PASSWORD="+password)
+	p.Line(t, "holds ")
+	value, err := observer.Value(t.Context(), path)
+	require.NoError(t, err)
+	require.EqualValues(t, "mine", value.Data)
+	p.Send("")
+	p.Line(t, "released")
+
+	_, err = observer.Admin().RevokePassword(t.Context(), issued.ID)
+	require.NoError(t, err)
+	hold("", ca, "LOCKSTEP_PASSWORD="+password).Line(t, "failed Denied")
+	require.Contains(t, hold(foreign).Line(t, "failed ConfigError"), "certificate")
+	require.Contains(t, hold(c.Data, "LOCKSTEP_CLUSTER=other").Line(t, "failed ConfigError"), "not to other")
+	cert, key := "LOCKSTEP_CERT="+foreign+"/client/client.pem", "LOCKSTEP_KEY="+foreign+"/client/client-key.pem"
+	require.Contains(t, hold("", ca, cert, "LOCKSTEP_KEY=absent.pem").Line(t, "failed ConfigError"), "absent.pem")
+	require.Regexp(t, "^(ConfigError|Denied)", hold("", ca, cert, key).Line(t, "failed "))
+}
+
+func (l installedClient) withdrawsAtCtrlC(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	observer, path := c.Client(t), "/interrupt/"+l.name
+	_, err := observer.Acquire(t.Context(), path)
+	require.NoError(t, err)
+	p := l.start(t, c.Data, nil, "driver", "hold", path, "30")
+	harness.Eventually(t, "a waiter", func() bool { return len(waitersBelow(t, observer, path)) == 1 })
+	p.Signal(t, syscall.SIGINT)
+	require.Equal(t, 128+int(syscall.SIGINT), p.Wait(t), p.Output())
+	require.Empty(t, waitersBelow(t, observer, path))
+}
+
+func waitersBelow(t *testing.T, observer *client.Client, prefix string) (waiters []client.WaiterID) {
+	t.Helper()
+	for w, err := range observer.ListWaiters(t.Context(), prefix).All() {
+		require.NoError(t, err)
+		waiters = append(waiters, w.Waiter)
+	}
+	return waiters
+}
