@@ -37,14 +37,15 @@ def in_thread(function: Callable[[], object]) -> None:
         function()
 
 
-async def within(seconds: float, work: Awaitable[T]) -> T:
-    """Replaces asyncio.wait_for, which can swallow a cancellation before Python 3.12."""
+async def within(seconds: float, work: Awaitable[T], go_on: Callable[[], bool] = lambda: False) -> T:
+    """Replaces asyncio.wait_for, which can swallow a cancellation before Python 3.12. It waits again while `go_on` says so."""
     task = asyncio.ensure_future(work)
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
     try:
-        await asyncio.wait([task], timeout=seconds)
-        if not task.done():
-            raise TimeoutError("no answer in time")
+        while not task.done():
+            await asyncio.wait([task], timeout=seconds)
+            if not task.done() and not go_on():
+                raise TimeoutError("no answer in time")
         return task.result()
     finally:
         task.cancel()

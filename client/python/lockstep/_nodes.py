@@ -6,6 +6,7 @@ import asyncio
 import math
 import random
 import ssl
+from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from time import monotonic
@@ -17,9 +18,12 @@ from ._config import Config
 from ._errors import ConfigError, Unavailable
 from ._http import Connection, Json, connect, load_tls
 
-# A frozen node is as silent as a long queue. So a waiting request is repeated after PATIENCE, if the node still tells its status.
-# The service keeps the place for 10 s: enough for two requests and one question for the status.
 PATIENCE = 3.0
+# A frozen node is as silent as a long queue. So the client probes each node at which requests wait. It notices the silence within 4 s,
+# and the service keeps their places for 6 s or more.
+_PROBE_EVERY = 1.0
+_REPEAT_WITHIN = 30.0  # a single connection can die silently, too
+_MAX_CONNECTING = 8  # hundreds of handshakes at once would all be late
 _STATUS_PATIENCE = 2.0
 _STATUS_LASTS = 5.0
 _AVOID_SILENT = 60.0
@@ -33,6 +37,7 @@ class _Node:
         self.idle: list[Connection] = []
         self._timer: asyncio.TimerHandle | None = None
         self.failed_at = self.silent_at = self.status_at = -math.inf
+        self.probe: asyncio.Task[None] | None = None
 
     def take(self) -> Connection | None:
         while self.idle and not self.idle[-1].usable():
@@ -59,16 +64,23 @@ class Nodes:
         self._config, self._tls = config, load_tls(config)
         self._all = {address: _Node(address) for address in config.endpoints}
         self._leader = ""
+        self._term = self._connecting = 0
+        self._turns: OrderedDict[asyncio.Future[None], None] = OrderedDict()
         self.loop = _background.loop()
 
     async def call(
         self, method: str, request: Callable[[], Json], patience: float, *, limit: float = math.inf, waits: bool = False
     ) -> tuple[Json, Stopwatch]:
         """Returns the answer, and the time since its request was sent. It gives up after `limit` seconds, or a long outage."""
-        end, served, pause = monotonic() + limit, monotonic(), 0.05
+        end, served, pause, repeats = monotonic() + limit, monotonic(), 0.05, False
+        longest = _REPEAT_WITHIN * random.uniform(0.5, 1) if waits else patience
         failures: dict[str, Exception] = {}
         tried: set[_Node] = set()
         while (left := min(end, served + self._timeout) - monotonic()) > 0:
+            if method == "Acquire" and self._connecting >= _MAX_CONNECTING:
+                await self._turn(min(left, PATIENCE), first=repeats)
+                continue
+            repeats = True  # from now on, it may have a place to lose
             node = min((node for node in self._all.values() if node not in tried), key=self._rank, default=None)
             if node is None:
                 if all(_is_mismatch(error) for error in failures.values()):
@@ -77,7 +89,7 @@ class Nodes:
                 tried, pause = set(), min(2 * pause, patience / 3)
                 continue
             try:
-                if answered := await self._attempt(node, method, request, min(patience, left), waits):
+                if answered := await self._attempt(node, method, request, min(longest, left), waits):
                     return answered
                 tried, served = set(), monotonic()
             except (OSError, EOFError, ValueError, asyncio.LimitOverrunError, ConfigError, Unavailable) as error:
@@ -85,6 +97,16 @@ class Nodes:
                 failures[node.address] = error
                 self._failed(node, error)
         raise Unavailable(f"no node has served the request; see `lockstep status`: {_describe(failures) or 'no answer in time'}")
+
+    async def _turn(self, seconds: float, first: bool) -> None:
+        """Waits until another request has its connection."""
+        turn = self.loop.create_future()
+        self._turns[turn] = None
+        self._turns.move_to_end(turn, last=not first)
+        try:
+            await asyncio.wait([turn], timeout=seconds)
+        finally:
+            self._turns.pop(turn, None)
 
     def _rank(self, node: _Node) -> tuple[bool, bool, float]:
         return monotonic() - node.silent_at < _AVOID_SILENT, node.address != self._leader, node.failed_at
@@ -101,11 +123,24 @@ class Nodes:
     async def _attempt(
         self, node: _Node, method: str, request: Callable[[], Json], patience: float, waits: bool
     ) -> tuple[Json, Stopwatch] | None:
-        """Returns None if the request seems to wait in a queue."""
-        connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node))
+        """Returns None if a waiting request should be repeated."""
+        self._connecting += 1
         try:
-            sent = Stopwatch()
-            answer = await within(patience, connection.post("LeaseService/" + method, request()))
+            connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node, _STATUS_LASTS))
+        finally:
+            self._connecting -= 1
+            if self._turns and self._connecting < _MAX_CONNECTING:
+                self._turns.popitem(last=False)[0].set_result(None)
+        began, term = monotonic(), self._term
+
+        def go_on() -> bool:
+            if not node.probe and monotonic() - node.status_at > _PROBE_EVERY:
+                node.probe = asyncio.create_task(self._probe(node))
+            return monotonic() - began < patience and node.silent_at < began and term == self._term
+
+        try:
+            sent, post = Stopwatch(), connection.post("LeaseService/" + method, request())
+            answer = await (within(_PROBE_EVERY / 2, post, go_on) if waits else within(patience, post))
             node.silent_at = -math.inf
             return answer, sent
         except TimeoutError:
@@ -116,13 +151,20 @@ class Nodes:
         finally:
             node.keep(connection)
 
-    async def _connection(self, node: _Node) -> Connection:
+    async def _probe(self, node: _Node) -> None:
+        try:
+            node.keep(await within(_STATUS_PATIENCE, self._connection(node, 0)))
+        except Exception as error:
+            self._failed(node, error)
+        node.probe = None
+
+    async def _connection(self, node: _Node, status_lasts: float) -> Connection:
         connection = node.take()
         if connection is None:
             with suppress(ConfigError):  # somebody is renewing the files
                 self._tls = load_tls(self._config)
             connection = await connect(node.address, self._tls, self._config.password, PATIENCE)
-        elif monotonic() - node.status_at < _STATUS_LASTS:
+        elif monotonic() - node.status_at < status_lasts:
             return connection
         try:
             self._learn((await connection.post("ClusterService/GetStatus", {})).get("status", {}), node)
@@ -134,7 +176,7 @@ class Nodes:
     def _learn(self, status: Json, source: _Node) -> None:
         if self._config.cluster not in ("", status.get("cluster")):
             raise ConfigError(f"the node belongs to cluster {status.get('cluster')}, not to {self._config.cluster}")
-        source.status_at = monotonic()
+        source.status_at, self._term = monotonic(), max(self._term, int(status.get("term", 0)))
         self._leader = source.address if status.get("serving") else (status.get("leader") or {}).get("address", "")
         if members := [member["address"] for member in status.get("members", [])]:
             self._all = {address: self._all.get(address) or _Node(address) for address in (*self._config.endpoints, *members)}

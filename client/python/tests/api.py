@@ -91,6 +91,13 @@ class Locks(unittest.IsolatedAsyncioTestCase):
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(work, range(24)))
 
+    async def test_more_tasks_than_connect_at_once(self) -> None:
+        async def work() -> int:
+            async with lock(self.path) as grant:
+                return grant.token
+
+        self.assertEqual(len(set(await asyncio.gather(*(work() for _ in range(40))))), 40)
+
     def test_suspended_machine(self) -> None:
         with self.assertRaises(LockLost), lock(self.path) as grant:
             with mock.patch("time.time", return_value=time.time() + 60):

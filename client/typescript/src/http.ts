@@ -56,12 +56,13 @@ export class Connections {
     for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 
-  async post<T>(method: string, body: object, patienceMs: number, signal?: AbortSignal): Promise<T> {
+  /** Rejects with a Silence after `patience.ms`. It waits again while `patience.goOn` says so. */
+  async post<T>(method: string, body: object, patience: { ms: number; goOn?: () => boolean }, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     const path = `/lockstep.v1.${method}`;
     const sent = request({ ...splitAddress(this.#address), method: "POST", path, headers: this.#headers, agent: this.#agent });
     const stop = () => sent.destroy(new Silence("no answer in time"));
-    const timer = setTimeout(stop, patienceMs);
+    const timer = setInterval(() => patience.goOn?.() || stop(), patience.ms);
     signal?.addEventListener("abort", stop);
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -69,7 +70,7 @@ export class Connections {
         sent.end(JSON.stringify(body));
       });
     } finally {
-      clearTimeout(timer);
+      clearInterval(timer);
       signal?.removeEventListener("abort", stop);
     }
   }

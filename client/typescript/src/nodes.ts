@@ -7,9 +7,12 @@ import type { Config } from "./config.js";
 import { ConfigError, RefusedError, UnavailableError } from "./errors.js";
 import { Connections, loadTLS, Silence } from "./http.js";
 
-// A frozen node is as silent as a long queue. So a waiting request is repeated after PATIENCE_MS, if the node still tells its status.
-// The service keeps the place for 10 s: enough for two requests and one question for the status.
 export const PATIENCE_MS = 3000;
+// A frozen node is as silent as a long queue. So the client probes each node at which requests wait. It notices the silence within 4 s,
+// and the service keeps their places for 6 s or more.
+const PROBE_EVERY_MS = 1000;
+const REPEAT_WITHIN_MS = 30_000; // a single connection can die silently, too
+const MAX_CONNECTING = 8; // hundreds of handshakes at once would all be late
 const STATUS_PATIENCE_MS = 2000;
 const STATUS_LASTS_MS = 5000;
 const AVOID_SILENT_MS = 60_000;
@@ -20,10 +23,12 @@ interface Node {
   failedAt: number;
   avoidUntil: number;
   statusUntil: number;
+  probing?: boolean;
 }
 
 interface Status {
   cluster?: string;
+  term?: string;
   serving?: boolean;
   leader?: { address?: string };
   members?: { address: string }[];
@@ -47,6 +52,7 @@ export interface Answered<T> {
 }
 
 const now = () => performance.now();
+const upTo = (ms: number) => (ms * (1 + Math.random())) / 2;
 
 export class Nodes {
   readonly #config: Config;
@@ -54,6 +60,8 @@ export class Nodes {
   #tls: SecureContext;
   #all: Node[] = [];
   #leader?: string;
+  #term = 0;
+  #connecting = 0;
 
   constructor(config: Config, timeoutMs: number) {
     this.#config = config;
@@ -66,20 +74,25 @@ export class Nodes {
     const end = now() + (call.limitMs ?? Infinity);
     const failures = new Map<string, Error>();
     const tried = new Set<Node>();
-    let [served, pause] = [now(), 50];
+    let [served, pause, repeats] = [now(), 50, false];
     for (let left; (left = Math.min(end, served + this.#timeoutMs) - now()) > 0; ) {
+      if (call.method === "Acquire" && this.#connecting >= MAX_CONNECTING * (repeats ? 2 : 1)) {
+        await sleep(upTo(100), undefined, { signal: call.signal });
+        continue;
+      }
+      repeats = true; // from now on, it may have a place to lose
       const node = this.#best(tried);
       if (!node) {
         if ([...failures.values()].every(isMismatch)) {
           throw new ConfigError(`check the endpoints and the certificates: ${describe(failures)}`);
         }
-        await sleep(Math.min(left, (pause * (1 + Math.random())) / 2), undefined, { signal: call.signal });
+        await sleep(Math.min(left, upTo(pause)), undefined, { signal: call.signal });
         pause = Math.min(2 * pause, call.patienceMs / 3);
         tried.clear();
         continue;
       }
       try {
-        const answered = await this.#attempt<T>(node, call, Math.min(call.patienceMs, left));
+        const answered = await this.#attempt<T>(node, call, Math.min(call.waits ? upTo(REPEAT_WITHIN_MS) : call.patienceMs, left));
         if (answered) return answered;
         served = now();
         tried.clear();
@@ -105,14 +118,21 @@ export class Nodes {
     if (!(error instanceof UnavailableError)) node.connections.closeIdle();
   }
 
-  /** Returns nothing if the request seems to wait in a queue. */
+  /** Returns nothing if a waiting request should be repeated. */
   async #attempt<T>(node: Node, call: Call, patienceMs: number): Promise<Answered<T> | undefined> {
     if (!node.connections.hasIdle() || now() > node.statusUntil) {
-      await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal);
+      this.#connecting++;
+      await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal).finally(() => this.#connecting--);
     }
+    const [began, term, avoided] = [now(), this.#term, node.avoidUntil];
+    const goOn = () => {
+      void this.#probe(node);
+      return now() - began < patienceMs && node.avoidUntil <= avoided && term === this.#term;
+    };
+    const patience = call.waits ? { ms: PROBE_EVERY_MS / 2, goOn } : { ms: patienceMs };
     try {
       const elapsedMs = stopwatch();
-      const answer = await node.connections.post<T>(`LeaseService/${call.method}`, call.request(), patienceMs, call.signal);
+      const answer = await node.connections.post<T>(`LeaseService/${call.method}`, call.request(), patience, call.signal);
       node.avoidUntil = 0;
       return { answer, elapsedMs };
     } catch (error) {
@@ -122,6 +142,13 @@ export class Nodes {
     }
   }
 
+  async #probe(node: Node): Promise<void> {
+    if (node.probing || now() < node.statusUntil - STATUS_LASTS_MS + PROBE_EVERY_MS) return;
+    node.probing = true;
+    await this.#learn(node, STATUS_PATIENCE_MS).catch((error) => this.#failed(node, error));
+    node.probing = false;
+  }
+
   async #learn(node: Node, patienceMs: number, signal?: AbortSignal): Promise<void> {
     try {
       if (!node.connections.hasIdle()) this.#tls = loadTLS(this.#config);
@@ -129,11 +156,12 @@ export class Nodes {
       // Somebody is renewing the files.
     }
     node.connections.use(this.#tls);
-    const { status } = await node.connections.post<{ status: Status }>("ClusterService/GetStatus", {}, patienceMs, signal);
+    const { status } = await node.connections.post<{ status: Status }>("ClusterService/GetStatus", {}, { ms: patienceMs }, signal);
     if (this.#config.cluster && this.#config.cluster !== status.cluster) {
       throw new ConfigError(`the node belongs to cluster ${status.cluster}, not to ${this.#config.cluster}`);
     }
     node.statusUntil = now() + STATUS_LASTS_MS;
+    this.#term = Math.max(this.#term, Number(status.term ?? 0));
     this.#leader = status.serving ? node.address : status.leader?.address;
     if (status.members?.length) this.#know(status.members.map((member) => member.address));
   }

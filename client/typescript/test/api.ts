@@ -45,6 +45,14 @@ test("a grant has several locks", async () => {
   assert(!(await free("/node/a")));
 });
 
+test("more requests wait than connect at once", async () => {
+  async function work() {
+    await using grant = await lock("/node/many");
+    return grant.token;
+  }
+  assert.equal(new Set(await Promise.all(Array.from({ length: 40 }, work))).size, 40);
+});
+
 test("bad requests have typed errors", async () => {
   await assert.rejects(lock("/node/bad", { ttlMs: 30 }), RangeError);
   await assert.rejects(lock("/node/bad", { permits: 2 }), RangeError);
