@@ -126,7 +126,7 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	t.Helper()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
-	succeedIn(t, dir, clientFiles)
+	clientScript(t, dir, clientFiles)
 	harness.Prepare(t, dir+"/checkout/data", 3)
 	harness.Prepare(t, dir+"/other", 1)
 	edited, err := filepath.Glob(dir + "/edited-*")

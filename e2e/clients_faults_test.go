@@ -20,6 +20,7 @@ import (
 )
 
 func (l installedClient) countsWhileLeadersDie(t *testing.T) {
+	t.Helper()
 	c, dir := harness.StartCluster(t, harness.Options{}), t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "counter"), []byte("0000"), 0o600))
 	counter := func() int {

@@ -54,8 +54,8 @@ func TestClients(t *testing.T) {
 	})
 }
 
-// succeedIn runs a shell script in a folder, with the checkout in $root and the programs under test in its PATH.
-func succeedIn(t *testing.T, dir, script string) {
+// clientScript runs a shell script in a folder, with the checkout in $root and the programs under test in its PATH.
+func clientScript(t *testing.T, dir, script string) {
 	t.Helper()
 	root, err := filepath.Abs("..")
 	require.NoError(t, err)
@@ -69,7 +69,7 @@ func succeedIn(t *testing.T, dir, script string) {
 func installWheel(t *testing.T) installedClient {
 	t.Helper()
 	l := installedClient{"python", cmp.Or(os.Getenv("LOCKSTEP_E2E_PYTHON"), "python3"), t.TempDir(), ".py"}
-	succeedIn(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
+	clientScript(t, l.dir, `make -C "$root" wheel CLIENTS="$PWD"
 		python3 -m pip install --no-index --target . ./*.whl
 		test -e lockstep/py.typed
 		cp "$root"/client/python/tests/*.py .`)
@@ -80,7 +80,7 @@ func installWheel(t *testing.T) installedClient {
 func installTarball(t *testing.T) installedClient {
 	t.Helper()
 	l := installedClient{"typescript", cmp.Or(os.Getenv("LOCKSTEP_E2E_NODE"), "node"), t.TempDir(), ".js"}
-	succeedIn(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
+	clientScript(t, l.dir, `make -C "$root" npm CLIENTS="$PWD"
 		modules=$root/client/typescript/node_modules
 		echo '{"type": "module"}' > package.json
 		tar -C "$modules" -czf yaml.tgz yaml
