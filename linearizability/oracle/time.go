@@ -40,7 +40,7 @@ func checkTime(log *history.Log) Judgement {
 			t.entry(l, e)
 			d.entry(l, e)
 		case history.Epoch:
-			d.epoch()
+			d.epoch(l.Seq)
 		}
 		s.line(l)
 	}

@@ -17,6 +17,8 @@ type delays struct {
 	now   time.Duration
 	// byToken and byWaiter hold the requested lock delays.
 	byToken, byWaiter map[uint64]time.Duration
+	// ttls holds the TTL with which each lease was acquired, and leased that of each of their grants, by token.
+	ttls, leased map[uint64]time.Duration
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
 	// current holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
@@ -35,6 +37,7 @@ type deadGrant struct {
 func newDelays(v *Judgement) *delays {
 	return &delays{
 		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{},
+		ttls: map[uint64]time.Duration{}, leased: map[uint64]time.Duration{},
 		closed: map[string][]deadGrant{}, current: map[deadlineName]time.Duration{},
 	}
 }
@@ -58,13 +61,21 @@ func (d *delays) entry(l history.Line, e history.Entry) {
 	d.nothingIsOverdue(l, e, fired)
 }
 
-// epoch forgets all waits. None of them is in the state with which an epoch begins.
-func (d *delays) epoch() {
+// epoch forgets all waits. None of them is in the state with which an epoch begins. Each lease gets its whole TTL again.
+func (d *delays) epoch(seq uint64) {
+	for _, token := range slices.Sorted(maps.Keys(d.leased)) {
+		if name, until := (deadlineName{holds, token}), d.now+d.leased[token]; d.current[name] != 0 && d.current[name] < until {
+			d.expect(name, until, seq)
+		}
+	}
 	maps.DeleteFunc(d.current, func(name deadlineName, _ time.Duration) bool { return name.what == waits })
 }
 
 // asked records the lock delay of a request that was just granted or queued.
 func (d *delays) asked(index uint64, c history.Command, r history.Result) {
+	if r.Kind == history.ResultLeased {
+		d.ttls[r.Session] = c.Hold
+	}
 	switch {
 	case hasGrants(r), r.Kind == history.ResultGranted && r.Grant.Since.Index == index && r.Grant.Count == 1:
 		for _, g := range r.Grants() {
@@ -84,6 +95,9 @@ func (d *delays) change(l history.Line, c history.Change) (fired bool) {
 		delete(d.current, deadlineName{waits, c.Waiter})
 		return c.Reason == history.EndWaitTimedOut || c.Reason == history.EndAbandoned
 	case history.ChangeGranted:
+		if ttl := d.ttls[c.Session]; ttl != 0 {
+			d.leased[c.Token] = ttl
+		}
 		if c.Waiter != 0 {
 			delete(d.current, deadlineName{waits, c.Waiter})
 			d.byToken[c.Token] = d.byWaiter[c.Waiter]

@@ -1,0 +1,38 @@
+package workload_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/linearizability/history"
+)
+
+func TestALeaseChangesHandsAndItsSecretIsReused(t *testing.T) {
+	inWorld(t, `
+		plan 2
+		worker c1/w1 rounds=1
+		step c1/w1 think=5s lease locks=/b,/a:shared ttl=3s value=yes to=c2/w1
+		step c1/w1 lease locks=/b keep=1s extend=1s
+		worker c2/w1 rounds=1
+		step c2/w1 think=7s inherit keep=100ms
+		step c2/w1 think=100ms reuse acquire=yes extend=yes release=yes
+	`, func(w *world) {
+		w.start("c1", false)
+		w.start("c2", false)
+		w.pass(15 * time.Second)
+		w.finish()
+		w.whole()
+		for _, op := range []history.Operation{history.OpAcquireLease, history.OpExtendLease} {
+			assert.Equal(t, map[history.Outcome]int{history.OutcomeOK: 2, history.OutcomeRefused: 1}, w.outcomes(op), "%v", op)
+		}
+		late := 0
+		for _, act := range of[history.Act](w) {
+			if !act.Accepted {
+				late++
+			}
+		}
+		assert.Equal(t, 1, late, "the fence of /b refuses the former holder")
+	})
+}

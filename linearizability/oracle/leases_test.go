@@ -1,0 +1,114 @@
+package oracle_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// onLease sends a command about the lease of /x with a secret, as a caller of the HTTP API: no answer is recorded.
+func (p *person) onLease(operation history.Operation, secret string, c history.Command) history.Grant {
+	c.SecretHash = strings.Repeat(secret, 64)
+	op := p.call(history.Call{Operation: operation, SecretHash: c.SecretHash, Path: "/x", Mode: c.Mode, Token: c.Token})
+	p.ask(c)
+	c.Principal = p.name
+	r := p.commit(c)[0]
+	if r.Waiter == 0 {
+		p.returned(op, history.Return{Outcome: history.OutcomeOK, Session: r.Session, Token: r.Grant.Token, Floor: r.Grant.Floor})
+	}
+	return r.Grant
+}
+
+func (p *person) lease(secret string, hold time.Duration) history.Grant {
+	return p.onLease(history.OpAcquireLease, secret, history.Command{
+		Kind: history.CommandAcquireLease, Path: "/x", Mode: history.Exclusive, Hold: hold, Wait: -1,
+	})
+}
+
+// leasing returns a run in which c2 extends and releases the lease of c1, and takes the next one. The caller of a third one goes away.
+func leasing(t *testing.T) *run {
+	t.Helper()
+	r := newRun(t)
+	a, b := r.join("c1"), r.join("c2")
+	both := teamOfA
+	both.Path = "/x"
+	a.governs(0, operator, both)
+	g := a.lease("a", time.Second)
+	r.record(history.Valid{
+		Client: "c1", Worker: "c1/w1", Session: g.Session, Owner: g.Owner, Path: g.Path, Mode: g.Mode, Token: g.Token,
+		Held: true, For: 976 * time.Millisecond,
+	})
+	b.onLease(history.OpExtendLease, "a", history.Command{Kind: history.CommandExtendLease})
+	b.onLease(history.OpReleaseLease, "a", history.Command{Kind: history.CommandReleaseLease, Token: g.Token})
+	b.lease("b", time.Minute)
+	a.lease("c", time.Second)
+	r.pass(10 * time.Second)
+	r.tick()
+	return r
+}
+
+func TestOraclesKnowLeases(t *testing.T) {
+	r := leasing(t)
+	r.restore(2) // the lease gets its whole TTL again
+	r.pass(55 * time.Second)
+	r.tick()
+	for _, o := range []oracle.Oracle{
+		oracle.Witness, oracle.Validity, oracle.Held, oracle.Fence, oracle.Time, oracle.Rights, oracle.Porcupine{}.Oracle(),
+	} {
+		r.keeps(o)
+	}
+}
+
+func TestOraclesCatchWrongLeases(t *testing.T) {
+	relies := func(d time.Duration) func(*run) {
+		return func(r *run) { spoil(r, 0, func(e *history.Valid) bool { e.For = d; return true }) }
+	}
+	told := func(instead history.Return) func(*run) {
+		return func(r *run) {
+			spoil(r, 0, func(e *history.Return) bool {
+				second := e.Token == 2
+				instead.Op, instead.Session = e.Op, e.Session
+				*e = instead
+				return second
+			})
+		}
+	}
+	byStranger := func(kind history.CommandKind) func(*run) {
+		return func(r *run) {
+			spoil(r, 0, func(e *history.Entry) bool {
+				if e.Commands[0].Kind == kind {
+					e.Commands[0].Principal = "stranger"
+				}
+				return e.Commands[0].Kind == kind
+			})
+		}
+	}
+	for name, c := range map[string]struct {
+		oracle oracle.Oracle
+		says   string
+		spoil  func(*run)
+	}{
+		"no margin for clocks":  {oracle.Validity, "is certain for at most", relies(996 * time.Millisecond)},
+		"half of the validity":  {oracle.Held, "and must for", relies(490 * time.Millisecond)},
+		"another floor":         {oracle.Witness, "no request with its secret", told(ok(2, 0))},
+		"an invented timeout":   {oracle.Witness, "no request with its secret", told(refused("ErrTimeout"))},
+		"a released token":      {oracle.Porcupine{}.Oracle(), "cannot be true", told(ok(1, 0))},
+		"a forbidden lease":     {oracle.Rights, "lacks the right", byStranger(history.CommandAcquireLease)},
+		"a forbidden extension": {oracle.Rights, "lacks the right", byStranger(history.CommandExtendLease)},
+		"another TTL in the log": {oracle.Witness, "no client has sent", func(r *run) {
+			spoil(r, 0, func(e *history.Request) bool { e.Command.Hold *= 2; return e.Command.Hold != 0 })
+		}},
+		"a place that is lost early": {oracle.Time, "the place of a lease", func(r *run) {
+			changed(r, history.ChangeWaitEnded, func(e *history.Entry, _ int) { e.Time -= time.Second })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := leasing(t)
+			c.spoil(r)
+			r.breaks(c.oracle, c.says)
+		})
+	}
+}
