@@ -81,7 +81,10 @@ func (l *Lease) HeldUntil() time.Time {
 // and ErrInvalid. HeldUntil is right in any case.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	q := leaseQuery("extend", l.first().Path)
-	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: []byte(l.secret), HoldNs: int64(ttl)}}
+	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{
+		// Long after the end, a late copy of the request may have begun another lease with this secret. That one has another token.
+		Secret: []byte(l.secret), Token: uint64(l.Token()), HoldNs: int64(ttl),
+	}}
 	_, err := l.learn(ctx, q)
 	if err == nil && !l.Held() {
 		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended, and had ended again when the answer arrived"}

@@ -57,6 +57,18 @@ func TestTheValidityOfALeaseCountsFromTheSending(t *testing.T) {
 	})
 }
 
+func TestAnOldHandleDoesNotExtendALaterLeaseWithItsSecret(t *testing.T) {
+	withTimedHolder(t, func(t *testing.T, h timedHolder) {
+		r := client.LeaseRequest{Path: "/b", TTL: time.Second, Secret: "sixteen bytes or more"}
+		old, err := h.client.AcquireLease(t.Context(), r)
+		require.NoError(t, err)
+		<-mono.After(time.Minute)
+		_, err = h.client.AcquireLease(t.Context(), r)
+		require.NoError(t, err)
+		require.ErrorIs(t, old.Extend(t.Context(), 0), client.ErrLost)
+	})
+}
+
 func TestALeaseWaits(t *testing.T) {
 	withTimedHolder(t, func(t *testing.T, h timedHolder) {
 		ctx, r := t.Context(), client.LeaseRequest{Path: "/a", TTL: client.NoTTL}

@@ -2,7 +2,6 @@ package plan
 
 import (
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"lockstep/chaos/fault"
@@ -37,8 +36,10 @@ func (d *drawing) leases(r *rand.Rand) {
 		add := func(a Action) {
 			w.Steps = append(w.Steps, Step{Think: logTime(r, time.Millisecond, time.Second), Do: a})
 		}
-		// No session wants the first lock, so some leases are granted whatever the sessions do.
-		add(&Lease{Locks: slices.Clone(locks[:1]), TTL: time.Second, Wait: Forever, HTTP: http})
+		// Nobody else wants this lock, so some leases are granted whatever the others do. The TTL is so long that the latency of
+		// a request does not hide a missing margin for clock rates.
+		const long = 20 * time.Second
+		add(&Lease{Locks: []LockRequest{{Path: "/leased-" + client, Mode: Exclusive}}, TTL: long, Extend: long, HTTP: http})
 		for range random.Between(r, 3, 8) {
 			a := d.lease(r, locks)
 			a.HTTP = http
@@ -55,9 +56,11 @@ func (d *drawing) leases(r *rand.Rand) {
 	}
 }
 
+// lease draws several locks and values only if sessions use them, too. The other runs stay within what the specification can replay.
 func (d *drawing) lease(r *rand.Rand, locks []LockRequest) *Lease {
-	var some AcquireAll
-	for range draw(r, []weighted[int]{{6, 1}, {1, 2}, {1, 4}}) {
+	some := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
+	sometimes(r, 3, &some.Locks[0], locks[0]) // here, leases follow each other
+	for d.plan.AtOnce() && len(some.Locks) < mostAtOnce && random.OneIn(r, 2) {
 		some.Locks = append(some.Locks, random.Pick(r, locks...))
 	}
 	some.apart()
@@ -69,9 +72,10 @@ func (d *drawing) lease(r *rand.Rand, locks []LockRequest) *Lease {
 	sometimes(r, 4, &a.Patience, logTime(r, 2*time.Millisecond, 4*time.Second))
 	sometimes(r, 8, &a.Delay, logTime(r, 20*time.Millisecond, time.Second))
 	sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
-	sometimes(r, 3, &a.Value, a.Locks[0].Mode == Exclusive && a.Locks[0].Permits == 0)
-	a.Checked, a.Abandons = random.OneIn(r, 6), random.OneIn(r, 4)
-	if d.limits.Can.Has(fault.CanCrashClients) && !d.limits.Calm {
+	values := len(Actions[*Write](d.plan)) > 0
+	sometimes(r, 2, &a.Value, values && a.Locks[0].Mode == Exclusive && a.Locks[0].Permits == 0)
+	a.Checked, a.Abandons = values && random.OneIn(r, 4), random.OneIn(r, 4)
+	if d.limits.Can.Has(fault.CanCrashClients) {
 		sometimes(r, 24, &a.Dies, logTime(r, 200*time.Millisecond, 2*time.Second))
 	}
 	return a

@@ -158,6 +158,15 @@ func load(t testing.TB) *history.Log {
 	return log
 }
 
+func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
+	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: &plan.Lease{HTTP: true}}}}}}
+	require.Equal(t, judge.OK, judge.Judge(log, p, program.RunResult{}, judge.Options{}).Verdict, "the simulator has no HTTP")
+	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
+	j := judge.Judge(log, p, program.RunResult{}, judge.Options{})
+	require.Equal(t, judge.Vacuous, j.Verdict)
+	assert.Contains(t, j.Findings[0].Says, "over HTTP")
+}
+
 // stored judges a history about which nothing else is known.
 func stored(log *history.Log) *judge.Judged {
 	return judge.Judge(log, plan.Plan{}, program.RunResult{}, judge.Options{})

@@ -124,10 +124,10 @@ var hints = map[string]hint{
 
 	// Leases.
 	"ended-lease-extended":        {adjust: replaced(parsed(overdueLeases))},
-	"old-secret-accepted":         {adjust: directed("leases")},
-	"leases-early-after-election": {adjust: directed("leases")},
-	"receipts-ignored":            {adjust: directed("leases")},
-	"lease-from-answer":           {adjust: directed("leases")},
+	"old-secret-accepted":         {adjust: directed("leased")},
+	"leases-early-after-election": {adjust: directed("leased")},
+	"receipts-ignored":            {adjust: directed("leased")},
+	"lease-from-answer":           {adjust: directed("leased")},
 
 	// Rights and quotas.
 	"acquire-without-right":   {limits: kinds("rights")},

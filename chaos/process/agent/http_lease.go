@@ -60,7 +60,11 @@ func (c *caller) Acquire(ctx context.Context, secret string, a history.Call) (wo
 }
 
 func (l *httpLease) Extend(ctx context.Context, ttl time.Duration) error {
-	return l.learn(ctx, "Extend", object{}, history.Command{Kind: history.CommandExtendLease, Hold: ttl})
+	command := history.Command{Kind: history.CommandExtendLease, Hold: ttl}
+	if len(l.grants) > 0 {
+		command.Token = uint64(l.grants[0].Token)
+	}
+	return l.learn(ctx, "Extend", object{"token": strconv.FormatUint(command.Token, 10)}, command)
 }
 
 func (l *httpLease) Release(ctx context.Context) error {
