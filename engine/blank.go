@@ -23,5 +23,16 @@ func (e *Engine) blankLater(l *lock) {
 	}
 }
 
+// blankLease returns a record for a lease. Its holdings are empty, and its other fields must be overwritten.
+func (e *Engine) blankLease() *session {
+	last := len(e.blankLeases) - 1
+	if last < 0 {
+		return &session{lease: new(lease), own: &noHoldings}
+	}
+	s := e.blankLeases[last]
+	e.blankLeases = e.blankLeases[:last]
+	return s
+}
+
 // maxBlanks is the number of records kept for reuse: about as many as a large entry frees.
 const maxBlanks = 256

@@ -19,9 +19,9 @@ type Engine struct {
 	// never a view.
 	bySecret      map[[32]byte]SessionID
 	leaseBySecret map[[32]byte]SessionID
-	// receiptTimes finds the receipts by their hashes.
-	receiptTimes map[[32]byte]LogTime
-	users        map[string]*user
+	// receiptByHash finds the receipts by their hashes.
+	receiptByHash map[[32]byte]uint64
+	users         map[string]*user
 	// memory is what all users take of Limits.Memory.
 	memory int
 	due    cow.Tree[dueKey, dueItem]
@@ -67,8 +67,12 @@ type Engine struct {
 	graph  graph
 	// shrunk holds the leases that have lost a grant or their wait since the last call of endEmptyLeases.
 	shrunk []SessionID
-	// blanks holds empty lock records for reuse.
-	blanks []*lock
+	// blanks holds empty lock records for reuse, and blankLeases those of leases.
+	blanks      []*lock
+	blankLeases []*session
+	// leasing and compared are room for the commands that an AcquireLease leads to.
+	leasing  Acquire
+	compared AcquireLease
 	// lastFound caches the last lookups in the tree of locks; see findLock.
 	lastFound lookups
 }
@@ -92,7 +96,7 @@ func newEngine(st state) *Engine {
 		generation:    1,
 		bySecret:      make(map[[32]byte]SessionID),
 		leaseBySecret: make(map[[32]byte]SessionID),
-		receiptTimes:  make(map[[32]byte]LogTime),
+		receiptByHash: make(map[[32]byte]uint64),
 		users:         make(map[string]*user),
 		looked:        make(map[string]int),
 		due:           cow.New[dueKey, dueItem](dueKey.compare),

@@ -154,8 +154,8 @@ func digestIsTheSum(e *Engine) error {
 	for d, r := range e.doubts.All() {
 		sum += fingerprint.Of(seedDoubt, appendDoubt(buf[:0], d, r))
 	}
-	for k, r := range e.receipts.All() {
-		sum += fingerprint.Of(seedReceipt, appendReceipt(buf[:0], k, r))
+	for _, r := range e.receipts.All() {
+		sum += fingerprint.Of(seedReceipt, appendReceipt(buf[:0], r))
 	}
 	if e.acl != nil {
 		sum += fingerprint.Of(seedACL, appendACL(buf[:0], e.acl))

@@ -32,15 +32,17 @@ func leasesWellFormed(e *Engine, s *session) error {
 	return nil
 }
 
-// receiptsWellFormed: each receipt has a reason, is not from the future, and is found by its hash.
+// receiptsWellFormed: each receipt has a reason, is in the order of time, and is found by its hash.
 func receiptsWellFormed(e *Engine) error {
-	for k, r := range e.receipts.All() {
-		if at, found := e.receiptTimes[k.hash]; !found || at != k.at || at > e.time || r.reason == 0 {
-			return violated("receipt of %d with reason %d is indexed at %d, now %d", k.at, r.reason, at, e.time)
+	before := LogTime(0)
+	for number, r := range e.receipts.All() {
+		if indexed, found := e.receiptByHash[r.hash]; !found || indexed != number || r.at < before || r.at > e.time || r.reason == 0 {
+			return violated("receipt %d, indexed as %d, has reason %d and is of %d after %d, now %d", number, indexed, r.reason, r.at, before, e.time)
 		}
+		before = r.at
 	}
-	if len(e.receiptTimes) != e.receipts.Len() {
-		return violated("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptTimes))
+	if len(e.receiptByHash) != e.receipts.Len() {
+		return violated("%d receipts, indexed %d", e.receipts.Len(), len(e.receiptByHash))
 	}
 	return nil
 }

@@ -210,7 +210,10 @@ func (e *Engine) endLease(s *session, r receipt) {
 	e.leases--
 	s.user.Leases--
 	e.charge(s.user, 0, -memoryOfLease-int(s.memory))
-	e.keepReceipt(receiptKey{e.time, s.secretHash}, s.user, r)
+	e.keepReceipt(e.time, s.secretHash, s.user, r)
+	if len(e.blankLeases) < maxBlanks {
+		e.blankLeases = append(e.blankLeases, s) // it was touched, so no view contains it
+	}
 }
 
 // looksPerLock is what a command costs for each plain lock of its lease but the first.

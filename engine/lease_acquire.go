@@ -40,8 +40,8 @@ type AcquireLease struct {
 }
 
 // acquire returns the request of the lease's owner.
-func (c *AcquireLease) acquire() *Acquire {
-	a := &Acquire{
+func (c *AcquireLease) acquire() Acquire {
+	a := Acquire{
 		Request: Request{Session: 1, Incarnation: 1, Sequence: 1}, Owner: leaseOwner,
 		Path: c.Path, Mode: c.Mode, Permits: c.Permits, Of: c.Of, And: c.And, Wait: c.Wait, Priority: c.Priority, Hold: c.Hold, Delay: c.Delay,
 	}
@@ -69,7 +69,8 @@ func (c *AcquireLease) check() string {
 	case c.Version != 0 && !c.Checked:
 		return "a version is given, but not checked"
 	}
-	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes), c.acquire().check())
+	request := c.acquire()
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes), request.check())
 }
 
 func checkBearer(secretHash [32]byte, principal string) string {
@@ -78,9 +79,9 @@ func checkBearer(secretHash [32]byte, principal string) string {
 
 // fingerprintOf ignores the label and the wait, which may differ between the attempts of a caller.
 func (e *Engine) fingerprintOf(c *AcquireLease) uint64 {
-	same := *c
-	same.Label, same.Wait = "", NoWait
-	e.scratch = writer(e.scratch[:0]).body(&same).data
+	e.compared = *c
+	e.compared.Label, e.compared.Wait = "", NoWait
+	e.scratch = writer(e.scratch[:0]).body(&e.compared).data
 	return fingerprint.Of(uint64(c.Kind()), e.scratch)
 }
 
@@ -96,7 +97,8 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if refusal != nil {
 		return refusal
 	}
-	s, request := e.beginLease(u, c), c.acquire()
+	e.leasing = c.acquire()
+	s, request := e.beginLease(u, c), &e.leasing
 	result := e.forbidden(s, request)
 	if result == nil {
 		result = e.barsValue(s, c)
@@ -114,10 +116,14 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 
 func (e *Engine) beginLease(u *user, c *AcquireLease) *session {
 	e.lastSession++
-	s := &session{
+	s, client := e.blankLease(), Client{Principal: u.Principal, Label: c.Label, Lease: true}
+	if s.client == nil || *s.client != client {
+		s.client = e.sharedClient(new(client))
+	}
+	*s.lease = lease{request: e.fingerprintOf(c), path: c.Path}
+	*s = session{
 		record: record{generation: e.generation}, id: e.lastSession, incarnation: 1, state: SessionAlive, secretHash: c.SecretHash,
-		client: e.sharedClient(&Client{Principal: u.Principal, Label: c.Label, Lease: true}), ttl: c.Hold,
-		opened: e.position(), openedTime: e.time, lease: &lease{request: e.fingerprintOf(c), path: c.Path}, own: &noHoldings, user: u,
+		client: s.client, ttl: c.Hold, opened: e.position(), openedTime: e.time, lease: s.lease, own: s.own, user: u,
 	}
 	e.sessions.Insert(e.generation, s.id, s)
 	e.digest.session(s)

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/binary"
 
 	"lockstep/engine/fingerprint"
@@ -15,19 +13,9 @@ type receipt struct {
 	principal string
 	reason    Reason
 	limit     string
-}
-
-// receiptKey orders receipts by the log time at which they were made.
-type receiptKey struct {
+	// at is when it was made for the secret with this hash.
 	at   LogTime
 	hash [32]byte
-}
-
-func (k receiptKey) compare(l receiptKey) int {
-	if k.at != l.at {
-		return cmp.Compare(k.at, l.at)
-	}
-	return bytes.Compare(k.hash[:], l.hash[:])
 }
 
 // receiptOfEnd returns the receipt of a lease that has lost its wait or a grant.
@@ -52,11 +40,11 @@ func (e *Engine) refuseAgain(r receipt) Result {
 }
 
 func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {
-	at, found := e.receiptTimes[hash]
+	number, found := e.receiptByHash[hash]
 	if !found {
 		return receipt{}, false
 	}
-	return e.receipts.Get(receiptKey{at, hash})
+	return *e.receipts.At(number), true
 }
 
 // userWithRoom returns the user of a principal that may take more memory, or a refusal. The caller must charge the user.
@@ -74,7 +62,7 @@ func (e *Engine) userWithRoom(principal string, more int) (*user, Result) {
 func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
 	u, refusal := e.userWithRoom(principal, r.memory())
 	if refusal == nil {
-		e.keepReceipt(receiptKey{e.time, hash}, u, r)
+		e.keepReceipt(e.time, hash, u, r)
 	}
 	return refusal
 }
@@ -82,29 +70,28 @@ func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
 // memory includes a long limit, which names a path.
 func (r receipt) memory() int { return memoryOfReceipt * (1 + len(r.limit)/(memoryOfReceipt/2)) }
 
-func (e *Engine) keepReceipt(k receiptKey, u *user, r receipt) {
-	if _, used := e.receiptTimes[k.hash]; used {
+func (e *Engine) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
+	if _, used := e.receiptByHash[hash]; used {
 		e.forgetUser(u)
 		return // only a log that no node has written gives a lease the hash of an extension
 	}
-	r.principal = u.Principal
-	e.receipts.Insert(e.generation, k, r)
-	e.receiptTimes[k.hash] = k.at
-	e.digest.sum += e.sumOfReceipt(k, r)
+	r.at, r.hash, r.principal = at, hash, u.Principal
+	e.receiptByHash[hash] = e.receipts.Push(r)
+	e.digest.sum += e.sumOfReceipt(&r)
 	u.receipts++
 	e.charge(u, 0, r.memory())
 }
 
 // forgetReceipts drops old receipts, as many as the commands of an entry can make. They are never due: an idle cluster keeps them.
 func (e *Engine) forgetReceipts() {
-	for range MaxBatchCommands {
-		k, r, found := e.receipts.Min()
-		if !found || e.time.Sub(k.at) < ReceiptsKept {
+	for range min(e.receipts.Len(), MaxBatchCommands) {
+		r := e.receipts.Oldest()
+		if e.time.Sub(r.at) < ReceiptsKept {
 			return
 		}
-		e.receipts.Delete(e.generation, k)
-		delete(e.receiptTimes, k.hash)
-		e.digest.sum -= e.sumOfReceipt(k, r)
+		e.receipts.Pop()
+		delete(e.receiptByHash, r.hash)
+		e.digest.sum -= e.sumOfReceipt(r)
 		u := e.users[r.principal]
 		u.receipts--
 		e.charge(u, 0, -r.memory())
@@ -112,18 +99,16 @@ func (e *Engine) forgetReceipts() {
 	}
 }
 
-func (e *Engine) sumOfReceipt(k receiptKey, r receipt) uint64 {
-	e.scratch = appendReceipt(e.scratch[:0], k, r)
+func (e *Engine) sumOfReceipt(r *receipt) uint64 {
+	e.scratch = appendReceipt(e.scratch[:0], r)
 	return fingerprint.Of(seedReceipt, e.scratch)
 }
 
-func (x codec) receipt(k *receiptKey, r *receipt) codec {
-	return x.logTime(&k.at).hash(&k.hash).string(&r.principal).byte((*byte)(&r.reason)).string(&r.limit)
+func (x codec) receipt(r *receipt) codec {
+	return x.logTime(&r.at).hash(&r.hash).string(&r.principal).byte((*byte)(&r.reason)).string(&r.limit)
 }
 
-func appendReceipt(dst []byte, k receiptKey, r receipt) []byte {
-	return writer(dst).receipt(&k, &r).data
-}
+func appendReceipt(dst []byte, r *receipt) []byte { return writer(dst).receipt(r).data }
 
 func (e *Engine) restoreReceipts(s *snapshotReader) (valid bool) {
 	count := s.bytes(8)
@@ -131,16 +116,14 @@ func (e *Engine) restoreReceipts(s *snapshotReader) (valid bool) {
 		return false
 	}
 	for range binary.LittleEndian.Uint64(count) {
-		var k receiptKey
 		var r receipt
-		if !reader(s.record(seedReceipt)).receipt(&k, &r).done() {
+		if !reader(s.record(seedReceipt)).receipt(&r).done() {
 			return false
 		}
-		_, twice := e.receiptTimes[k.hash]
-		if last, _, some := e.receipts.Max(); twice || some && last.compare(k) >= 0 {
+		if _, twice := e.receiptByHash[r.hash]; twice {
 			return false
 		}
-		e.keepReceipt(k, e.userOf(r.principal), r)
+		e.keepReceipt(r.at, r.hash, e.userOf(r.principal), r)
 	}
 	return e.receipts.Len() > 0
 }

@@ -84,8 +84,8 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 	if v.receipts.Len() > 0 {
 		s.buf = binary.LittleEndian.AppendUint64(s.buf, uint64(v.receipts.Len()))
 	}
-	for k, r := range v.receipts.All() {
-		scratch = appendReceipt(scratch[:0], k, r)
+	for _, r := range v.receipts.All() {
+		scratch = appendReceipt(scratch[:0], r)
 		s.record(seedReceipt, scratch)
 	}
 	s.buf = binary.LittleEndian.AppendUint64(s.buf, s.digest)

@@ -56,7 +56,7 @@ type state struct {
 	// left holds the principals that made what outlives its session.
 	left cow.Tree[Left, string]
 	// receipts holds what became of the secrets that were used lately, the oldest first.
-	receipts cow.Tree[receiptKey, receipt]
+	receipts cow.Queue[receipt]
 	// acl is nil if no access control list was ever set.
 	acl *acl
 }
@@ -71,7 +71,6 @@ func newState(epoch uint64, limits Limits) state {
 		rules:    cow.New[string, *rules](strings.Compare),
 		doubts:   cow.New[doubt, round](doubt.compare),
 		left:     cow.New[Left, string](Left.compare),
-		receipts: cow.New[receiptKey, receipt](receiptKey.compare),
 	}
 }
 

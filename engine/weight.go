@@ -26,17 +26,10 @@ const (
 func Weight(c Command) int {
 	switch c := c.(type) {
 	case *Acquire:
-		places, bytes, long, previous := depth(c.Path), len(c.Path), len(c.Path)/pathPerWeight, c.Path
-		for i := range c.And {
-			path := c.And[i].Path
-			places += depth(path) - sharedSegments(previous, path)
-			bytes += len(path)
-			long += len(path) / pathPerWeight
-			previous = path
-		}
-		return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
+		return c.weight()
 	case *AcquireLease:
-		return Weight(c.acquire()) + len(c.Data)/bytesPerWeight
+		request := c.acquire()
+		return request.weight() + len(c.Data)/bytesPerWeight
 	case *SetValue:
 		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:
@@ -49,6 +42,18 @@ func Weight(c Command) int {
 	default:
 		return 1
 	}
+}
+
+func (c *Acquire) weight() int {
+	places, bytes, long, previous := depth(c.Path), len(c.Path), len(c.Path)/pathPerWeight, c.Path
+	for i := range c.And {
+		path := c.And[i].Path
+		places += depth(path) - sharedSegments(previous, path)
+		bytes += len(path)
+		long += len(path) / pathPerWeight
+		previous = path
+	}
+	return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
 }
 
 // Searched calls charge with what the searches of each principal in the last entry weigh, beyond the Weight of its

@@ -29,7 +29,7 @@ type call struct {
 	body            []byte
 	out             writer
 	// charged pays for the request. It may end before the request does.
-	charged *serve.Caller
+	charged *caller
 	held    int
 	// sessions must be bound before each frame.
 	sessions []session
@@ -75,9 +75,12 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 }
 
 func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	from, err := c.visit.caller(c.peer)
-	if err != nil {
-		return nil, err
+	from := c.charged
+	if from.Ended() {
+		var err error
+		if from, err = c.visit.caller(c.peer); err != nil {
+			return nil, err
+		}
 	}
 	c.counted = c.counted || ctx.Err() == nil
 	answer, err := c.bindAndHandle(ctx, from, f)
@@ -113,7 +116,7 @@ func (c *call) count() error {
 		return nil
 	}
 	c.counted = true
-	_, err := serve.Handle(context.Background(), c.charged, new(lockstepv1.ClientFrame)) // also if the caller has left
+	_, err := serve.Handle(context.Background(), c.charged.Caller, new(lockstepv1.ClientFrame)) // also if the caller has left
 	if codeOf(err) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
 		return nil
 	}

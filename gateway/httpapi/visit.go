@@ -81,7 +81,7 @@ func (v *visit) call(w http.ResponseWriter, r *http.Request) (*call, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &call{Context: r.Context(), visit: v, peer: peer, header: r.Header, charged: first.Caller}
+	c := &call{Context: r.Context(), visit: v, peer: peer, header: r.Header, charged: first}
 	c.out = writer{ResponseWriter: w, charged: first.Caller, multiplexed: r.ProtoMajor > 1}
 	return c, nil
 }

@@ -10,13 +10,14 @@ import (
 )
 
 // frequent lists the messages that every acquire and release needs. api/lockstep/v1/frequent.go says why they get code of their
-// own. That code leaves a frame to the library if it has another message or a list.
+// own. That code leaves a frame to the library if it has another message, a list or an optional number.
 var frequent = []protoreflect.Name{
 	"ClientFrame", "RequestHeader", "Acquire", "Release", "NodeFrame", "Granted", "Queued", "Released", "Grant", "Position",
+	"AcquireLease", "ReleaseLease",
 }
 
 func isFrequent(f protoreflect.FieldDescriptor) bool {
-	return !f.IsList() && (f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
+	return !f.IsList() && !f.HasOptionalKeyword() && (f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
 }
 
 // codec returns the code of package lockstepv1.
@@ -51,7 +52,7 @@ func (g *generator) codec() *source {
 }
 
 func tagOf(f protoreflect.FieldDescriptor) uint64 {
-	if f.Message() != nil || f.Kind() == protoreflect.StringKind {
+	if f.Message() != nil || f.Kind() == protoreflect.StringKind || f.Kind() == protoreflect.BytesKind {
 		return protowire.EncodeTag(f.Number(), protowire.BytesType)
 	}
 	return protowire.EncodeTag(f.Number(), protowire.VarintType)
@@ -63,20 +64,22 @@ func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect
 	s.line("func (x *%s) encode(e *encoder) {\nif x == nil || len(x.unknownFields) > 0 {\ne.gaveUp = true\nreturn\n}", m.Name())
 	for _, f := range fields {
 		switch value := "x." + apiName(f); {
-		case f.ContainingOneof() != nil:
+		case f.ContainingOneof() != nil && !f.HasOptionalKeyword():
 		case !isFrequent(f):
 			s.line("e.gaveUp = e.gaveUp || %s != nil", value)
 		case f.Message() != nil:
 			s.line("if %s != nil {\n"+nested+"\n}", value, tagOf(f), value)
 		case f.Kind() == protoreflect.StringKind:
 			s.line("e.text(%d, %s)", tagOf(f), value)
+		case f.Kind() == protoreflect.BytesKind:
+			s.line("e.data(%d, %s)", tagOf(f), value)
 		case f.Kind() == protoreflect.BoolKind:
 			s.line("e.number(%d, protowire.EncodeBool(%s))", tagOf(f), value)
 		default:
 			s.line("e.number(%d, uint64(%s))", tagOf(f), value)
 		}
 	}
-	if m.Oneofs().Len() > 0 {
+	if m.Oneofs().ByName("body") != nil {
 		s.line("switch body := x.Body.(type) {")
 		for _, f := range fields {
 			if f.ContainingOneof() != nil && isFrequent(f) {
@@ -111,6 +114,8 @@ func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
 			f.Parent().Name(), name)
 	case kind == protoreflect.StringKind:
 		return fmt.Sprintf("x.%s = d.text()", name)
+	case kind == protoreflect.BytesKind:
+		return fmt.Sprintf("x.%s = d.data()", name)
 	case kind == protoreflect.BoolKind:
 		return fmt.Sprintf("x.%s = d.number() != 0", name)
 	case kind == protoreflect.EnumKind:

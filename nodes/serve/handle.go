@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"google.golang.org/protobuf/proto"
-
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
@@ -93,13 +91,17 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
+// usualRequest is enough bytes for most requests.
+const usualRequest = 96
+
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.
 func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
-	payload, err := proto.Marshal(f)
+	payload, err := transport.AppendMessage(make([]byte, 0, usualRequest), f)
 	if err != nil {
 		return &ProblemError{invalid("this is no request: %v", err)}
 	}
+	payload = payload[transport.FrameHeader:]
 	if len(payload) > peers.MaxClientFrame {
 		return &ProblemError{invalid("the request has %d bytes: send at most %d", len(payload), peers.MaxClientFrame)}
 	}

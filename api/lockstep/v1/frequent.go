@@ -1,4 +1,4 @@
-// Package lockstepv1 has the messages of the protocol. All of it is generated, except for this file.
+// Package lockstepv1 has the messages of the protocol. All of it is generated, except for this file and sources.go.
 package lockstepv1
 
 import (
@@ -44,7 +44,7 @@ func BorrowScratch() *Scratch { return scratches.Get().(*Scratch) }
 // Return ends the use of s.
 func (s *Scratch) Return() { scratches.Put(s) }
 
-// Request returns what proto.Unmarshal makes of an ordinary Acquire or Release. It returns nil for any other payload.
+// Request returns what proto.Unmarshal makes of an ordinary Acquire or Release, also of a lease. It returns nil for any other payload.
 func (s *Scratch) Request(payload []byte) *ClientFrame {
 	d := decoder{places: &s.places, rest: payload}
 	if emptied(&s.client).decode(&d); d.gaveUp || s.client.Body == nil {
@@ -82,6 +82,11 @@ func (e *encoder) number(tag, value uint64) {
 func (e *encoder) text(tag uint64, text string) {
 	e.number(tag, uint64(len(text)))
 	e.bytes, e.gaveUp = append(e.bytes, text...), e.gaveUp || !utf8.ValidString(text)
+}
+
+func (e *encoder) data(tag uint64, data []byte) {
+	e.number(tag, uint64(len(data)))
+	e.bytes = append(e.bytes, data...)
 }
 
 // begin reserves one byte for the length of a message, which end fills in.
@@ -125,6 +130,11 @@ func (d *decoder) text() string {
 	text := string(d.rest)
 	d.leave(rest)
 	return text
+}
+
+func (d *decoder) data() []byte {
+	defer d.leave(d.enter(false /* again */))
+	return slices.Clone(d.rest)
 }
 
 // enter narrows the decoder to a field with a length, and returns what follows, for leave. A message that occurs again would

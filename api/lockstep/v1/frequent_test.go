@@ -22,7 +22,7 @@ func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Mes
 		default:
 			m.Set(f, protoreflect.ValueOf(map[string]any{
 				"string": text, "bool": true, "enum": protoreflect.EnumNumber(-i), "int64": int64(-i), "uint32": math.MaxUint32 - uint32(i),
-				"uint64": uint64(1) << (5 * i % 64),
+				"uint64": uint64(1) << (5 * i % 64), "bytes": []byte(text),
 			}[f.Kind().String()]))
 		}
 	}
@@ -30,7 +30,7 @@ func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Mes
 }
 
 func frames(text string) (all []proto.Message) {
-	for _, body := range []protoreflect.Name{"acquire", "release"} {
+	for _, body := range []protoreflect.Name{"acquire", "release", "acquire_lease", "release_lease"} {
 		all = append(all, fill(new(ClientFrame).ProtoReflect(), body, text))
 	}
 	for _, body := range []protoreflect.Name{"granted", "queued", "released"} {

@@ -22,6 +22,14 @@ func (x *ClientFrame) encode(e *encoder) {
 		begin := e.begin(66)
 		body.Release.encode(e)
 		e.end(begin)
+	case *ClientFrame_AcquireLease:
+		begin := e.begin(962)
+		body.AcquireLease.encode(e)
+		e.end(begin)
+	case *ClientFrame_ReleaseLease:
+		begin := e.begin(978)
+		body.ReleaseLease.encode(e)
+		e.end(begin)
 	default:
 		e.gaveUp = true
 	}
@@ -41,6 +49,16 @@ func (x *ClientFrame) decode(d *decoder) {
 			rest, body := d.enter(x.Body != nil), &d.ClientFrame_Release
 			x.Body, body.Release = body, emptied(&d.ClientFrameRelease)
 			body.Release.decode(d)
+			d.leave(rest)
+		case 962:
+			rest, body := d.enter(x.Body != nil), &d.ClientFrame_AcquireLease
+			x.Body, body.AcquireLease = body, emptied(&d.ClientFrameAcquireLease)
+			body.AcquireLease.decode(d)
+			d.leave(rest)
+		case 978:
+			rest, body := d.enter(x.Body != nil), &d.ClientFrame_ReleaseLease
+			x.Body, body.ReleaseLease = body, emptied(&d.ClientFrameReleaseLease)
+			body.ReleaseLease.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -431,12 +449,92 @@ func (x *Position) decode(d *decoder) {
 	}
 }
 
+func (x *AcquireLease) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.data(10, x.Secret)
+	e.text(18, x.Label)
+	e.text(26, x.Path)
+	e.number(32, uint64(x.Mode))
+	e.number(40, uint64(x.WaitNs))
+	e.number(48, uint64(x.HoldNs))
+	e.number(56, uint64(x.DelayNs))
+	e.number(64, uint64(x.Permits))
+	e.number(72, uint64(x.Of))
+	e.number(80, uint64(x.Priority))
+	e.gaveUp = e.gaveUp || x.And != nil
+	e.data(98, x.Data)
+	e.gaveUp = e.gaveUp || x.IfVersion != nil
+}
+
+func (x *AcquireLease) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			x.Secret = d.data()
+		case 18:
+			x.Label = d.text()
+		case 26:
+			x.Path = d.text()
+		case 32:
+			x.Mode = Mode(d.number())
+		case 40:
+			x.WaitNs = int64(d.number())
+		case 48:
+			x.HoldNs = int64(d.number())
+		case 56:
+			x.DelayNs = int64(d.number())
+		case 64:
+			x.Permits = uint32(d.number())
+		case 72:
+			x.Of = uint32(d.number())
+		case 80:
+			x.Priority = uint32(d.number())
+		case 98:
+			x.Data = d.data()
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *ReleaseLease) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.data(10, x.Secret)
+	e.text(18, x.Path)
+	e.number(24, uint64(x.Token))
+}
+
+func (x *ReleaseLease) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			x.Secret = d.data()
+		case 18:
+			x.Path = d.text()
+		case 24:
+			x.Token = uint64(d.number())
+		default:
+			d.giveUp()
+		}
+	}
+}
+
 // places has room for the message of each field.
 type places struct {
 	ClientFrameAcquire Acquire
 	ClientFrame_Acquire
 	ClientFrameRelease Release
 	ClientFrame_Release
+	ClientFrameAcquireLease AcquireLease
+	ClientFrame_AcquireLease
+	ClientFrameReleaseLease ReleaseLease
+	ClientFrame_ReleaseLease
 	RequestHeaderSeenThrough Position
 	AcquireHeader            RequestHeader
 	ReleaseHeader            RequestHeader
