@@ -54,6 +54,8 @@ func detailForLease(reason Reason, limit string) string {
 		return "others hold it or wait for it, and the namespace's scheme wait-die lets no lease wait for them: try again later"
 	case reason == ReasonDeadlock:
 		return "waiting would close a cycle of requests that wait for each other: try again later"
+	case reason == ReasonLeaseEnded && limit == EndBroken.String():
+		return "an operator has broken the lease, or has restored the cluster (see `lockstep history`): stop the work, and release the lease"
 	case limit == limitAtOnce:
 		return "the limit on " + limit + " is reached; the lease is unchanged: repeat the request"
 	default:
@@ -141,7 +143,7 @@ func detail(reason Reason, limit string) string {
 	case ReasonTTLChanged:
 		return "the session's TTL has changed in the meantime: use the new one"
 	case ReasonLeaseUnknown:
-		return "no lease has this secret; it has ended some time ago or never existed: acquire the lock again"
+		return "no lease has this secret; it has ended some time ago or never existed: the lock is not yours"
 	case ReasonLeaseEnded:
 		return "the lease is over (" + limit + "): stop the work, and acquire the lock again with a new secret"
 	case ReasonTimedOut:

@@ -269,7 +269,8 @@ func (a *app) nobodyRuns(ctx context.Context, s *settings.Loaded, h backup.Heade
 func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, members map[string]string) string {
 	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
 		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
-		"restore again with --above-token and that token.\n\n",
+		"restore again with --above-token and that token.\n"+
+		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n\n",
 		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
 	if h.Leases > 0 {
 		text += render.RestoredLeases(h.Leases) + "\n"

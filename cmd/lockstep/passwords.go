@@ -26,7 +26,7 @@ func (a *app) passwordsCommand() *cobra.Command {
 A caller of the HTTP API may show a password instead of a certificate. It then acts as the
 password's principal, with the rights and quotas that "lockstep acl" gives to it. The cluster keeps
 only a hash, so nobody can show a password again. Its ID is public: the 12 digits after "lockstep_".`,
-		Example: `  lockstep acl allow ci /builds
+		Example: `  lockstep acl allow ci /builds acquire,value
   lockstep passwords issue ci --expires 90d
   lockstep passwords
   lockstep passwords revoke 3f9a0c51d27e`,
@@ -101,7 +101,7 @@ func (a *app) adviseOnPassword(p client.Password, list client.ACL) {
 	case access.RevokesPassword(list, p):
 		say(a.stderr, "a revocation of %s reaches into the future, so this password is revoked already. To see it: lockstep acl", who)
 	case len(list.Rules) == 0:
-		say(a.stderr, "the cluster has no rules, so this password opens every lock. To begin with rights: lockstep acl allow --help")
+		say(a.stderr, "the cluster has no rules, so this password opens every lock and may be an operator. See lockstep acl allow --help")
 	case !of.Some():
 		say(a.stderr, "%s has no rights yet. To give some: lockstep acl allow %s PATH", who, who)
 	case of.Operator():

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -74,6 +75,9 @@ func (in *input) decode(m proto.Message) (err error) {
 	names := make([]string, fields.Len())
 	for i := range names {
 		names[i] = fields.Get(i).JSONName()
+		if enum := fields.Get(i).Enum(); enum != nil && strings.Contains(err.Error(), "enum") {
+			names[i] += fmt.Sprint(": ", valuesOf(enum)[1:])
+		}
 	}
 	return invalid("the body is malformed: %.200s; send an object with some of {%s}",
 		strings.TrimSpace(strings.TrimPrefix(err.Error(), "proto:")), strings.Join(names, ", "))

@@ -55,6 +55,8 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 		return nil, err
 	case m.GetUntilReleased() && hold != 0:
 		return nil, invalid("the request has both ttlMs and untilReleased: leave one out")
+	case m.GetPermits() > 0 && m.GetOf() == 0:
+		return nil, invalid("the request has permits, but not their total: add `of`")
 	case m.GetWaitMs() < -1:
 		return nil, invalid("waitMs is %d: write -1 to wait without a limit", m.GetWaitMs())
 	case !m.GetUntilReleased():

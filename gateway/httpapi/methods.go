@@ -93,7 +93,7 @@ var plainJSON = []string{"application/json"}
 // takesDirectly reports whether a request is plain JSON, to which package connect would add nothing but its cost.
 func (to route) takesDirectly(r *http.Request) bool {
 	h := r.Header
-	return to.unary != nil && slices.Equal(h["Content-Type"], plainJSON) && h["Content-Encoding"] == nil && h["Connect-Timeout-Ms"] == nil
+	return to.unary != nil && slices.Equal(h["Content-Type"], plainJSON) && h["Connect-Timeout-Ms"] == nil
 }
 
 func (to route) serveDirectly(c *call, r *http.Request) {

@@ -36,8 +36,9 @@ var description = sync.OnceValue(func() []byte {
 		paths[pathOf(m)] = object{"post": d.operation(m)}
 	}
 	data, _ := json.Marshal(object{ // it has nothing but maps, lists and strings
-		"openapi": "3.0.3", "paths": paths, "security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
-		"info": object{"title": "Lockstep", "version": "1", "description": "A caller shows a client certificate or a password. See docs/http.md."},
+		"openapi": "3.0.3", "servers": []object{{"url": "/"}}, "paths": paths,
+		"security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
+		"info":     object{"title": "Lockstep", "version": "1", "description": "A caller shows a client certificate or a password. See docs/http.md."},
 		"components": object{"schemas": d.schemas, "securitySchemes": object{
 			"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"},
 		}},
@@ -65,7 +66,7 @@ func (d describer) operation(m protoreflect.MethodDescriptor) object {
 		header = headerKey
 	}
 	return object{
-		"operationId": strings.ReplaceAll(nameOf(m), ".", "_"), "tags": []string{nameOf(m.Parent())},
+		"operationId": strings.ReplaceAll(nameOf(m), ".", "_"), "summary": m.Name(), "tags": []string{nameOf(m.Parent())},
 		"description": cmp.Or(d.comments[nameOf(m)], d.comments[nameOf(m.Input())]),
 		"parameters":  []object{{"name": header, "in": "header", "schema": text}},
 		"requestBody": object{"required": true, "content": object{media: object{"schema": d.message(m.Input())}}},
@@ -105,11 +106,7 @@ func (d describer) value(f protoreflect.FieldDescriptor) object {
 	case kind == "message":
 		return d.message(f.Message())
 	case kind == "enum":
-		names := make([]protoreflect.Name, f.Enum().Values().Len())
-		for i := range names {
-			names[i] = f.Enum().Values().Get(i).Name()
-		}
-		return object{"type": "string", "enum": names}
+		return object{"type": "string", "enum": valuesOf(f.Enum())}
 	case kind == "bool":
 		return object{"type": "boolean"}
 	case kind == "bytes":
@@ -123,6 +120,13 @@ func (d describer) value(f protoreflect.FieldDescriptor) object {
 	default:
 		return object{"type": "number"}
 	}
+}
+
+func valuesOf(enum protoreflect.EnumDescriptor) (names []protoreflect.Name) {
+	for i := range enum.Values().Len() {
+		names = append(names, enum.Values().Get(i).Name())
+	}
+	return names
 }
 
 // comments returns the comments of messages, fields and methods by their names. It relies on one declaration in each line.

@@ -227,10 +227,14 @@ func (s *Server) route(r *http.Request) (route, error) {
 		to = route{Handler: http.HandlerFunc(terraform), most: maxBody}
 	case !found && grpc:
 		return to, failure(connect.CodeUnimplemented, "unknown_method", "there is no method %.100q: server reflection lists them", r.URL.Path)
+	case !found && strings.HasPrefix(r.URL.Path, "/terraform/"):
+		return to, invalid("Lockstep stores no state: use this URL as lock_address and unlock_address") // 404 would mean an empty state
 	case !found:
 		return to, failure(connect.CodeNotFound, "unknown_method", "there is no method %.100q: GET %s lists them", r.URL.Path, descriptionPath)
 	case r.Method != http.MethodPost:
 		return to, invalid("the method is %.20q: use POST, with a JSON object as the body", r.Method)
+	case r.Header["Content-Encoding"] != nil && r.Header.Get("Content-Encoding") != "identity":
+		return to, invalid("the body is compressed: send it as it is")
 	case grpc, to.streams && strings.HasPrefix(media, "application/connect+"):
 	case to.streams:
 		return to, invalid("this method answers with a stream: use gRPC, gRPC-Web, or the content type application/connect+json")

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
@@ -48,11 +50,34 @@ func sessionsOf(request proto.Message) (ids []uint64) {
 	return ids
 }
 
+var errNoSession = invalid("the request names no session: send the header " + headerSession +
+	" that OpenSession has returned, or use LeaseService, which needs none")
+
+// fillIn lets a request that names no session act for those in its headers.
+func fillIn(request proto.Message, shown []session) {
+	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
+		for _, s := range shown {
+			m.Heartbeats = append(m.Heartbeats, &lockstepv1.Heartbeat{Session: s.id, Incarnation: s.incarnation})
+		}
+	}
+	if len(shown) != 1 || !slices.Equal(sessionsOf(request), []uint64{0}) {
+		return
+	}
+	m := request.ProtoReflect()
+	if f := m.Descriptor().Fields().ByName("header"); f != nil {
+		header := m.Mutable(f).Message().Interface().(*lockstepv1.RequestHeader)
+		header.Session, header.Incarnation = shown[0].id, shown[0].incarnation
+	} else if f := m.Descriptor().Fields().ByName("session"); f != nil {
+		m.Set(f, protoreflect.ValueOfUint64(shown[0].id))
+	}
+}
+
 // nameSessions takes the sessions of a request from its headers.
 func (c *call) nameSessions(request proto.Message) error {
 	if m, binds := request.(*lockstepv1.BindSession); binds {
 		m.WithoutEvents = true // only Follow passes them on
 	}
+	var all []session
 	shown := map[uint64]session{}
 	for _, line := range c.header[headerSession] {
 		for text := range strings.SplitSeq(line, ",") {
@@ -60,14 +85,18 @@ func (c *call) nameSessions(request proto.Message) error {
 			if _, err := fmt.Sscanf(text, sessionFormat+"\n", &s.id, &s.incarnation, &s.secret); err != nil {
 				return invalid("the header %s is malformed: send it as OpenSession has returned it", headerSession)
 			}
-			shown[s.id] = s
+			shown[s.id], all = s, append(all, s)
 		}
+	}
+	fillIn(request, all)
+	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
+		return errNoSession
 	}
 	for _, id := range sessionsOf(request) {
 		s, found := shown[id]
 		switch {
 		case id == 0:
-			return invalid("the request names no session: open one with SessionService, or use LeaseService, which needs none")
+			return errNoSession
 		case !found:
 			return problem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
 				"the request has no header %s for session %d, or names that twice: send the header that OpenSession has returned", headerSession, id))

@@ -35,15 +35,14 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBed(t, func(t *testing.T, b *bed) {
-				u, id, header := b.user("a", "n1").open()
+				u, _, header := b.user("a", "n1").open()
 				at := func(node string) user { return b.user("a", node).with(headerSession, u.header.Get(headerSession)) }
 				streaming := at("n2")
 				if name == "gRPC" {
 					streaming = streaming.overHTTP2()
 				}
 				u.want("200", "Lease/Acquire", `{"path":"/x","ttlMs":40000}`)
-				events := streamOf[lockstepv1.FollowResponse](streaming, "SessionService/Follow",
-					&lockstepv1.FollowRequest{Session: uint64(number(id))}, via)
+				events := streamOf[lockstepv1.FollowResponse](streaming, "SessionService/Follow", &lockstepv1.FollowRequest{}, via)
 				defer events.Close()
 				require.Equal(t, "a", next(t, events).GetSessionState().GetSession().GetPrincipal())
 				watch := streamOf[lockstepv1.WatchFrame](streaming, "LockService/Watch", &lockstepv1.StartWatch{Prefix: "/y"}, via)
@@ -52,7 +51,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 				for range 7 {
 					for _, node := range b.Names() {
 						require.Equal(t, "1", at(node).want("200", "Lock/Acquire", exclusive, header(1)).field("queued", "waiter"))
-						beat := at(node).want("200", "Session/SendHeartbeats", `{"heartbeats":[{"session":%s,"incarnation":1}]}`, id)
+						beat := at(node).want("200", "Session/SendHeartbeats", "{}")
 						require.Equal(t, "STATE_ALIVE", beat.field("heartbeatReply", "results", 0, "state"))
 						time.Sleep(2 * time.Second)
 					}
@@ -63,7 +62,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 					require.NotNil(t, watch.Msg().GetEvents().GetThrough())
 				}
 				require.Equal(t, "/y", watch.Msg().GetEvents().GetEvents()[0].GetPath())
-				u.want("200", "Session/EndSession", "{%s}", header(2))
+				u.want("200", "Session/EndSession", `{"header":{"sequence":2}}`)
 				next(t, events)
 				require.False(t, events.Receive())
 				require.NoError(t, events.Err())

@@ -16,12 +16,20 @@ import (
 type sender func(proto.Message) error
 
 // stream gives each stream a caller of its own, so that a watch outlives the leader that serves other requests of the connection.
-func (c *call) stream(ctx context.Context, request proto.Message, send sender) error {
+func (c *call) stream(ctx context.Context, request proto.Message, send sender) (err error) {
 	own, err := c.visit.admit(c.peer)
 	if err != nil {
 		return err
 	}
-	defer own.Close()
+	defer func() {
+		if own.Close(); errors.Is(err, serve.ErrEnded) {
+			if again, revoked := c.visit.admit(c.peer); revoked != nil {
+				err = revoked
+			} else {
+				again.Close()
+			}
+		}
+	}()
 	switch m := request.(type) {
 	case *lockstepv1.StartWatch:
 		m.Watch = max(m.GetWatch(), 1) // the stream has only one

@@ -52,7 +52,11 @@ func (q *request) leaseHash() [32]byte {
 }
 
 func checkLease(f *lockstepv1.ClientFrame) string {
-	if n := len(leaseSecret(f)); n < minSecret || n > maxLeaseSecret {
+	n := len(leaseSecret(f))
+	if n == 0 && f.GetAcquireLease() == nil {
+		return "no secret is given: send the one with which the lease was acquired"
+	}
+	if n < minSecret || n > maxLeaseSecret {
 		return fmt.Sprintf("the lease's secret has %d bytes: it takes %d to %d random ones", n, minSecret, maxLeaseSecret)
 	}
 	return ""
