@@ -1,0 +1,4 @@
+using System.Net.Http.Json;
+using Npgsql;
+
+// The example goes here.

@@ -1,0 +1,2 @@
+<?php
+// The example goes here.

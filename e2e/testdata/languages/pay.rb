@@ -1,0 +1,5 @@
+require "json"
+require "net/http"
+require "pg"
+
+# The example goes here.
