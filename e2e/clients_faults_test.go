@@ -4,9 +4,12 @@ package e2e
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -148,4 +151,58 @@ func clientsTellOfALossInTime(t *testing.T, c *harness.Cluster, all []installedC
 	for _, p := range holders {
 		p.Line(t, "failed LockLost")
 	}
+}
+
+// clientsGiveUpWithoutAQuorum has a timeout that is shorter than a node looks for a leader. That silence is no wait in a queue.
+func clientsGiveUpWithoutAQuorum(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{})
+	for _, n := range c.Followers(c.WaitLeader(t)) {
+		n.Kill(t)
+	}
+	time.Sleep(4 * time.Second) // until it steps down, the leader also delays GetStatus
+	var waiters []*harness.Process
+	for _, l := range all {
+		waiters = append(waiters, l.start(t, c.Data, nil, "driver", "wait", "/a", "1.2"))
+	}
+	for _, p := range waiters {
+		p.Line(t, "failed Unavailable")
+	}
+}
+
+// clientsGetThroughWhileBusy uses up the quota of requests. A node then refuses GetStatus, but still extends and releases.
+func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
+	t.Helper()
+	c := harness.StartCluster(t, harness.Options{Nodes: 1})
+	clientScript(t, c.Data, "lockstep acl quota 'busy-*' --requests 1 --data .")
+	observer, holders := c.Client(t), map[string]*harness.Process{}
+	for _, l := range all {
+		password, _, err := observer.Admin().IssuePassword(t.Context(), "busy-"+l.name, "", client.PasswordLimits{})
+		require.NoError(t, err)
+		holders[password] = l.start(t, c.Data, []string{"LOCKSTEP_PASSWORD=" + password}, "driver", "hold", "/"+l.name, "12")
+	}
+	own, err := c.Credentials()
+	require.NoError(t, err)
+	rival := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("http/1.1")}}
+	defer rival.CloseIdleConnections()
+	for password, p := range holders {
+		p.Line(t, "holds ")
+		go func() {
+			url := "https://:" + password + "@" + c.Nodes[0].Address + "/lockstep.v1.ClusterService/GetStatus"
+			for ; t.Context().Err() == nil; time.Sleep(10 * time.Millisecond) {
+				if answer, err := rival.Post(url, "application/json", strings.NewReader("{}")); err == nil {
+					_, _ = io.Copy(io.Discard, answer.Body)
+					_ = answer.Body.Close()
+				}
+			}
+		}()
+	}
+	time.Sleep(6 * time.Second) // the clients ask for the status again after 5 seconds
+	for _, p := range holders {
+		p.Send("")
+		p.Line(t, "released")
+	}
+	locks, err := observer.ListLocks(t.Context(), "/").Collect()
+	require.NoError(t, err)
+	require.Empty(t, locks)
 }

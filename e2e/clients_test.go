@@ -38,6 +38,14 @@ func TestClients(t *testing.T) {
 		t.Parallel()
 		clientsLeaveAFrozenNode(t, all)
 	})
+	t.Run("no quorum", func(t *testing.T) {
+		t.Parallel()
+		clientsGiveUpWithoutAQuorum(t, all)
+	})
+	t.Run("busy principal", func(t *testing.T) {
+		t.Parallel()
+		clientsGetThroughWhileBusy(t, all)
+	})
 	t.Run("one node", func(t *testing.T) {
 		t.Parallel()
 		c := harness.StartCluster(t, harness.Options{Nodes: 1, Relayed: true})

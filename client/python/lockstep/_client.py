@@ -137,7 +137,7 @@ class Lock:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         lease = self._lease
         self._in_use.release()
-        lease.end().result()
+        lease.end_and_wait()
         if lease.loss and error is None:
             raise lease.loss
 
@@ -182,5 +182,5 @@ def _acquire(lease: Lease) -> Grant:
         grant.check()
         return grant
     except BaseException:
-        lease.end().result()
+        lease.end_and_wait()
         raise

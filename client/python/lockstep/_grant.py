@@ -53,6 +53,6 @@ class Grant:
 
     def release(self) -> None:
         """Frees the locks, and then raises LockLost if they were lost. It blocks."""
-        self._lease.end().result()
+        self._lease.end_and_wait()
         if self._lease.loss:
             raise self._lease.loss

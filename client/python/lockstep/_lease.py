@@ -77,6 +77,14 @@ class Lease:
                 asyncio.run_coroutine_threadsafe(self._finish(), self._nodes.loop)
         return self._ended
 
+    def end_and_wait(self) -> None:
+        """The garbage collector can leave a block in the background thread. That thread must not wait for itself."""
+        ended = self.end()
+        with suppress(RuntimeError):  # this thread has no loop
+            if asyncio.get_running_loop() is self._nodes.loop:
+                return
+        ended.result()
+
     def remaining(self) -> float:
         return 0.0 if self._ending or self.inherited() else self._left()
 

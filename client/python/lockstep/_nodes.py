@@ -88,11 +88,15 @@ class Nodes:
                 await asyncio.sleep(min(left, pause * random.uniform(0.5, 1)))
                 tried, pause = set(), min(2 * pause, patience / 3)
                 continue
+            began = monotonic()
             try:
-                if answered := await self._attempt(node, method, request, min(longest, left), waits):
+                # A node without a leader is silent for 2 s. A shorter attempt would take that for a wait in the queue.
+                if answered := await self._attempt(node, method, request, min(longest, end - began if waits else left), waits):
                     return answered
                 tried, served = set(), monotonic()
             except (OSError, EOFError, ValueError, asyncio.LimitOverrunError, ConfigError, Unavailable) as error:
+                if waits and monotonic() - began > _STATUS_PATIENCE + PATIENCE:
+                    served = monotonic()  # the time in the queue was no outage
                 tried.add(node)
                 failures[node.address] = error
                 self._failed(node, error)
@@ -112,7 +116,10 @@ class Nodes:
         return monotonic() - node.silent_at < _AVOID_SILENT, node.address != self._leader, node.failed_at
 
     def _failed(self, node: _Node, error: Exception) -> None:
-        node.failed_at, node.status_at = monotonic(), -math.inf
+        node.failed_at = monotonic()
+        if _is_busy(error):
+            return  # another GetStatus would use up the quota again
+        node.status_at = -math.inf
         if node.address == self._leader:
             self._leader = ""
         if isinstance(error, TimeoutError):
@@ -126,7 +133,7 @@ class Nodes:
         """Returns None if a waiting request should be repeated."""
         self._connecting += 1
         try:
-            connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node, _STATUS_LASTS))
+            connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node, _STATUS_LASTS, holds=method != "Acquire"))
         finally:
             self._connecting -= 1
             if self._turns and self._connecting < _MAX_CONNECTING:
@@ -158,7 +165,7 @@ class Nodes:
             self._failed(node, error)
         node.probe = None
 
-    async def _connection(self, node: _Node, status_lasts: float) -> Connection:
+    async def _connection(self, node: _Node, status_lasts: float, holds: bool = False) -> Connection:
         connection = node.take()
         if connection is None:
             with suppress(ConfigError):  # somebody is renewing the files
@@ -168,7 +175,9 @@ class Nodes:
             return connection
         try:
             self._learn((await connection.post("ClusterService/GetStatus", {})).get("status", {}), node)
-        except BaseException:
+        except BaseException as error:
+            if holds and _is_busy(error) and connection.usable():
+                return connection  # a principal beyond its quota may still extend and release
             connection.close()
             raise
         return connection
@@ -180,6 +189,10 @@ class Nodes:
         self._leader = source.address if status.get("serving") else (status.get("leader") or {}).get("address", "")
         if members := [member["address"] for member in status.get("members", [])]:
             self._all = {address: self._all.get(address) or _Node(address) for address in (*self._config.endpoints, *members)}
+
+
+def _is_busy(error: BaseException) -> bool:
+    return isinstance(error, Unavailable) and error.reason == "busy"
 
 
 def _is_mismatch(error: Exception) -> bool:

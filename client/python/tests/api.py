@@ -154,6 +154,21 @@ holds.wait()
 """)
         self.assertFalse(free(self.path))
 
+    def test_collector_leaves_a_block_in_the_background_thread(self) -> None:
+        self.program("""
+import faulthandler, gc
+faulthandler.dump_traceback_later(20, exit=True)
+gc.disable()
+def rows():
+    with lockstep.lock(path):
+        yield
+cycle = [rows()]
+cycle += next(cycle[0]), cycle
+del cycle
+lockstep._background.loop().call_soon_threadsafe(gc.collect)
+lockstep.lock(path).acquire()
+""")
+
     def test_fork(self) -> None:
         self.program("""
 with lockstep.lock(path) as grant:

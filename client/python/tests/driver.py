@@ -60,6 +60,11 @@ def hold(path: str, ttl: str) -> None:
     print("released")
 
 
+def wait(path: str, timeout: str) -> None:
+    """Waits for a lock as long as a node serves the request."""
+    lockstep.Client(timeout=float(timeout)).lock(path).acquire().release()
+
+
 def find(cases: str) -> None:
     """Prints the configuration of each case."""
     for case in json.loads(Path(cases).read_bytes()):

@@ -52,6 +52,7 @@ export interface Answered<T> {
 }
 
 const now = () => performance.now();
+const isBusy = (error: unknown) => error instanceof UnavailableError && error.reason === "busy";
 const upTo = (ms: number) => (ms * (1 + Math.random())) / 2;
 
 export class Nodes {
@@ -91,13 +92,17 @@ export class Nodes {
         tried.clear();
         continue;
       }
+      const began = now();
+      // A node without a leader is silent for 2 s. A shorter attempt would take that for a wait in the queue.
+      const patienceMs = call.waits ? Math.min(upTo(REPEAT_WITHIN_MS), end - began) : Math.min(call.patienceMs, left);
       try {
-        const answered = await this.#attempt<T>(node, call, Math.min(call.waits ? upTo(REPEAT_WITHIN_MS) : call.patienceMs, left));
+        const answered = await this.#attempt<T>(node, call, patienceMs);
         if (answered) return answered;
         served = now();
         tried.clear();
       } catch (error) {
         if (error instanceof RefusedError || call.signal?.aborted) throw error;
+        if (call.waits && now() - began > STATUS_PATIENCE_MS + PATIENCE_MS) served = now(); // the time in the queue was no outage
         tried.add(node);
         failures.set(node.address, error as Error);
         this.#failed(node, error);
@@ -112,7 +117,9 @@ export class Nodes {
   }
 
   #failed(node: Node, error: unknown): void {
-    [node.failedAt, node.statusUntil] = [now(), 0];
+    node.failedAt = now();
+    if (isBusy(error)) return; // another GetStatus would use up the quota again
+    node.statusUntil = 0;
     if (node.address === this.#leader) this.#leader = undefined;
     if (error instanceof Silence) node.avoidUntil = now() + AVOID_SILENT_MS;
     if (!(error instanceof UnavailableError)) node.connections.closeIdle();
@@ -122,7 +129,13 @@ export class Nodes {
   async #attempt<T>(node: Node, call: Call, patienceMs: number): Promise<Answered<T> | undefined> {
     if (!node.connections.hasIdle() || now() > node.statusUntil) {
       this.#connecting++;
-      await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal).finally(() => this.#connecting--);
+      try {
+        await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal);
+      } catch (error) {
+        if (call.method === "Acquire" || !isBusy(error)) throw error; // a principal beyond its quota may still extend and release
+      } finally {
+        this.#connecting--;
+      }
     }
     const [began, term, avoided] = [now(), this.#term, node.avoidUntil];
     const goOn = () => {

@@ -45,6 +45,11 @@ const roles: Record<string, (...args: string[]) => Promise<void>> = {
     console.log("released");
   },
 
+  /** Waits for a lock as long as a node serves the request. */
+  async wait(path, timeout) {
+    await using _ = await new Client({ timeoutMs: Number(timeout) * 1000 }).lock(path);
+  },
+
   /** Prints the configuration of each case. */
   async find(cases) {
     for (const { env, dir, options } of JSON.parse(readFileSync(cases, "utf8"))) {
