@@ -16,8 +16,8 @@ import (
 // leasePatience bounds the requests about a lease that its step does not bound.
 const leasePatience = 5 * time.Second
 
-// tenure is a worker's use of a lease. The exported fields travel to an heir.
-type tenure struct {
+// leaseUse is a worker's use of a lease. The exported fields travel to an heir.
+type leaseUse struct {
 	Secret string
 	// Call has acquired the lease.
 	Call   history.Call
@@ -26,7 +26,7 @@ type tenure struct {
 
 // lease runs a lease step.
 func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
-	t := w.tenureOf(a)
+	t := w.leaseUseOf(a)
 	w.old = t
 	waiting, answered := context.WithCancel(ctx)
 	if a.Dies > 0 {
@@ -48,7 +48,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 	w.holdLease(ctx, t, a.Keep/2, a.Act)
 	switch {
 	case a.To != "":
-		w.old = tenure{}             // a release would end the lease while the heir acts
+		w.old = leaseUse{}           // a release would end the lease while the heir acts
 		letter, _ := json.Marshal(t) // histories have such calls, too
 		w.deps.Board.Publish(mailbox(a.To), client.Credential{Secret: letter})
 	case a.Abandons:
@@ -71,8 +71,8 @@ func wholeMs(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
-// tenureOf returns the request of a step, with a new secret.
-func (w *worker) tenureOf(a *plan.Lease) tenure {
+// leaseUseOf returns the request of a step, with a new secret.
+func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 	w.written++
 	name := w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
 	locks := make([]history.LockRequest, len(a.Locks))
@@ -95,11 +95,11 @@ func (w *worker) tenureOf(a *plan.Lease) tenure {
 	if a.Checked {
 		c.Version = uint64(w.versions[c.Path])
 	}
-	return w.adopt(tenure{Secret: secret, Call: c}, a.HTTP)
+	return w.adopt(leaseUse{Secret: secret, Call: c}, a.HTTP)
 }
 
 // adopt gives this worker a new handle on a lease.
-func (w *worker) adopt(t tenure, http bool) tenure {
+func (w *worker) adopt(t leaseUse, http bool) leaseUse {
 	t.Call.Worker, t.Call.HTTP = w.name, http && w.deps.HTTP != nil
 	t.handle = w.leases(t.Call).Lease(t.Secret)
 	return t
@@ -107,7 +107,7 @@ func (w *worker) adopt(t tenure, http bool) tenure {
 
 // inherit runs an inherit step.
 func (w *worker) inherit(ctx context.Context, a *plan.Inherit) bool {
-	var t tenure
+	var t leaseUse
 	if letter, _ := w.deps.Board.Find(mailbox(w.name)); json.Unmarshal(letter.Secret, &t) != nil {
 		return false
 	}
@@ -139,7 +139,7 @@ func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
 	return true
 }
 
-func (w *worker) acquireLease(ctx context.Context, t *tenure, patience time.Duration) bool {
+func (w *worker) acquireLease(ctx context.Context, t *leaseUse, patience time.Duration) bool {
 	c := t.Call
 	c.Patience = patience
 	op := w.call(c)
@@ -155,7 +155,7 @@ func (w *worker) acquireLease(ctx context.Context, t *tenure, patience time.Dura
 	return true
 }
 
-func (w *worker) extendLease(ctx context.Context, t tenure, ttl time.Duration) {
+func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration) {
 	ctx, cancel := w.within(ctx, leasePatience)
 	defer cancel()
 	c := t.about(history.OpExtendLease)
@@ -168,7 +168,7 @@ func (w *worker) extendLease(ctx context.Context, t tenure, ttl time.Duration) {
 	w.returned(op, t.told())
 }
 
-func (w *worker) releaseLease(ctx context.Context, t tenure) {
+func (w *worker) releaseLease(ctx context.Context, t leaseUse) {
 	ctx, cancel := w.within(ctx, leasePatience)
 	defer cancel()
 	op := w.call(t.about(history.OpReleaseLease))
@@ -176,7 +176,7 @@ func (w *worker) releaseLease(ctx context.Context, t tenure) {
 }
 
 // about returns the history's record of an operation on the lease.
-func (t tenure) about(operation history.Operation) history.Call {
+func (t leaseUse) about(operation history.Operation) history.Call {
 	c := t.Call
 	return history.Call{
 		Worker: c.Worker, Operation: operation, SecretHash: c.SecretHash, HTTP: c.HTTP, Path: c.Path, And: c.And, Token: t.told().Token,
@@ -184,7 +184,7 @@ func (t tenure) about(operation history.Operation) history.Call {
 }
 
 // told returns what the handle knows of its grants.
-func (t tenure) told() history.Return {
+func (t leaseUse) told() history.Return {
 	r := history.Return{Outcome: history.OutcomeOK}
 	var and []history.Told
 	for i, g := range t.handle.Grants() {

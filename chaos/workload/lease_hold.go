@@ -13,11 +13,13 @@ import (
 const leaseOwner = 1
 
 // State implements stater, with nothing but the validity.
-func (t tenure) State() client.GrantState { return client.GrantState{HeldUntil: t.handle.HeldUntil()} }
+func (t leaseUse) State() client.GrantState {
+	return client.GrantState{HeldUntil: t.handle.HeldUntil()}
+}
 
 // holdLease writes under a lease at the interval every, for as long as keep says and the lease is valid. One write comes just before
 // the validity ends.
-func (w *worker) holdLease(ctx context.Context, t tenure, keep, every time.Duration) {
+func (w *worker) holdLease(ctx context.Context, t leaseUse, keep, every time.Duration) {
 	until := w.mono.Now().Add(keep)
 	for valid := w.askLease(t); valid > 0; valid = w.askLease(t) {
 		w.writeUnder(ctx, t)
@@ -31,7 +33,7 @@ func (w *worker) holdLease(ctx context.Context, t tenure, keep, every time.Durat
 }
 
 // acts returns a write to each lock whose grant the handle knows.
-func (w *worker) acts(t tenure) (all []history.Act) {
+func (w *worker) acts(t leaseUse) (all []history.Act) {
 	parts := t.Call.Parts()
 	for i, g := range t.handle.Grants() {
 		all = append(all, history.Act{
@@ -43,7 +45,7 @@ func (w *worker) acts(t tenure) (all []history.Act) {
 }
 
 // askLease records and returns for how long a lease stays valid.
-func (w *worker) askLease(t tenure) time.Duration {
+func (w *worker) askLease(t leaseUse) time.Duration {
 	acts, asked := w.acts(t), w.validities.moment()
 	_, st, left := w.validities.sample(t)
 	for _, a := range acts {
@@ -62,7 +64,7 @@ func (w *worker) askLease(t tenure) time.Duration {
 }
 
 // writeUnder writes to the resources of a lease, whether or not it is valid.
-func (w *worker) writeUnder(ctx context.Context, t tenure) {
+func (w *worker) writeUnder(ctx context.Context, t leaseUse) {
 	valid := func() bool {
 		_, _, left := w.validities.sample(t)
 		return left > 0

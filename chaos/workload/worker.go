@@ -21,7 +21,7 @@ type worker struct {
 	kept, abandoned []*holding
 	last            *holding
 	// old is the last lease that the worker has asked for, unless it has passed the secret on.
-	old tenure
+	old leaseUse
 	// versions maps paths to the versions of the values that the worker last read or wrote.
 	versions map[string]client.Version
 	// written counts the values and secrets of the worker, which makes each of them unique.

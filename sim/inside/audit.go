@@ -17,11 +17,12 @@ var actions = map[history.ChangeKind][]audit.Action{
 	history.ChangeValueSet: {audit.ValueSet}, history.ChangeValueCleared: {audit.ValueCleared},
 	history.ChangeRulesSet: {audit.PolicySet}, history.ChangeACLSet: {audit.RightsSet},
 	history.ChangeGrantEnded: {audit.Released, audit.Revoked}, // a holder may release because it was asked to
+	history.ChangeQueued:     {audit.LeaseQueued},             // only that of a lease
 }
 
 // endings says what an audit log calls the end of a grant that its holder has not ended.
 var endings = map[history.EndReason]audit.Action{
-	history.EndSessionExpired: audit.Expired, history.EndHoldEnded: audit.Expired,
+	history.EndSessionExpired: audit.Expired, history.EndHoldEnded: audit.Expired, history.EndAbandoned: audit.Expired,
 	history.EndRevoked: audit.Revoked, history.EndWounded: audit.Revoked, history.EndBroken: audit.Broken,
 }
 
@@ -30,7 +31,7 @@ var endings = map[history.EndReason]audit.Action{
 type audits struct {
 	// due holds the changes that must be recorded, in order.
 	due []dueRecord
-	// principals maps sessions to their principals.
+	// principals maps sessions and leases to their principals.
 	principals map[uint64]string
 	// next holds, for each node, the index in due of the change that its audit log must have next.
 	next map[string]int
@@ -45,13 +46,17 @@ type dueRecord struct {
 func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	leases := map[uint64]bool{}
 	for n, c := range e.Commands {
-		if c.Kind == history.CommandOpenSession && e.Results[n].Kind != history.ResultRefused {
+		if e.Results[n].Kind == history.ResultLeased {
+			leases[e.Results[n].Session] = true
+		}
+		if (c.Kind == history.CommandOpenSession || c.Kind == history.CommandAcquireLease) && e.Results[n].Kind != history.ResultRefused {
 			i.audits.principals[e.Results[n].Session] = c.Principal
 		}
 	}
 	for _, c := range e.Changes {
-		if actions[c.Kind] != nil {
+		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || leases[c.Session]) {
 			i.audits.due = append(i.audits.due, dueRecord{c, epoch})
 		}
 	}

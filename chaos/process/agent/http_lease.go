@@ -16,7 +16,7 @@ import (
 
 var _ workload.Leases = (*caller)(nil)
 
-// httpLease is the handle of one worker on a lease. It believes validForMs.
+// httpLease is the handle of one worker on a lease. It relies on validForMs.
 type httpLease struct {
 	caller *caller
 	secret string
