@@ -1,6 +1,7 @@
 // Extracts a trace for each namespace from the log of a recorded run. It uses the recorded commands
 // and changes of each entry, and no code of the engine.
 
+import { Gaps } from './gaps.mjs';
 import { Leases, claimWithin } from './leasetrace.mjs';
 import { beyond, elsewhere, ends, inTheWay, of, refusals, unknownIn, waitEnds } from './projection.mjs';
 
@@ -16,7 +17,7 @@ export const invariants = [
 const modes = {
   'intent-shared': 'IS', 'intent-exclusive': 'IX', shared: 'S',
   'shared-intent-exclusive': 'SIX', exclusive: 'X',
-  permit: 'permit', // not modelled: the namespace is left out from then on
+  permit: 'permit', // not modelled: the namespace is left out
 };
 const modeOf = (mode) => of(modes, mode, 'the mode');
 
@@ -27,6 +28,7 @@ const above = (path) => [...path.matchAll(/\//g)].map((m) => path.slice(0, m.ind
 const lockOf = (path) => new Set([...above(path), path]);
 const namespaceOf = (path) => above(path)[0] ?? path;
 
+const pathsOf = (c) => [c.path, ...(c.and ?? []).map((w) => w.path)];
 const who = (c) => ({ session: c.session ?? 0, owner: c.owner ?? 0, lock: lockOf(c.path), mode: modeOf(c.mode) });
 const terms = (c) => ({ hold: c.hold_ns ?? 0, delay: c.delay_ns ?? 0, stays: c.persistent ?? false });
 
@@ -69,18 +71,17 @@ function asked(entry, leases, now) {
 
 // steps converts an entry into steps of LockEngine, in order. Each step has the namespace that it
 // concerns, or null if it concerns all. An item with "why" is not a step: its namespace is left out
-// from then on, for this reason. out is the set of namespaces that are left out, or has "/" if all
-// are. steps adds those of this entry to it.
+// from then on, for this reason. out has the namespaces that are left out, and steps updates it.
 function steps(entry, out, leases, now) {
   const list = [];
-  const leaveOut = (path, why) => {
+  const leaveOut = (path, why, forEver = true) => {
     const all = path === '/';
-    out.add(all ? path : namespaceOf(path));
+    out.begin(all ? path : namespaceOf(path), forEver);
     list.push({ namespace: all ? null : namespaceOf(path), all, why });
   };
   for (const c of entry.commands ?? []) {
     const why = ['acquire', 'convert', 'acquire-lease'].includes(c.kind) ? unknownIn(c) : null;
-    if (why) for (const path of [c.path, ...(c.and ?? []).map((w) => w.path)]) leaveOut(path, why);
+    if (why) for (const path of pathsOf(c)) leaveOut(path, why, false /* forEver */);
   }
   const { answered, answers } = asked(entry, leases, now);
   const changes = entry.changes ?? [];
@@ -93,11 +94,12 @@ function steps(entry, out, leases, now) {
   };
   const askedFor = (c) => (c.kind === 'extended' || (c.kind === 'granted' && c.waiter) ? null : leases.requestOf(c.session))
     ?? answered.get(c.kind === 'queued' ? request(c) : `${c.position}`) ?? (() => { throw new Error(`nobody asked for what changed at ${c.position}`); })();
+  for (const c of changes) if (c.path) out.follow(c, pathsOf(c.kind === 'queued' ? askedFor(c) : c).map(namespaceOf));
   for (let n = 0; n < changes.length;) {
     const c = changes[n++];
     answerUpTo(place(c.position));
-    if (c.kind === 'value-set') leaveOut(c.path, beyond[c.kind]);
-    if (c.path && (out.has('/') || out.has(namespaceOf(c.path)))) { // its tokens and versions still advance the common counter
+    if (c.kind === 'rules-set' || (c.kind === 'value-set' && !c.value.grant)) leaveOut(c.path, beyond[c.kind]);
+    if (c.path && out.has(namespaceOf(c.path))) { // its tokens and versions still advance the common counter
       list.push({ granted: new Set([{ token: Number(c.value?.version ?? c.token ?? 0) }]) }, { namespace: namespaceOf(c.path) });
       continue;
     }
@@ -160,14 +162,16 @@ function steps(entry, out, leases, now) {
       case 'session-gone':
         list.push({ namespace: null, action: 'Forget', session: c.session });
         break;
-      case 'rules-set':
-        leaveOut(c.path, beyond[c.kind]);
+      case 'value-set': // it ends with its grant, so it only takes a number from the counter
+        list.push({ granted: new Set([{ token: Number(c.value.version) }]) });
         break;
       default:
         of(elsewhere, c.kind, 'the change');
     }
   }
   answerUpTo(Infinity);
+  for (const step of list) step.namespace &&= out.traceOf(step.namespace);
+  out.resume(entry.index);
   return list;
 }
 
@@ -178,7 +182,8 @@ const tokenOf = (step) => Math.max(0, ...[...step.granted ?? []].map((g) => g.to
 // were left out, and has the reason.
 export function tracesOf(lines) {
   const small = /^set moves-per-entry=/m.test(lines[0].plan ?? '');
-  const out = new Set(small ? ['/'] : []);
+  const out = new Gaps();
+  if (small) out.begin('/', true /* forEver */);
   const leases = new Leases();
   let clock = 0; // log time never goes back, even if the timestamp of an entry does
   const flow = lines.filter((l) => l.kind === 'entry').flatMap((entry) => {
@@ -205,19 +210,20 @@ function trace(flow, namespace, sessions) {
   let time = 0;
   let token = 0;   // the largest token in the trace
   let counter = 0; // the largest token in the log
-  for (const { step: { namespace: of, ...step }, now } of flow) {
-    if (!concerns({ namespace: of, ...step }, namespace, sessions)) {
+  for (const { step, now } of flow) {
+    if (!concerns(step, namespace, sessions)) {
       counter = Math.max(counter, tokenOf(step));
       continue;
     }
     left.why ??= step.why ?? null;
     if (left.why) {
-      left.events++;
+      if (step.namespace || step.all) left.events++;
       continue;
     }
     if (now > time) events.push({ action: 'TimePasses', time: time = now });
     if (counter > token) events.push({ action: 'GrantElsewhere', token: token = counter });
-    events.push(step);
+    const { namespace: _, ...event } = step;
+    events.push(event);
     const names = [...step.lock ?? []];
     names.forEach((name, i) => locks.set(name, new Set(names.slice(0, i + 1))));
     token = Math.max(token, tokenOf(step));

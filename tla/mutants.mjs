@@ -14,6 +14,7 @@ import { record } from './record.mjs';
 const mutants = [
   'release-ignores-count', 'readers-pass-writer', 'old-deadlines-after-election', 'dead-waiters-stay',
   'next-waiter-not-granted', 'floor-without-readers', 'hold-end-without-lock-delay', 'conversion-keeps-token',
+  'old-secret-accepted', 'leases-early-after-election',
 ];
 
 const options = { sim: null, out: null, mutants: mutants.join() };

@@ -23,7 +23,7 @@ export const elsewhere = {
   'session-left': 'SessionView has it',
   'session-jeopardy': 'SessionView has it',
   'session-alive': 'SessionView has it',
-  'value-cleared': 'the lock is left out since it got the value',
+  'value-cleared': 'the value went with a grant, or its lock is left out',
   'ttl-changed': 'LockEngine does not know the TTL',
   'acl-set': 'the oracle RIGHTS judges who may do what',
 };
@@ -73,15 +73,15 @@ const aside = new Set([
   'data', // the change value-set follows
 ]);
 
-// Fields of requests that LockEngine knows. If a request has other fields, or if the rules of a
-// namespace change, the namespace is left out from then on. trace.mjs prints how many events this
-// affects, and why.
+// Fields of requests that LockEngine knows. If a request has other fields, its namespace is left out
+// until it is empty. After new rules or a lasting value, it is left out for ever. trace.mjs prints how
+// many events this affects, and why.
 const known = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'delay_ns', 'persistent', 'token']);
 export const beyond = {
   permits: 'counting locks are not modelled',
   and: 'several locks at once are MultiLock\'s',
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
-  'value-set': 'a lock with a value never forgets its last tokens, and LockEngine knows no values',
+  'value-set': 'a lock with a lasting value never forgets its last tokens, and LockEngine knows no values',
   'ttl-changed': 'a behaviour of SessionView has one TTL',
   'moves-per-entry': 'a step of LockEngine serves all waiters, and entries with a small portion leave some to the next',
 };

@@ -118,7 +118,7 @@ const withLeases = (...steps) => [header, ...[
   index: i + 1, time_ns: seconds * second, commands: [command], results: [{ ...result, position: `${i + 1}.${changes.length}` }],
   changes: changes.map((c, n) => ({ ...lock, ...c, position: `${i + 1}.${n + 1}` })),
 }))];
-const abandon = (at, what = { kind: 'wait-ended', session: 2 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
+const abandon = (at, what = { kind: 'wait-ended', session: 2, waiter: 1 }) => step(at, { kind: 'tick' }, { kind: 'done' }, { ...what, reason: 'abandoned' });
 const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, until_ns: (at + 20) * second });
 const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
 const held = (at) => step(at, acquire('c'), { kind: 'refused', reason: 'held' });
@@ -131,6 +131,11 @@ Object.assign(refused, {
   'an extension after the end': [withLeases(extend(20, 'a')), 10, /"Extend"/],
   'an extension with another secret': [withLeases(extend(1, 'c')), 10, /"LeaseExtended"/],
   'a release with another secret': [withLeases(abandon(10), release(11, 'b')), 10, /"LeaseReleased"/],
+  'a mistake after a value that goes with its grant': [withLeases(
+    step(1, acquire('a'), leased(19), { kind: 'value-set', token: 1, value: { version: 2, grant: 1 } }), abandon(9)), 10, /"LeaseAbandoned"/],
+  'a mistake in a namespace that was left out, and has been empty since': [withLeases(
+    step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'refused', reason: 'held' }),
+    held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRefused"/],
   'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
