@@ -85,6 +85,8 @@ function steps(entry, out, leases, now) {
   }
   const { answered, answers } = asked(entry, leases, now);
   const changes = entry.changes ?? [];
+  const forbidden = changes.filter((c) => c.kind === 'wait-ended' && c.reason === 'forbidden').map((c) => namespaceOf(c.path));
+  for (const twice of forbidden.filter((namespace, i) => forbidden.indexOf(namespace) < i)) leaveOut(twice, beyond.forbidden, false /* forEver */);
   const add = (c, action, more) => list.push({ namespace: namespaceOf(c.path), action, ...who(c), ...more });
   const answerUpTo = (limit) => {
     while (answers.length > 0 && answers[0].at < limit) {

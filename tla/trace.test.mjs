@@ -136,6 +136,10 @@ Object.assign(refused, {
   'a mistake in a namespace that was left out, and has been empty since': [withLeases(
     step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'refused', reason: 'held' }),
     held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRefused"/],
+  'two waiters that lose their rights at once': [withLeases(
+    step(1, acquire('c'), { kind: 'leased', session: 3, waiter: 2 }, { kind: 'queued', session: 3, waiter: 2 }),
+    step(2, { kind: 'set-acl' }, { kind: 'done' }, ...[1, 2].map((waiter) => ({ kind: 'wait-ended', reason: 'forbidden', session: waiter + 1, waiter }))),
+  ), 14, /left out: 3 events.*knows no rights/],
   'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
