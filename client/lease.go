@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -36,6 +37,11 @@ func (c *Client) Lease(secret string) *Lease { return &Lease{client: c, secret: 
 
 // Secret returns the text with which anybody can extend and release the lease, also over HTTP.
 func (l *Lease) Secret() string { return l.secret }
+
+// String names the first lock and its token, so that logs never get the secret.
+func (l *Lease) String() string {
+	return fmt.Sprintf("lease of %s with token %v", l.first().Path, l.Token())
+}
 
 // Grants returns the grant of LeaseRequest.Path, and then the others by path. Their Session is the number of the lease in listings.
 func (l *Lease) Grants() []GrantInfo {

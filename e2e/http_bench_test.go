@@ -41,7 +41,8 @@ func BenchmarkHTTPCost(b *testing.B) {
 			for b.Loop() {
 				own, _ := costOf(b, ownCluster, ownPairs)
 				byJSON, rate := costOf(b, httpCluster, httpPairs)
-				for unit, value := range map[string]float64{"own-µs/pair": own, "json-µs/pair": byJSON, "json/own": byJSON / own, "json-pairs/s": rate} {
+				turn := map[string]float64{"own-µs/pair": own, "json-µs/pair": byJSON, "json/own": byJSON / own, "json-pairs/s": rate}
+				for unit, value := range turn {
 					figures[unit] = append(figures[unit], value)
 				}
 			}

@@ -106,7 +106,7 @@ func startMySQL(t *testing.T) *sqlServer {
 // sqlDirectory returns a directory that another user can reach, and whose path is short enough for a socket.
 func sqlDirectory(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/tmp", "lockstep-sql-")
+	dir, err := os.MkdirTemp("/tmp", "lockstep-sql-") //nolint:usetesting // see above
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	return dir

@@ -68,7 +68,8 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 			continue
 		}
 		if doubtful { // all other codes say that the request was not executed
-			err = problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME, "the request may have taken effect: repeat it unchanged, at any node ("+err.Error()+")")
+			err = problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+				"the request may have taken effect: repeat it unchanged, at any node ("+err.Error()+")")
 		}
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/engine/logtime"
+	"lockstep/nodes/serve"
 )
 
 const (
@@ -185,7 +186,7 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 	}
 	answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
 	if err != nil {
-		return nil, err
+		return nil, passing(err)
 	}
 	lease, g := answer.GetLeased(), answer.GetLeased().GetGrant()
 	return &lockstepv1.LeaseServiceExtendResponse{
@@ -197,5 +198,15 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
 	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken()}
 	_, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
-	return new(lockstepv1.LeaseServiceReleaseResponse), err
+	return new(lockstepv1.LeaseServiceReleaseResponse), passing(err)
+}
+
+// passing turns a limit into a problem, after which callers repeat their request. An extension or a release keeps no such refusal.
+func passing(err error) error {
+	if reasonOf(err) != lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED {
+		return err
+	}
+	return &serve.ProblemError{Problem: &lockstepv1.Problem{
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(repeatAfter),
+	}}
 }

@@ -65,13 +65,14 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	options := connect.WithHandlerOptions(bounded(int(to.most)),
 		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))
 	if to.streams {
-		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
+		stream := func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
 			c, request := callOf(ctx), requests.New().Interface()
 			if err := in.decode(request); err != nil {
 				return typed(err)
 			}
 			return typed(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
-		}, options)
+		}
+		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), stream, options)
 		return to
 	}
 	to.unary = func(ctx context.Context, in input) (proto.Message, error) {

@@ -38,7 +38,7 @@ var description = sync.OnceValue(func() []byte {
 	data, _ := json.Marshal(object{ // it has nothing but maps, lists and strings
 		"openapi": "3.0.3", "servers": []object{{"url": "/"}}, "paths": paths,
 		"security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
-		"info":     object{"title": "Lockstep", "version": "1", "description": "A caller shows a client certificate or a password. See docs/http.md."},
+		"info":     object{"title": "Lockstep", "version": "1", "description": "Show a certificate or a password. See docs/http.md."},
 		"components": object{"schemas": d.schemas, "securitySchemes": object{
 			"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"},
 		}},

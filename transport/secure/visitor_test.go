@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/require"
 
 	"lockstep/transport/secure"
@@ -14,7 +15,8 @@ import (
 
 func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := secure.New(secure.Deps{})
+		clock := clockwork.NewRealClock()
+		g := secure.New(secure.Deps{Clock: clock})
 		var hosted []*secure.Visitor
 		g.SetHost(func(v *secure.Visitor) { hosted = append(hosted, v) })
 		visit := func(host byte) {
@@ -23,7 +25,7 @@ func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
 			require.NoError(t, a.Proceed(nil))
 			conn, _ := net.Pipe()
 			g.Visit(a, conn, nil)
-			time.Sleep(5 * time.Millisecond)
+			clock.Sleep(5 * time.Millisecond)
 		}
 		for range 513 {
 			visit(1)
@@ -33,7 +35,7 @@ func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
 		visit(1)
 		visit(2)
 		require.Len(t, hosted, 514)
-		time.Sleep(10 * time.Second)
+		clock.Sleep(10 * time.Second)
 		require.NoError(t, hosted[0].SetDeadline(time.Time{}))
 		require.ErrorIs(t, hosted[1].SetDeadline(time.Time{}), io.ErrClosedPipe)
 	})

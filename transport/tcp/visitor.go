@@ -68,7 +68,7 @@ func (b blocking) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 	}
-	defer time.AfterFunc(visitorWrite, func() { _ = b.Close() }).Stop()
+	defer time.AfterFunc(visitorWrite, func() { _ = b.Close() }).Stop() //nolint:forbidigo // visitors have real sockets
 	rest, err := b.Conn.Write(p[n:])
 	return n + rest, err
 }

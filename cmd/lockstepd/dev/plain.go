@@ -38,7 +38,8 @@ func servePlain(layout launch.Layout, plan *launch.Plan, port int) (address stri
 	if err != nil {
 		return "", nil, fmt.Errorf("port %d is %w: choose another one with --http-port (%w)", port, launch.ErrBusy, err)
 	}
-	plain := &http.Server{Handler: local(proxy(plan, own.ClientTLS("h2"))), ReadHeaderTimeout: 10 * time.Second, Protocols: new(http.Protocols)}
+	plain := &http.Server{Handler: local(proxy(plan, own.ClientTLS("h2"))), ReadHeaderTimeout: 10 * time.Second}
+	plain.Protocols = new(http.Protocols)
 	plain.Protocols.SetHTTP1(true)
 	plain.Protocols.SetUnencryptedHTTP2(true)
 	go func() { _ = plain.Serve(listener) }() // it fails only after Close

@@ -37,7 +37,8 @@ func TestLoadLengthensUntilDelaysDoNoHarm(t *testing.T) {
 	}
 	load := expiry.NewLoad(expiry.MaxLengthening)
 	load.Took(time.Minute, 0)
-	_, needed := load.Longer(expiry.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, expiry.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}, 0)
+	longest := expiry.Terms{TTL: engine.MaxTTL, Grace: time.Hour / 30}
+	_, needed := load.Longer(longest, longest, 0)
 	assert.False(t, needed, "no TTL is longer than the longest")
 }
 
