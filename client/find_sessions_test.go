@@ -32,7 +32,7 @@ func TestFindSessionsReturnsThoseThatAreNamed(t *testing.T) {
 			asked = append(asked, 100+unknown)
 		}
 		asked = append(asked, want...)
-		time.Sleep(20 * time.Second)
+		cluster.Clocks().Mono.Sleep(20 * time.Second)
 		for _, size := range []int{1, 4, 100} {
 			found, err := c.FindSessions(t.Context(), asked, client.ReadPageSize(size))
 			require.NoError(t, err)
@@ -60,12 +60,12 @@ func TestPageTimeoutBoundsEachPageAndNotTheListing(t *testing.T) {
 		list := c.ListSessions(t.Context(), client.ReadPageSize(1), client.ReadPageTimeout(time.Second))
 		for _, err := range list.All() {
 			require.NoError(t, err)
-			time.Sleep(2 * time.Second)
+			cluster.Clocks().Mono.Sleep(2 * time.Second)
 		}
 		cluster.Crash("n1")
-		began := time.Now()
+		began := cluster.Clocks().Mono.Now()
 		_, err := list.Collect()
 		require.ErrorIs(t, err, client.ErrUnavailable)
-		assert.Equal(t, time.Second, time.Since(began))
+		assert.Equal(t, time.Second, cluster.Clocks().Mono.Since(began))
 	})
 }

@@ -47,6 +47,7 @@ holding /jobs/report exclusive for 1m0s`,
 	{name: "fence"},
 	{name: "election", prints: `this process leads`, last: "this process leads"},
 	{name: "session", prints: "session with TTL 30s\nholding /orders/42 exclusive"},
+	{name: "lease", prints: `holding with token \d+`},
 	{
 		name: "listings and watches", held: "/orders/42", until: "listing", last: "grant ended",
 		prints: `/orders/42 HELD \[.+\]

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,17 +25,27 @@ import (
 
 // BenchmarkHTTPCost compares the processor time of all nodes for an acquire and a release: by JSON over HTTP/1.1, and by the own
 // protocol. Each client has its own connection to the leader and its own lock. Each protocol has its own cluster, so that neither
-// pays for what the other has left. They take turns, once in each iteration. The figures are medians.
+// pays for what the other has left. They take turns, once in each iteration. The figures are medians. The last rows take dearer ways.
 func BenchmarkHTTPCost(b *testing.B) {
-	for _, clients := range []int{1, 16, 64, 256} {
-		b.Run(fmt.Sprint("clients=", clients), func(b *testing.B) {
+	for _, row := range []struct {
+		clients int
+		way     string
+	}{{1, ""}, {16, ""}, {64, ""}, {256, ""}, {64, ",follower"}, {64, ",http2"}} {
+		b.Run(fmt.Sprint("clients=", row.clients, row.way), func(b *testing.B) {
 			ownCluster, httpCluster := harness.StartCluster(b, harness.Options{}), harness.StartCluster(b, harness.Options{})
-			leader := httpCluster.WaitLeader(b)
+			node := httpCluster.WaitLeader(b)
+			if row.way == ",follower" {
+				node = httpCluster.Followers(node)[0]
+			}
 			var ownPairs, httpPairs []func() error
-			for i := range clients {
+			for i := range row.clients {
 				path := fmt.Sprint("/bench/", i)
 				ownPairs = append(ownPairs, ownPair(b, ownCluster, path))
-				httpPairs = append(httpPairs, dialLeases(b, httpCluster, leader).pair(path))
+				if row.way == ",http2" {
+					httpPairs = append(httpPairs, pairBy(dialHTTP2(b, httpCluster, node), path))
+				} else {
+					httpPairs = append(httpPairs, pairBy(dialLeases(b, httpCluster, node).post, path))
+				}
 				require.NoError(b, httpPairs[i]())
 			}
 			figures := map[string][]float64{}
@@ -146,7 +157,23 @@ func dialLeases(tb testing.TB, c *harness.Cluster, n *harness.Node) leaseConn {
 func (c leaseConn) post(method, body string) ([]byte, error) {
 	_, _ = fmt.Fprintf(c, "POST /lockstep.v1.LeaseService/%s HTTP/1.1\r\nHost: localhost\r\nUser-Agent: bench\r\nAccept: */*\r\n"+
 		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", method, len(body), body) // reading fails, too
-	response, err := http.ReadResponse(c.answers, nil)
+	return bodyOf(http.ReadResponse(c.answers, nil))
+}
+
+// poster calls a method of the LeaseService.
+type poster func(method, body string) ([]byte, error)
+
+func dialHTTP2(b *testing.B, c *harness.Cluster, n *harness.Node) poster {
+	b.Helper()
+	own, err := c.Credentials()
+	require.NoError(b, err)
+	via := &http.Client{Transport: &http.Transport{TLSClientConfig: own.ClientTLS("h2"), ForceAttemptHTTP2: true}}
+	return func(method, body string) ([]byte, error) {
+		return bodyOf(via.Post("https://"+n.Address+"/lockstep.v1.LeaseService/"+method, "application/json", strings.NewReader(body)))
+	}
+}
+
+func bodyOf(response *http.Response, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -158,15 +185,15 @@ func (c leaseConn) post(method, body string) ([]byte, error) {
 	return answer, err
 }
 
-func (c leaseConn) pair(path string) func() error {
+func pairBy(post poster, path string) func() error {
 	return func() error {
 		var lease struct{ Secret string }
-		answer, err := c.post("Acquire", `{"path":"`+path+`","ttlMs":30000}`)
+		answer, err := post("Acquire", `{"path":"`+path+`","ttlMs":30000}`)
 		if err == nil {
 			err = json.Unmarshal(answer, &lease)
 		}
 		if err == nil {
-			_, err = c.post("Release", `{"secret":"`+lease.Secret+`"}`)
+			_, err = post("Release", `{"secret":"`+lease.Secret+`"}`)
 		}
 		return err
 	}

@@ -38,7 +38,7 @@ func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 			append(more, "--cacert", filepath.Join(c.Data, "client", "ca.pem"), "--cert", file+".pem", "--key", file+"-key.pem")...)
 	}
 	kept := dialLeases(t, c, node)
-	require.NoError(t, kept.pair("/kept")())
+	require.NoError(t, pairBy(kept.post, "/kept")())
 	// HTTP/2 has no deadline for the first request.
 	stranger, err := tls.Dial("tcp", node.Address, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 	require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 	require.NoError(t, stranger.SetDeadline(time.Now().Add(time.Minute)))
 	_, err = io.ReadAll(stranger)
 	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
-	require.NoError(t, kept.pair("/kept")())
+	require.NoError(t, pairBy(kept.post, "/kept")())
 }
 
 // TestOpenTofuLocksItsState runs the real program. TestTerraformLocksAState in gateway/httpapi needs none.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,6 +149,10 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 		return
 	}
 	s.Notice(answer.GetGranted().GetGrant().GetToken())
+	if strings.HasSuffix(string(f.BodyName()), "_lease") { // it has no method of its own
+		require.True(s.t, answer.GetLeased() != nil || answer.GetDone() != nil, "%v", answer)
+		return
+	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
 	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the answer %v", response, answer)

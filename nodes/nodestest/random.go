@@ -141,6 +141,8 @@ func (r *Random) scalar(field protoreflect.FieldDescriptor) protoreflect.Value {
 		switch {
 		case odd:
 			return protoreflect.ValueOfBytes(make([]byte, pick(r, 0, 1, 4097)))
+		case name == "secret" && strings.HasSuffix(string(field.Parent().Name()), "Lease"):
+			return protoreflect.ValueOfBytes(append(slices.Clone(r.Secret), byte(r.IntN(4))))
 		case name == "secret":
 			return protoreflect.ValueOfBytes(r.Secret)
 		}
