@@ -2,6 +2,8 @@ package choice_test
 
 import (
 	"context"
+	"crypto/tls"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"lockstep/transport"
 	"lockstep/transport/certs"
 	"lockstep/transport/certs/certstest"
+	"lockstep/transport/secure"
 )
 
 // Both sides say which authority the other one lacks, whoever notices first.
@@ -81,6 +84,23 @@ func TestConnectionsOfFormerCredentials(t *testing.T) {
 		client.now.Store(fresh.Client(t, "alice"))
 		require.Len(t, client.Distrusted(), 1, "the node had a certificate of the old authority when the second connection began")
 	})
+}
+
+func TestVisitorsEndWithTheirAuthority(t *testing.T) {
+	old := certstest.New(t)
+	node, visitors := newParty(t, transport.TCP, old.Node(t, "n1")), make(chan *secure.Visitor, 1)
+	node.SetHost(func(v *secure.Visitor) { visitors <- v })
+	conn, err := tls.Dial("tcp", listen(t, node, "127.0.0.1:0").Addr(), old.Client(t, "alice").ClientTLS("h2"))
+	require.NoError(t, err)
+	context.AfterFunc(limited(t), func() { _ = conn.Close() })
+	(<-visitors).Vouch()
+	require.Equal(t, map[string]int{certs.AuthorityID(old.Certificate()): 1}, node.Clients())
+
+	node.now.Store(certstest.New(t).Node(t, "n1"))
+	require.Empty(t, node.Distrusted())
+	_, err = conn.Read(make([]byte, 1))
+	require.ErrorIs(t, err, io.EOF)
+	require.Empty(t, node.Clients())
 }
 
 func TestOtherNodesAreNoClients(t *testing.T) {

@@ -41,7 +41,7 @@ func (g *Gate) which(wanted func(*Verified) bool) []transport.Conn {
 	defer g.mu.Unlock()
 	var found []transport.Conn
 	for conn, c := range g.conns {
-		if wanted(c) {
+		if conn.Context().Err() == nil && wanted(c) { // Track forgets a connection a moment after its end
 			found = append(found, conn)
 		}
 	}
