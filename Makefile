@@ -216,10 +216,11 @@ cover: ## line coverage; fails when the engine is below 90 %
 FUZZTIME ?= $(or $(TIME),10s)
 # Go's fuzzer may call its own deadline a failure (golang/go#75804, mended in Go 1.27):
 # such a run, which names no failing input, has shown nothing and is done once more.
+# Fuzzers that start a cluster would spend all their time on shrinking the first input that reaches new code.
 .PHONY: fuzz
 fuzz: ## each fuzzer for TIME (10s; RUN=regexp chooses)
 	@mkdir -p $(BIN)
-	@fuzz() { $(GO) test -vet=off -run '^$$' -fuzz "^$$2\$$" -fuzztime $(FUZZTIME) "$$1" 2>&1 | tee $(BIN)/fuzz.txt; }; \
+	@fuzz() { $(GO) test -vet=off -run '^$$' -fuzz "^$$2\$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "$$1" 2>&1 | tee $(BIN)/fuzz.txt; }; \
 	raced() { grep -q 'context deadline exceeded' $(BIN)/fuzz.txt && ! grep -q 'Failing input' $(BIN)/fuzz.txt; }; \
 	for package in $(FUZZED_PACKAGES); do \
 	  for target in $$(sed -n 's/^func \(Fuzz[A-Za-z0-9_]*\)(.*/\1/p' "$$package"*_test.go | grep -E '$(RUN)'); do \
