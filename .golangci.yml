@@ -99,10 +99,6 @@ linters:
       # Commands live at the edge: they read the real clock and print.
       - path: ^(cmd|e2e|docs/examples|internal/pki)/
         linters: [forbidigo]
-      # So does a gateway: net/http and the deadlines of sockets know no other clock. Its tests use testing/synctest.
-      - path: ^gateway/
-        linters: [forbidigo]
-        text: time is an argument
       # "EventQueued: Path, Session, ..." reads better than a sentence in a closed set.
       - linters: [revive]
         text: should be of the form

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/jonboulle/clockwork"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -23,6 +24,9 @@ import (
 )
 
 const friend = "https://tools.example.com"
+
+// clock has the simulated time of testing/synctest.
+var clock = clockwork.NewRealClock()
 
 // bed is a cluster with a Server on each node. Time is simulated.
 type bed struct {
@@ -40,19 +44,19 @@ func inBed(t *testing.T, f func(t *testing.T, b *bed)) {
 			for _, s := range b.servers {
 				s.Close()
 			}
-			time.Sleep(time.Minute)
+			clock.Sleep(time.Minute)
 		}()
 		for _, name := range b.Names() {
 			b.serve(name)
 		}
 		b.Leader()
-		time.Sleep(2 * time.Second)
+		clock.Sleep(2 * time.Second)
 		f(t, b)
 	})
 }
 
 func (b *bed) serve(node string) {
-	b.servers[node] = New(Config{Origins: []string{friend}}, b.Node(node), slog.New(slog.NewTextHandler(b, nil)))
+	b.servers[node] = New(Config{Origins: []string{friend}}, b.Node(node), clock, slog.New(slog.NewTextHandler(b, nil)))
 }
 
 // Write gets what a Server logs about bugs.
@@ -175,7 +179,7 @@ func (u user) want(outcome, method, format string, args ...any) reply {
 func (u user) begin(method, format string, args ...any) <-chan reply {
 	done := make(chan reply, 1)
 	go func() { done <- u.post(method, format, args...) }()
-	time.Sleep(100 * time.Millisecond)
+	clock.Sleep(100 * time.Millisecond)
 	return done
 }
 
@@ -194,5 +198,5 @@ func (b *bed) allow(quotas string) {
 	root, _, header := b.user("root", b.Leader()).open()
 	root.want("200", "Cluster/SetACL", `{%s,"acl":{"quotas":[%s],"rules":[{"principal":"root","path":"/","rights":16},
 		{"principal":"a","path":"/open","rights":6},{"principal":"b","path":"/open","rights":6}]}}`, header(1), quotas)
-	time.Sleep(time.Second)
+	clock.Sleep(time.Second)
 }

@@ -53,7 +53,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // A refusal is a *refusalError.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	var giveUp time.Time
-	began, doubtful := time.Now(), false
+	began, doubtful := c.visit.clock.Now(), false
 	for {
 		answer, err := c.attempt(ctx, f)
 		code := codeOf(err)
@@ -62,9 +62,9 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 			return answer, err
 		}
 		if doubtful = doubtful || lost; giveUp.IsZero() {
-			giveUp = time.Now().Add(min(leaderWithin, answerWithin-time.Since(began)))
+			giveUp = c.visit.clock.Now().Add(min(leaderWithin, answerWithin-c.visit.clock.Since(began)))
 		}
-		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && time.Now().Before(giveUp) && pause(ctx, repeatAfter) {
+		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && c.visit.clock.Now().Before(giveUp) && c.pause(ctx, repeatAfter) {
 			continue
 		}
 		if doubtful { // all other codes say that the request was not executed
@@ -125,9 +125,9 @@ func (c *call) count() error {
 }
 
 // pause reports whether ctx has lasted for d.
-func pause(ctx context.Context, d time.Duration) bool {
+func (c *call) pause(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-time.After(d):
+	case <-c.visit.clock.After(d):
 		return true
 	case <-ctx.Done():
 		return false

@@ -47,7 +47,7 @@ type lane struct {
 // run serves requests until the connection ends, or until it needs the other server.
 func (l *lane) run() (handOver bool) {
 	defer func() { _ = recover() }() // http.ErrAbortHandler; the handler has logged any other
-	_ = l.SetReadDeadline(time.Now().Add(readWithin))
+	_ = l.SetReadDeadline(l.clock.Now().Add(readWithin))
 	for body := io.NopCloser(&l.body); ; l.idle() {
 		if _, err := l.in.Peek(1); err != nil {
 			return false
@@ -57,14 +57,14 @@ func (l *lane) run() (handOver bool) {
 			return true
 		}
 		if int64(l.in.Buffered()) < r.ContentLength {
-			l.readBy(time.Now().Add(readWithin))
+			l.readBy(l.clock.Now().Add(readWithin))
 		}
 		l.body, r.Body = io.LimitedReader{R: l.in, N: r.ContentLength}, body
 		l.status, l.answered = http.StatusOK, false
 		clear(l.header)
 		l.server.http.Handler.ServeHTTP(l, r)
 		if l.listened != nil {
-			l.readBy(time.Now())
+			l.readBy(l.clock.Now())
 			<-l.listened
 			l.listened = nil
 		}
@@ -72,7 +72,7 @@ func (l *lane) run() (handOver bool) {
 			_, _ = l.Write(nil)
 		}
 		if l.header["Connection"] != nil || l.body.N > 0 {
-			l.readBy(time.Now().Add(farewell))
+			l.readBy(l.clock.Now().Add(farewell))
 			_, _ = io.Copy(io.Discard, body) // unread bytes would cause a reset, which discards the answer
 			return false
 		}
@@ -126,9 +126,9 @@ func (l *lane) readBy(deadline time.Time) {
 
 // idle prepares the wait for the next request.
 func (l *lane) idle() {
-	if time.Since(l.idleSince) > time.Second {
-		l.readBy(time.Now().Add(idleFor))
-		l.idleSince = time.Now()
+	if l.clock.Since(l.idleSince) > time.Second {
+		l.readBy(l.clock.Now().Add(idleFor))
+		l.idleSince = l.clock.Now()
 	}
 }
 
@@ -156,7 +156,7 @@ func (l *lane) Write(body []byte) (int, error) {
 		panic("an answer in a lane has two parts")
 	}
 	l.answered = true
-	if now := time.Now(); now.Unix() != l.dated {
+	if now := l.clock.Now(); now.Unix() != l.dated {
 		l.date, l.dated = "\r\nDate: "+now.UTC().Format(http.TimeFormat), now.Unix()
 	}
 	out := strconv.AppendInt(append(l.out[:0], "HTTP/1.1 "...), int64(l.status), 10)

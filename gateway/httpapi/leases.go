@@ -122,7 +122,7 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 	var first *lockstepv1.Leased
 	for {
 		answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
-		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && pause(ctx, 10*repeatAfter) {
+		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.pause(ctx, 10*repeatAfter) {
 			continue // other requests of its principal should not cost the caller its place
 		}
 		if err != nil {

@@ -30,7 +30,7 @@ func TestALeaseBelongsToItsSecretAtEveryNode(t *testing.T) {
 		for _, name := range b.Names() {
 			b.crash(name)
 		}
-		time.Sleep(time.Hour)
+		clock.Sleep(time.Hour)
 		for _, name := range b.Names() {
 			b.Restart(name)
 			b.serve(name)
@@ -52,7 +52,7 @@ func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
 		b.allow(`{"principal":"b","locks":1}`)
 		a, other, stranger := b.user("a", "n1"), b.user("b", "n2"), b.user("c", "n3")
 		old := a.want("200", "Lease/Acquire", `{"path":"/open/x","ttlMs":1000}`).field("secret")
-		time.Sleep(time.Second)
+		clock.Sleep(time.Second)
 		a.want("404 lease_ended", "Lease/Extend", bySecret, old)
 		own := other.want("200", "Lease/Acquire", `{"path":"/open/x","secret":"own:0123456789abcdef"}`).field("secret")
 		a.want("404 lease_ended", "Lease/Release", bySecret, old)
@@ -74,7 +74,7 @@ func TestAKeyLetsARequestTakeEffectOnce(t *testing.T) {
 		first, second := b.user("a", "n1").with(headerKey, key), b.user("a", "n2").with(headerKey, key)
 		secret := first.want("200", "Lease/Acquire", `{"path":"/x"}`).field("secret")
 		first.want("200", "Lease/Extend", bySecret, secret)
-		time.Sleep(10 * time.Second)
+		clock.Sleep(10 * time.Second)
 		again := second.want("200", "Lease/Acquire", `{"path":"/x"}`)
 		require.Equal(t, secret, again.field("secret"))
 		require.InDelta(t, 19_600, number(again.field("validForMs")), 50)
@@ -95,21 +95,21 @@ func TestAWaitOutlastsTheLeaderAndCountsTowardsValidity(t *testing.T) {
 		u, holder := b.user("a", b.Followers()[0]), rand.Text()
 		u.want("200", "Lease/Acquire", forever, holder)
 		u.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":10000}`)
-		sent := time.Now()
+		sent := clock.Now()
 		waiter := u.begin("Lease/Acquire", `{"path":"/x","waitMs":-1,"ttlMs":5000}`)
 		next := u.begin("Lease/Acquire", forever, rand.Text())
-		time.Sleep(20 * time.Second)
+		clock.Sleep(20 * time.Second)
 		b.crash(b.Leader())
-		time.Sleep(21 * time.Second)
+		clock.Sleep(21 * time.Second)
 		u.want("200", "Lease/Release", bySecret, holder)
-		released, lease := time.Now(), <-waiter
+		released, lease := clock.Now(), <-waiter
 		require.Equal(t, "200", lease.outcome, lease.body)
-		require.Less(t, time.Since(released), 50*time.Millisecond)
+		require.Less(t, clock.Since(released), 50*time.Millisecond)
 		waited, valid := number(lease.field("waitedMs")), number(lease.field("validForMs"))
 		require.InDelta(t, 40_000, waited, 1500)
 		require.InDelta(t, (waited+5000)*99/101, valid, 20)
 		require.Equal(t, "200", (<-next).outcome)
-		require.Greater(t, time.Since(sent), time.Duration(valid)*time.Millisecond)
+		require.Greater(t, clock.Since(sent), time.Duration(valid)*time.Millisecond)
 	})
 }
 
@@ -129,15 +129,15 @@ func TestACallerThatDisconnects(t *testing.T) {
 				u.want("200", "Lease/Acquire", forever, holder)
 				u.leavingAfter(time.Second).want("none", "Lease/Acquire", forever, test.secret)
 				next := u.begin("Lease/Acquire", forever, rand.Text())
-				time.Sleep(5 * time.Second)
+				clock.Sleep(5 * time.Second)
 				u.want("200", "Lease/Release", bySecret, holder)
-				released := time.Now()
+				released := clock.Now()
 				if test.returns {
 					require.Equal(t, "2", b.user("a", "n2").want("200", "Lease/Acquire", forever, test.secret).field("token"))
 					u.want("200", "Lease/Release", bySecret, test.secret)
 				}
 				require.Equal(t, "200", (<-next).outcome)
-				require.InDelta(t, test.blocks, time.Since(released), float64(200*time.Millisecond))
+				require.InDelta(t, test.blocks, clock.Since(released), float64(200*time.Millisecond))
 			})
 		})
 	}
@@ -145,20 +145,20 @@ func TestACallerThatDisconnects(t *testing.T) {
 
 func TestNoRequestHangsWithoutAQuorum(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		asked := time.Now()
+		asked := clock.Now()
 		var answers []<-chan reply
 		b.user("a", "n1").want("200", "Lease/Acquire", forever, rand.Text())
 		for _, name := range b.Names() {
 			answers = append(answers, b.user("a", name).begin("Lease/Acquire", forever, rand.Text()))
 		}
-		time.Sleep(3600 * time.Millisecond) // the first repetition is almost due
+		clock.Sleep(3600 * time.Millisecond) // the first repetition is almost due
 		for _, name := range b.Names() {
 			b.Isolate(name)
 		}
 		for _, answer := range answers {
 			require.Equal(t, "503 unknown_outcome", (<-answer).outcome)
 		}
-		require.Less(t, time.Since(asked), engine.ClaimWithin-500*time.Millisecond, "a caller must learn of it while it has its place")
+		require.Less(t, clock.Since(asked), engine.ClaimWithin-500*time.Millisecond, "a caller must learn of it while it has its place")
 		b.user("a", "n1").want("503 no_leader", "Lease/Acquire", `{"path":"/y"}`)
 	})
 }
@@ -178,7 +178,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 			withoutLength := io.MultiReader(strings.NewReader(`{"path":"/x","waitMs":2000}`))
 			go func() { outcomes <- greedy.send(http.MethodPost, acquirePath, withoutLength).outcome }()
 			if i%500 == 0 {
-				time.Sleep(20 * time.Millisecond)
+				clock.Sleep(20 * time.Millisecond)
 			}
 		}
 		other.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":100}`)
@@ -187,7 +187,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 			counts[<-outcomes]++
 		}
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
-		time.Sleep(2 * idleFor)
+		clock.Sleep(2 * idleFor)
 		for _, kind := range share.Kinds() {
 			require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 		}

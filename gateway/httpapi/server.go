@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/jonboulle/clockwork"
 	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -68,6 +69,7 @@ type Config struct {
 type Server struct {
 	cfg    Config
 	node   Node
+	clock  clockwork.Clock
 	routes map[string]route
 	http   *http.Server
 	door   door
@@ -87,9 +89,9 @@ type route struct {
 	unary func(context.Context, input) (proto.Message, error)
 }
 
-// New starts a Server. Close must follow.
-func New(cfg Config, node Node, logger *slog.Logger) *Server {
-	s := &Server{cfg: cfg, node: node, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
+// New starts a Server. Close must follow. The clock must be the one by which connections measure their deadlines.
+func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
+	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.running, s.stop = context.WithCancel(context.Background())
 	s.http = &http.Server{
 		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
@@ -110,7 +112,7 @@ func New(cfg Config, node Node, logger *slog.Logger) *Server {
 
 // Serve begins to serve a connection, and closes it in the end.
 func (s *Server) Serve(conn Conn) {
-	v := &visit{Conn: conn, in: bufio.NewReaderSize(conn, laneBuffer), node: s.node, address: conn.RemoteAddr().String()}
+	v := &visit{Conn: conn, in: bufio.NewReaderSize(conn, laneBuffer), node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}
 	keep := context.AfterFunc(s.running, func() { _ = v.Close() })
 	go func() {
 		defer keep()

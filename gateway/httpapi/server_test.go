@@ -70,11 +70,11 @@ func TestSlowCallersAreCutOff(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
 		head := "POST " + acquirePath + " HTTP/1.1\r\nHost: n\r\n"
 		for sent, told := range map[string]string{"": "", head: "", head + "Content-Length: 9\r\n\r\n{": "Lockstep-Reason: too_slow"} {
-			conn, began := dial(b.servers["n1"], "a"), time.Now()
+			conn, began := dial(b.servers["n1"], "a"), clock.Now()
 			_, _ = io.WriteString(conn, sent)
 			answer, _ := io.ReadAll(conn)
 			assert.Contains(t, string(answer), told)
-			assert.Less(t, time.Since(began), 2*readWithin+time.Second)
+			assert.Less(t, clock.Since(began), 2*readWithin+time.Second)
 		}
 	})
 }
@@ -135,11 +135,11 @@ func FuzzConnection(f *testing.F) {
 			victim, node := b.user("b", b.Leader()), b.Followers()[0]
 			secret := victim.want("200", "Lease/Acquire", `{"path":"/open/x"}`).field("secret")
 			conn := dial(b.servers[node], "a")
-			_ = conn.SetDeadline(time.Now().Add(time.Second))
+			_ = conn.SetDeadline(clock.Now().Add(time.Second))
 			go fmt.Fprintf(conn, "%sContent-Length: %d\r\n\r\n%s", head, len(body), body)
 			_, _ = io.Copy(io.Discard, conn)
 			require.NoError(t, conn.Close())
-			time.Sleep(3 * time.Second)
+			clock.Sleep(3 * time.Second)
 			victim.want("200", "Lease/Extend", bySecret, secret)
 			for _, kind := range share.Kinds() {
 				require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
@@ -191,7 +191,7 @@ func TestAStrangerCannotKeepAConnectionOfHTTP2(t *testing.T) {
 			watch := streamOf[lockstepv1.WatchFrame](u, "LockService/Watch", &lockstepv1.StartWatch{}, via)
 			require.False(t, watch.Receive())
 			require.Equal(t, connect.CodeUnauthenticated, connect.CodeOf(watch.Err()))
-			time.Sleep(time.Second)
+			clock.Sleep(time.Second)
 		}
 		require.Equal(t, 2, dials)
 	})

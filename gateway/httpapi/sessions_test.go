@@ -53,7 +53,7 @@ func TestASessionMovesBetweenNodesWhileItsEventsStream(t *testing.T) {
 						require.Equal(t, "1", at(node).want("200", "Lock/Acquire", exclusive, header(1)).field("queued", "waiter"))
 						beat := at(node).want("200", "Session/SendHeartbeats", "{}")
 						require.Equal(t, "STATE_ALIVE", beat.field("heartbeatReply", "results", 0, "state"))
-						time.Sleep(2 * time.Second)
+						clock.Sleep(2 * time.Second)
 					}
 				}
 				require.EqualValues(t, 2, next(t, events).GetSessionEvents().GetEvents()[0].GetToken())

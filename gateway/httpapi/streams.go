@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -40,7 +39,7 @@ func (c *call) stream(ctx context.Context, request proto.Message, send sender) (
 		}
 		return follow(ctx, own, c.sessions[0], send)
 	case *lockstepv1.BackupRequest:
-		if _, err := own.Backup(send, func() { c.out.finishBy(time.Now()) }); err != nil {
+		if _, err := own.Backup(send, func() { c.out.finishBy(c.visit.clock.Now()) }); err != nil {
 			return err
 		}
 		return send(&lockstepv1.BackupFrame{Body: &lockstepv1.BackupFrame_Done{Done: true}})

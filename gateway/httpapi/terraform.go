@@ -133,7 +133,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	}
 	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
-		holder.token, holder.Created = g.GetToken(), time.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
+		holder.token, holder.Created = g.GetToken(), c.visit.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
 		for _, s := range answer.GetExplanation().GetSessions() {
 			if s.GetSession() == g.GetSession() {
 				holder.Who = s.GetPrincipal() + " (" + s.GetLabel() + ")"

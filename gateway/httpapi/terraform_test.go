@@ -28,7 +28,7 @@ func TestTerraformLocksAState(t *testing.T) {
 		a, other, root := b.user("a", "n1"), b.user("b", "n2"), b.user("root", "n3")
 		a.state("200", "LOCK", "one")
 		a.state("200", "LOCK", "one")
-		time.Sleep(time.Minute)
+		clock.Sleep(time.Minute)
 		holder := a.state("423 held", "LOCK", "two")
 		require.JSONEq(t, `{"ID":"one","Operation":"OperationTypeApply","Info":"","Who":"ci@runner","Version":"1.11.5",`+
 			`"Created":"2026-12-28T01:02:03.456789Z","Path":"/open/prod"}`, holder.body)

@@ -8,7 +8,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
+
+	"github.com/jonboulle/clockwork"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/serve"
@@ -23,6 +24,7 @@ type visit struct {
 	in      *bufio.Reader
 	node    Node
 	address string
+	clock   clockwork.Clock
 	// warned is set when a request was turned away.
 	warned atomic.Bool
 	// uncharged counts the requests for which no principal pays.
@@ -58,7 +60,7 @@ func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
 	}
 	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
 		control := http.NewResponseController(w)
-		_ = control.SetWriteDeadline(time.Now().Add(readWithin))
+		_ = control.SetWriteDeadline(v.clock.Now().Add(readWithin))
 		defer control.Flush() //nolint:errcheck // it fails if the caller has gone
 	}
 	write()
@@ -82,7 +84,7 @@ func (v *visit) call(w http.ResponseWriter, r *http.Request) (*call, error) {
 		return nil, err
 	}
 	c := &call{Context: r.Context(), visit: v, peer: peer, header: r.Header, charged: first}
-	c.out = writer{ResponseWriter: w, charged: first.Caller, multiplexed: r.ProtoMajor > 1}
+	c.out = writer{ResponseWriter: w, clock: v.clock, charged: first.Caller, multiplexed: r.ProtoMajor > 1}
 	return c, nil
 }
 

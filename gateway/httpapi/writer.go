@@ -4,12 +4,15 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/jonboulle/clockwork"
+
 	"lockstep/nodes/serve"
 )
 
 // writer charges a caller for the answers that it has not read yet, and bounds how long it may take.
 type writer struct {
 	http.ResponseWriter
+	clock   clockwork.Clock
 	charged *serve.Caller
 	// multiplexed is set if the caller can stall this answer alone. Otherwise the connection has a deadline.
 	multiplexed bool
@@ -25,7 +28,7 @@ func (w *writer) WriteHeader(status int) {
 
 func (w *writer) Write(p []byte) (n int, err error) {
 	if w.multiplexed {
-		w.finishBy(time.Now().Add(writeWithin))
+		w.finishBy(w.clock.Now().Add(writeWithin))
 	}
 	if w.charged.Sending(len(p), func() { n, err = w.ResponseWriter.Write(p) }) != nil {
 		panic(http.ErrAbortHandler) // an empty body would look like an answer, and this caller reads no errors either
