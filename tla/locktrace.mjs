@@ -69,6 +69,15 @@ function asked(entry, leases, now) {
   return { answered, answers };
 }
 
+// lastFirst reverses the waits of a namespace that end one directly after the other for lack of rights. LockEngine knows no rights.
+// If the first of them left first, it would grant the second.
+function lastFirst(changes) {
+  const barredIn = (c) => c?.kind === 'wait-ended' && c.reason === 'forbidden' && namespaceOf(c.path);
+  const groups = [];
+  changes.forEach((c, i) => (barredIn(c) && barredIn(c) === barredIn(changes[i - 1]) ? groups.at(-1).unshift(c) : groups.push([c])));
+  return groups.flat();
+}
+
 // steps converts an entry into steps of LockEngine, in order. Each step has the namespace that it
 // concerns, or null if it concerns all. An item with "why" is not a step: its namespace is left out
 // from then on, for this reason. out has the namespaces that are left out, and steps updates it.
@@ -84,9 +93,7 @@ function steps(entry, out, leases, now) {
     if (why) for (const path of pathsOf(c)) leaveOut(path, why, false /* forEver */);
   }
   const { answered, answers } = asked(entry, leases, now);
-  const changes = entry.changes ?? [];
-  const forbidden = changes.filter((c) => c.kind === 'wait-ended' && c.reason === 'forbidden').map((c) => namespaceOf(c.path));
-  for (const twice of forbidden.filter((namespace, i) => forbidden.indexOf(namespace) < i)) leaveOut(twice, beyond.forbidden, false /* forEver */);
+  const changes = lastFirst(entry.changes ?? []);
   const add = (c, action, more) => list.push({ namespace: namespaceOf(c.path), action, ...who(c), ...more });
   const answerUpTo = (limit) => {
     while (answers.length > 0 && answers[0].at < limit) {

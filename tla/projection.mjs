@@ -82,7 +82,6 @@ export const beyond = {
   and: 'several locks at once are MultiLock\'s',
   'rules-set': 'a behaviour of LockEngine has one policy, and no scheme against deadlocks',
   'value-set': 'a lock with a lasting value never forgets its last tokens, and LockEngine knows no values',
-  forbidden: 'LockEngine knows no rights: of two waiters that lose theirs at once, it may grant the second',
   'ttl-changed': 'a behaviour of SessionView has one TTL',
   'moves-per-entry': 'a step of LockEngine serves all waiters, and entries with a small portion leave some to the next',
 };

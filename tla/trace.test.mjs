@@ -122,6 +122,15 @@ const abandon = (at, what = { kind: 'wait-ended', session: 2, waiter: 1 }) => st
 const extend = (at, secret) => step(at, { kind: 'extend-lease', secret_hash: secret }, leased(20), { kind: 'extended', token: 1, until_ns: (at + 20) * second });
 const release = (at, secret) => step(at, { kind: 'release-lease', secret_hash: secret }, { kind: 'done' }, { kind: 'grant-ended', reason: 'released', token: 1 });
 const held = (at) => step(at, acquire('c'), { kind: 'refused', reason: 'held' });
+// A reader holds the lock. Another one waits only because of a writer, and both of these lose their rights.
+const waiters = [{ session: 4, waiter: 2, mode: 'exclusive' }, { session: 5, waiter: 3, mode: 'shared' }];
+const barred = [
+  abandon(10), release(11, 'a'),
+  step(12, { ...acquire('c'), mode: 'shared' }, { ...leased(20), session: 3, grant: { token: 2 } },
+    { kind: 'granted', session: 3, mode: 'shared', token: 2, floor: 1, count: 1, until_ns: 32 * second }),
+  ...waiters.map((w) => step(12, { ...acquire(w.mode), mode: w.mode }, { kind: 'leased', ...w }, { kind: 'queued', ...w })),
+  step(13, { kind: 'set-acl' }, { kind: 'done' }, ...waiters.map((w) => ({ kind: 'wait-ended', reason: 'forbidden', ...w }))),
+];
 
 Object.assign(refused, {
   'leases that keep the rules': [withLeases(held(1), abandon(10), extend(19, 'a'), release(21, 'a'), held(30)), 14, /TOO LITTLE/],
@@ -136,10 +145,8 @@ Object.assign(refused, {
   'a mistake in a namespace that was left out, and has been empty since': [withLeases(
     step(1, { ...acquire('d'), and: [{ path: '/b', mode: 'shared' }] }, { kind: 'refused', reason: 'held' }),
     held(2), abandon(10), release(11, 'a'), held(40)), 10, /after entry 6.*\n.*"AcquireRefused"/],
-  'two waiters that lose their rights at once': [withLeases(
-    step(1, acquire('c'), { kind: 'leased', session: 3, waiter: 2 }, { kind: 'queued', session: 3, waiter: 2 }),
-    step(2, { kind: 'set-acl' }, { kind: 'done' }, ...[1, 2].map((waiter) => ({ kind: 'wait-ended', reason: 'forbidden', session: waiter + 1, waiter }))),
-  ), 14, /left out: 3 events.*knows no rights/],
+  'two waiters that lose their rights at once': [withLeases(...barred), 14, /TOO LITTLE/],
+  'a mistake after two waiters have lost their rights': [withLeases(...barred, step(14, { ...acquire('f'), mode: 'shared' }, { kind: 'refused', reason: 'held' })), 10, /"AcquireRefused"/],
   'a repetition that is told of too much time': [withLeases(step(1, acquire('a'), leased(20))), 10, /"LeaseClaimed"/],
 });
 
