@@ -1,0 +1,150 @@
+package lua
+
+import "slices"
+
+// A function is the code that its closures share.
+type function struct {
+	body                      statement
+	parameters, slots, height int
+}
+
+// A scope is what the parser knows about the function that it is in.
+type scope struct {
+	outer    *scope
+	locals   []*variable // by slot
+	upvalues []*variable
+	slots    int
+	loops    int
+	variadic bool
+}
+
+type variable struct {
+	name   string
+	owner  *scope
+	slot   int
+	hidden *variable // the one that had the name before
+}
+
+// declare gives consecutive slots to new variables.
+func (p *parser) declare(names ...string) (first int) {
+	s := p.scope
+	first = len(s.locals)
+	for i, name := range names {
+		p.visible[name] = &variable{name: name, owner: s, slot: first + i, hidden: p.visible[name]}
+		s.locals = append(s.locals, p.visible[name])
+	}
+	if s.slots = max(s.slots, len(s.locals)); s.slots > maxLocals {
+		p.failf("function has more than %d local variables", maxLocals)
+	}
+	return first
+}
+
+// forget ends the scope of the variables from a slot on.
+func (p *parser) forget(first int) {
+	for _, v := range slices.Backward(p.scope.locals[first:]) {
+		p.visible[v.name] = v.hidden
+	}
+	p.scope.locals = p.scope.locals[:first]
+}
+
+// upvalue returns the number under which the present function finds a variable of an outer one.
+func (p *parser) upvalue(v *variable) int {
+	s := p.scope
+	if i := slices.Index(s.upvalues, v); i >= 0 {
+		return i
+	}
+	if s.upvalues = append(s.upvalues, v); len(s.upvalues) > maxUpvalues {
+		p.failf("function has more than %d upvalues", maxUpvalues)
+	}
+	return len(s.upvalues) - 1
+}
+
+func (p *parser) variable(name string) operand {
+	v := p.visible[name]
+	if v == nil {
+		return global(name)
+	}
+	if i := v.slot; v.owner == p.scope {
+		return operand{
+			name:  labeled("local", name),
+			eval:  func(m *machine) value { return *m.local(i) },
+			store: func(m *machine, _ []value, v value) { *m.local(i) = v },
+		}
+	}
+	i := p.upvalue(v)
+	return operand{
+		name:  labeled("upvalue", name),
+		eval:  func(m *machine) value { return *m.upvalues[i] },
+		store: func(m *machine, _ []value, v value) { *m.upvalues[i] = v },
+	}
+}
+
+func (p *parser) chunk() *function {
+	p.advance()
+	return p.body(&scope{variadic: true}, nil /* parameters */, endToken)
+}
+
+func (p *parser) body(s *scope, parameters []string, end string) *function {
+	outer := p.enter()
+	s.outer, p.scope = p.scope, s
+	p.declare(parameters...)
+	body := p.statements()
+	p.expect(end)
+	p.forget(0)
+	p.scope = s.outer
+	f := &function{body: body, parameters: len(parameters), slots: s.slots, height: p.height}
+	p.leave(outer)
+	return f
+}
+
+// closure parses a function from its parenthesis on. A method brings the parameter self.
+func (p *parser) closure(parameters ...string) operand {
+	s := &scope{}
+	p.expect("(")
+	for more := p.kind != ")"; more; more = !s.variadic && p.accept(",") {
+		if s.variadic = p.accept("..."); !s.variadic {
+			parameters = append(parameters, p.expect(nameToken))
+		}
+	}
+	p.expect(")")
+	f := p.body(s, parameters, "end")
+	captures := make([]func(*machine) *value, len(s.upvalues))
+	for i, v := range s.upvalues {
+		captures[i] = p.capture(v)
+	}
+	return operand{eval: func(m *machine) value {
+		m.allocate((1 + len(captures)) * valueBytes)
+		upvalues := make([]*value, len(captures))
+		for i, capture := range captures {
+			upvalues[i] = capture(m)
+		}
+		return m.newFunction(func(m *machine, args []value) { f.run(m, upvalues, args) })
+	}}
+}
+
+func (p *parser) capture(v *variable) func(*machine) *value {
+	if i := v.slot; v.owner == p.scope {
+		return func(m *machine) *value { return m.capture(i) }
+	}
+	i := p.upvalue(v)
+	return func(m *machine) *value { return m.upvalues[i] }
+}
+
+func (f *function) run(m *machine, upvalues []*value, args []value) {
+	caller := m.frame
+	m.base, m.upvalues, m.varargs = len(m.slots), upvalues, args[min(f.parameters, len(args)):]
+	m.descend(f.height)
+	m.charge(1 + f.parameters/2)
+	checkStack(m.base + f.slots)
+	m.slots = slices.Grow(m.slots, f.slots)[:m.base+f.slots]
+	m.declareAll(0, f.parameters, args)
+	f.body(m)
+	m.slots = m.slots[:m.base]
+	m.frame = caller
+}
+
+func (m *machine) declareAll(first, count int, values []value) {
+	for i := range count {
+		m.declare(first+i, nth(values, i))
+	}
+}

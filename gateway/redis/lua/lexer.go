@@ -1,0 +1,218 @@
+package lua
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A keyword or a symbol is its own kind of token. These are the other kinds.
+const (
+	nameToken   = "<name>"
+	numberToken = "<number>"
+	stringToken = "<string>"
+	endToken    = "<eof>"
+)
+
+var keywords = strings.Fields("and break do else elseif end false for function if in local nil not or repeat return then true until while")
+
+// A lexer stands at one token. A copy of it can look ahead.
+type lexer struct {
+	kind     string
+	spelling string
+	literal  value  // of a number or a string
+	rest     string // the source after the token
+	line     int
+	lastLine int // of the token before
+	tokens   int // those that the parser has not yet put on the bill of a statement
+}
+
+type syntaxError string
+
+func (e syntaxError) Error() string { return string(e) }
+
+func (l *lexer) failf(format string, args ...any) {
+	panic(syntaxError(oneLine(fmt.Sprintf("%s%s near '%.40s'", position(l.line), fmt.Sprintf(format, args...), l.spelling))))
+}
+
+func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
+func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+func isWord(c byte) bool   { return isLetter(c) || isDigit(c) || c == '_' }
+func isBreak(c byte) bool  { return c == '\n' || c == '\r' }
+func isSpace(c byte) bool  { return c == ' ' || '\t' <= c && c <= '\r' }
+
+// byteAt returns 0 outside the string.
+func byteAt(s string, i int) byte {
+	if i < 0 || i >= len(s) {
+		return 0
+	}
+	return s[i]
+}
+
+// skip passes the first of the prefixes that is there.
+func (l *lexer) skip(prefixes ...string) (found bool) {
+	for _, prefix := range prefixes {
+		if l.rest, found = strings.CutPrefix(l.rest, prefix); found {
+			break
+		}
+	}
+	return found
+}
+
+func (l *lexer) skipWhile(in func(byte) bool) string {
+	start := l.rest
+	for l.rest != "" && in(l.rest[0]) {
+		l.rest = l.rest[1:]
+	}
+	return l.since(start)
+}
+
+func (l *lexer) since(start string) string { return start[:len(start)-len(l.rest)] }
+
+func (l *lexer) restOfLine() string { return l.skipWhile(func(c byte) bool { return !isBreak(c) }) }
+
+// take passes one byte of the thing named. A line break of any system counts as one \n.
+func (l *lexer) take(what string) byte {
+	if l.rest == "" {
+		l.spelling = endToken
+		l.failf("unfinished %s", what)
+	}
+	c := l.rest[0]
+	if isBreak(c) {
+		l.skip("\r\n", "\n\r", "\n", "\r")
+		l.line++
+		return '\n'
+	}
+	l.rest = l.rest[1:]
+	return c
+}
+
+// shebang reads a first line like "#!lua flags=no-writes", if there is one.
+func (l *lexer) shebang() (noWrites bool) {
+	if !strings.HasPrefix(l.rest, "#!") {
+		return false
+	}
+	l.spelling = l.restOfLine()
+	words := strings.Fields(l.spelling)
+	if words[0] != "#!lua" || l.rest == "" {
+		l.failf("a line with '#!lua' expected")
+	}
+	for _, word := range words[1:] {
+		flags, ok := strings.CutPrefix(word, "flags=")
+		for flag := range strings.SplitSeq(flags, ",") {
+			if !ok || !slices.Contains([]string{"", "no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"}, flag) {
+				l.failf("unknown option or flag")
+			}
+			noWrites = noWrites || flag == "no-writes"
+		}
+	}
+	return noWrites
+}
+
+func (l *lexer) advance() {
+	l.tokens++
+	l.lastLine = l.line
+	l.skipBlanks()
+	start := l.rest
+	switch c := byteAt(start, 0); {
+	case start == "":
+		l.kind, l.spelling = endToken, endToken
+		return
+	case isDigit(c) || c == '.' && isDigit(byteAt(start, 1)):
+		l.kind, l.literal = numberToken, l.number()
+	case isWord(c):
+		if l.kind = l.skipWhile(isWord); !slices.Contains(keywords, l.kind) {
+			l.kind = nameToken
+		}
+	case c == '"' || c == '\'':
+		l.kind, l.literal = stringToken, l.quoted()
+	case l.bracket('[') > 0:
+		l.kind, l.literal = stringToken, l.long("long string")
+	default:
+		l.skip("...", "..", "==", "~=", "<=", ">=", start[:1])
+		l.kind = l.since(start)
+	}
+	l.spelling = l.since(start)
+}
+
+func (l *lexer) skipBlanks() {
+	for {
+		switch {
+		case isSpace(byteAt(l.rest, 0)):
+			l.take("space")
+		case !l.skip("--"):
+			return
+		case l.bracket('[') > 0:
+			l.long("long comment")
+		default:
+			l.restOfLine()
+		}
+	}
+}
+
+func (l *lexer) number() value {
+	start := l.rest
+	l.skipWhile(func(c byte) bool { return isDigit(c) || c == '.' })
+	l.skip("e+", "e-", "E+", "E-")
+	l.skipWhile(isWord)
+	l.spelling = l.since(start)
+	n, ok := parseNumber(l.spelling)
+	if !ok {
+		l.failf("malformed number")
+	}
+	return number(n)
+}
+
+func (l *lexer) quoted() value {
+	var s []byte
+	start := l.rest
+	for quote := l.take("string"); ; {
+		if l.spelling = l.since(start); isBreak(byteAt(l.rest, 0)) {
+			l.failf("unfinished string")
+		}
+		switch c := l.take("string"); c {
+		case quote:
+			return text(string(s))
+		case '\\':
+			s = append(s, l.escape())
+		default:
+			s = append(s, c)
+		}
+	}
+}
+
+func (l *lexer) escape() byte {
+	if n, digits := leadingDigits(l.rest, 3); digits > 0 {
+		if n > 255 {
+			l.failf("escape sequence too large")
+		}
+		l.rest = l.rest[digits:]
+		return byte(n)
+	}
+	c := l.take("string")
+	if i := strings.IndexByte("abfnrtv", c); i >= 0 {
+		return "\a\b\f\n\r\t\v"[i]
+	}
+	return c
+}
+
+// bracket returns the length of a long bracket like [==[ that comes next, or 0.
+func (l *lexer) bracket(c byte) int {
+	if byteAt(l.rest, 0) == c {
+		if after := strings.TrimLeft(l.rest[1:], "="); byteAt(after, 0) == c {
+			return len(l.rest) - len(after) + 1
+		}
+	}
+	return 0
+}
+
+func (l *lexer) long(what string) value {
+	var s []byte
+	width := l.bracket('[')
+	l.rest = l.rest[width:]
+	for l.bracket(']') != width {
+		s = append(s, l.take(what))
+	}
+	l.rest = l.rest[width:]
+	return text(strings.TrimPrefix(string(s), "\n"))
+}

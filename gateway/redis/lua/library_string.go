@@ -1,0 +1,67 @@
+package lua
+
+import "strings"
+
+var stringLibrary = newLibrary(builtins{
+	"byte":  stringByte,
+	"char":  stringChar,
+	"len":   func(m *machine, a arguments) { m.push(integer(len(a.text(0)))) },
+	"lower": func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'a')) },
+	"rep":   stringRep,
+	"sub":   func(m *machine, a arguments) { m.push(text(substring(a.text(0), a.integer(1), a.integerOr(2, -1)))) },
+	"upper": func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'A')) },
+}, nil /* constants */, "dump gfind reverse")
+
+// absolute converts a position that counts from the end.
+func absolute(s string, i int) int {
+	if i < 0 {
+		return len(s) + 1 + i
+	}
+	return i
+}
+
+func substring(s string, first, last int) string {
+	first, last = max(absolute(s, first), 1), min(absolute(s, last), len(s))
+	if first > last {
+		return ""
+	}
+	return s[first-1 : last]
+}
+
+func stringByte(m *machine, a arguments) {
+	s, first := a.text(0), a.integerOr(1, 1)
+	for _, c := range []byte(substring(s, first, a.integerOr(2, first))) {
+		m.pushAll(integer(int(c)))
+	}
+}
+
+func stringChar(m *machine, a arguments) {
+	m.allocate(2 * len(a.values))
+	s := make([]byte, len(a.values))
+	for i := range s {
+		c := a.integer(i)
+		if s[i] = byte(c); int(s[i]) != c {
+			a.fail(i, "invalid value")
+		}
+	}
+	m.push(text(string(s)))
+}
+
+// changeCase moves the letters of ASCII to the alphabet that begins with the given one.
+func (m *machine) changeCase(s string, alphabet byte) value {
+	m.allocate(2 * len(s))
+	m.charge(len(s) / slowBytesPerStep)
+	changed := []byte(s)
+	for i, c := range changed {
+		if isLetter(c) {
+			changed[i] = (c | 0x20) - 'a' + alphabet
+		}
+	}
+	return text(string(changed))
+}
+
+func stringRep(m *machine, a arguments) {
+	s, count := a.text(0), max(a.integer(1), 0)
+	m.allocate(int(min(int64(len(s))*int64(count), maxMemory+1)))
+	m.push(text(strings.Repeat(s, count)))
+}

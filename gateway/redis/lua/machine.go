@@ -1,0 +1,174 @@
+package lua
+
+import "fmt"
+
+// A machine is the state of one run.
+type machine struct {
+	frame
+	host       Host
+	keys, argv value
+	stack      []value   // arguments and results under way
+	slots      []slot    // the local variables of all running functions
+	command    []string  // the arguments for the host
+	spare      [6]object // the first objects of a run, which so need no allocation
+
+	steps, memory, objects int
+}
+
+// A frame is the state of the running function.
+type frame struct {
+	base     int // its first slot
+	upvalues []*value
+	varargs  []value
+	line     int
+	depth    int
+}
+
+// A slot holds a local variable. When a closure captures the variable, it moves to the heap.
+type slot struct {
+	value    value
+	captured *value
+}
+
+func (m *machine) declare(i int, v value) { m.slots[m.base+i] = slot{value: v} }
+
+func (m *machine) local(i int) *value {
+	s := &m.slots[m.base+i]
+	if s.captured != nil {
+		return s.captured
+	}
+	return &s.value
+}
+
+func (m *machine) capture(i int) *value {
+	s := &m.slots[m.base+i]
+	if s.captured == nil {
+		s.captured = new(s.value)
+	}
+	return s.captured
+}
+
+func (m *machine) push(v value) {
+	checkStack(len(m.stack) + 1)
+	m.stack = append(m.stack, v)
+}
+
+func (m *machine) pushAll(values ...value) {
+	m.charge(len(values))
+	checkStack(len(m.stack) + len(values))
+	m.stack = append(m.stack, values...)
+}
+
+// pop removes the values above top. They stay valid until the next push.
+func (m *machine) pop(top int) []value {
+	values := m.stack[top:]
+	m.stack = m.stack[:top]
+	return values
+}
+
+// nth returns nil for a value that is missing.
+func nth(values []value, i int) value {
+	if i < len(values) {
+		return values[i]
+	}
+	return value{}
+}
+
+// call replaces the arguments above top with the results of a function. The name is for errors.
+func (m *machine) call(f value, name label, top int) {
+	if f.isNil() || f.obj.run == nil {
+		m.failType("call", f, name)
+	}
+	end := len(m.stack)
+	m.descend(1)
+	f.obj.run(m, m.stack[top:end:end])
+	m.depth--
+	m.charge(1 + (len(m.stack)-end)/2)
+	m.stack = append(m.stack[:top], m.stack[end:]...)
+}
+
+func (m *machine) newObject(typeName string) *object {
+	m.allocate(objectBytes)
+	if m.objects++; m.objects > len(m.spare) {
+		return &object{typeName: typeName, id: m.objects}
+	}
+	o := &m.spare[m.objects-1]
+	o.typeName, o.id = typeName, m.objects
+	return o
+}
+
+func (m *machine) newFunction(run func(*machine, []value)) value {
+	o := m.newObject("function")
+	o.run = run
+	return value{obj: o}
+}
+
+// reset keeps the memory of a run, and none of its values.
+func (m *machine) reset() {
+	for i := range min(m.objects, len(m.spare)) {
+		o := &m.spare[i]
+		o.table, o.run = table{list: emptied(o.list), entries: emptied(o.entries)}, nil
+	}
+	m.stack, m.slots, m.command = emptied(m.stack), emptied(m.slots), emptied(m.command)
+	m.frame, m.host, m.steps, m.memory, m.objects = frame{}, nil, 0, 0, 0
+}
+
+// emptied drops a large slice, because every later run would have to clear it.
+func emptied[T any](s []T) []T {
+	if cap(s) > 32 {
+		return nil
+	}
+	clear(s[:cap(s)])
+	return s[:0]
+}
+
+// thrown is the panic of an error that pcall can catch.
+type thrown struct{ value value }
+
+func (m *machine) throw(v value) {
+	m.charge(errorSteps + 4*m.depth) // Go unwinds its stack slowly
+	panic(thrown{v})
+}
+
+func (m *machine) failf(format string, args ...any) {
+	message := position(m.line) + fmt.Sprintf(format, args...)
+	m.allocate(2 * len(message))
+	m.throw(text(message))
+}
+
+// position begins a message. The line is 0 in a function of the library that pcall has called.
+func position(line int) string {
+	if line == 0 {
+		return ""
+	}
+	return fmt.Sprintf("user_script:%d: ", line)
+}
+
+// A label tells in an error where a value came from, like local 'x'. It may be empty.
+type label string
+
+func labeled(kind, name string) label { return label(kind + " '" + name + "'") }
+
+func (m *machine) failType(action string, v value, name label) {
+	if name == "" {
+		m.failf("attempt to %s a %s value", action, v.typeName())
+	}
+	m.failf("attempt to %s %s (a %s value)", action, name, v.typeName())
+}
+
+func (m *machine) failUnsupported(what string) {
+	m.failf("Lockstep does not support %s in scripts; see docs/redis.md", what)
+}
+
+// try runs f, and returns the panic of this package that ended it, or nil.
+func try(f func()) (failure any) {
+	defer func() {
+		switch failure = recover(); failure.(type) {
+		case nil, thrown, exceeded, syntaxError:
+		default:
+			panic(failure)
+		}
+	}()
+	f()
+	return nil
+}

@@ -1,0 +1,134 @@
+package lua
+
+import (
+	"errors"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// A value is any value of Lua. The zero value is nil. Go's == is Lua's.
+// It has four words, because Go keeps no larger struct in registers.
+type value struct {
+	str string
+	num float64
+	obj *object // a table, a function, or one of the tags below
+}
+
+// An object is a table or a function.
+type object struct {
+	typeName string
+	id       int // stands for the address; 0 in the objects that all runs share, which are read-only
+	table
+	run func(m *machine, args []value) // pushes the results; nil unless this is a function
+}
+
+var (
+	numberTag = &object{typeName: "number"}
+	stringTag = &object{typeName: "string"}
+	trueTag   = &object{typeName: "boolean"}
+	falseTag  = &object{typeName: "boolean"}
+)
+
+func number(n float64) value { return value{num: n, obj: numberTag} }
+func integer(n int) value    { return number(float64(n)) }
+func text(s string) value    { return value{str: s, obj: stringTag} }
+
+func boolean(b bool) value {
+	if b {
+		return value{obj: trueTag}
+	}
+	return value{obj: falseTag}
+}
+
+func (v value) isNil() bool    { return v.obj == nil }
+func (v value) isTrue() bool   { return v.obj != nil && v.obj != falseTag }
+func (v value) isNumber() bool { return v.obj == numberTag }
+func (v value) isString() bool { return v.obj == stringTag }
+func (v value) isTable() bool  { return v.typeName() == "table" }
+
+func (v value) typeName() string {
+	if v.isNil() {
+		return "nil"
+	}
+	return v.obj.typeName
+}
+
+// toNumber accepts numbers, and strings that spell one.
+func (m *machine) toNumber(v value) (float64, bool) {
+	if !v.isString() {
+		return v.num, v.isNumber()
+	}
+	m.charge(2 + 2*len(v.str))
+	n, ok := parseNumber(v.str)
+	if ok && (isExtreme(n) || len(v.str) > 40 || n == 0 && strings.Contains(v.str, "-")) {
+		m.charge(extremeSteps)
+	}
+	return n, ok
+}
+
+func isExtreme(n float64) bool { return n != 0 && (math.Abs(n) > 1e30 || math.Abs(n) < 1e-30) }
+
+const spaces = " \t\n\v\f\r"
+
+// parseNumber reads what C's strtod reads, with spaces around it.
+func parseNumber(s string) (float64, bool) {
+	if n, digits := leadingDigits(s, 15); digits > 0 && digits == len(s) {
+		return float64(n), true
+	}
+	s, _, _ = strings.Cut(s, "\x00")
+	s = strings.ToLower(strings.Trim(s, spaces))
+	if !numeral.MatchString(s) {
+		return 0, false
+	}
+	if strings.Contains(s, "x") && !strings.Contains(s, "p") {
+		s += "p0"
+	}
+	n, err := strconv.ParseFloat(s, 64)
+	return n, err == nil || errors.Is(err, strconv.ErrRange)
+}
+
+// numeral keeps from ParseFloat what it would refuse only after a slow conversion, and Go's underscores.
+var numeral = regexp.MustCompile(`^[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|0x[\da-f.]+(p[-+]?\d+)?|inf|infinity|nan)$`)
+
+// leadingDigits reads decimal digits, but not more than the limit.
+func leadingDigits(s string, limit int) (n int64, digits int) {
+	for ; digits < min(len(s), limit) && isDigit(s[digits]); digits++ {
+		n = n*10 + int64(s[digits]-'0')
+	}
+	return n, digits
+}
+
+// toString accepts strings and numbers.
+func (m *machine) toString(v value) (string, bool) {
+	if v.isNumber() {
+		return m.formatNumber(v.num, 14), true
+	}
+	return v.str, v.isString()
+}
+
+// formatNumber is C's %g with the given precision, which is 14 or more.
+func (m *machine) formatNumber(n float64, precision int) string {
+	m.allocate(24)
+	switch {
+	case n == math.Trunc(n) && n >= 1 && n < 1e14:
+		return strconv.FormatInt(int64(n), 10)
+	case math.IsNaN(n):
+		return "nan"
+	case math.IsInf(n, 1):
+		return "inf"
+	case math.IsInf(n, -1):
+		return "-inf"
+	}
+	m.charge(5)
+	return strconv.FormatFloat(n, 'g', precision, 64)
+}
+
+// truncate converts as amd64 does, on every processor.
+func truncate(n float64) int64 {
+	if math.Abs(n) < 1<<63 {
+		return int64(n)
+	}
+	return math.MinInt64
+}
