@@ -135,7 +135,7 @@ func (a *Authority) IssueNode(id string, hosts []string, validity Validity) (Pai
 
 // IssueClient creates the certificate of a client that acts as principal.
 func (a *Authority) IssueClient(principal string, validity Validity) (Pair, error) {
-	if err := checkPrincipal(principal); err != nil {
+	if err := CheckPrincipal(principal); err != nil {
 		return Pair{}, err
 	}
 	template, err := newTemplate(principal, validity)

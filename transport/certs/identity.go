@@ -27,7 +27,7 @@ func Identity(cert *x509.Certificate) (principal, node string, err error) {
 	id, claimsNode := strings.CutPrefix(name, nodePrefix)
 	switch {
 	case !claimsNode:
-		if err := checkPrincipal(name); err != nil {
+		if err := CheckPrincipal(name); err != nil {
 			return "", "", fmt.Errorf("%w: %w", ErrNoIdentity, err)
 		}
 		return name, "", nil
@@ -43,7 +43,8 @@ func Identity(cert *x509.Certificate) (principal, node string, err error) {
 // it may be some minutes late, because they do not all backdate them.
 func Issued(cert *x509.Certificate) time.Time { return cert.NotBefore.Add(backdate) }
 
-func checkPrincipal(name string) error {
+// CheckPrincipal returns an error that wraps ErrName if no client can have this name.
+func CheckPrincipal(name string) error {
 	if strings.HasPrefix(name, nodePrefix) {
 		return fmt.Errorf("%w: principal %q: names beginning with %q are the nodes'", ErrName, name, nodePrefix)
 	}

@@ -40,9 +40,9 @@ type Gate struct {
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// visitors holds those that have a certificate. unknown counts the others until Vouch.
-	visitors map[*Visitor]struct{}
-	unknown  fair.Tally[netip.Prefix]
+	// visitors holds those that have a certificate. Until Vouch, unknown counts the others with TLS, and plain those without.
+	visitors       map[*Visitor]struct{}
+	unknown, plain fair.Tally[netip.Prefix]
 }
 
 // New returns a Gate.

@@ -40,3 +40,24 @@ func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
 		require.ErrorIs(t, hosted[1].SetDeadline(time.Time{}), io.ErrClosedPipe)
 	})
 }
+
+func TestOnlyRefusalsBoundTheRateOfPlainVisitors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		clock := clockwork.NewRealClock()
+		g := secure.New(secure.Deps{Clock: clock})
+		conn, _ := net.Pipe()
+		for _, refused := range []bool{false, true} {
+			for range 2048 {
+				v := g.Plain(conn)
+				require.NotNil(t, v)
+				if refused {
+					v.Report(io.EOF)
+				}
+				v.Close()
+			}
+		}
+		require.Nil(t, g.Plain(conn))
+		clock.Sleep(2 * time.Second)
+		require.NotNil(t, g.Plain(conn))
+	})
+}

@@ -31,3 +31,17 @@ func (a *accepted) take(from net.Addr, most int) (giveBack func()) {
 		a.Add(host, -1)
 	})
 }
+
+// socket returns nil if there is no room for a connection. It then closes it without a word, so that the dialer falls back to QUIC,
+// which needs no file descriptor. full is Deps.Full.
+func (a *accepted) socket(raw net.Conn, most int, full func()) *socket {
+	s := newSocket(raw)
+	if s.closed = a.take(raw.RemoteAddr(), most); s.closed != nil {
+		return s
+	}
+	_ = s.Close()
+	if full != nil {
+		full()
+	}
+	return nil
+}

@@ -26,7 +26,7 @@ func askingForLeader(ctx context.Context, cfg *tls.Config) *tls.Config {
 // heeding lets a follower end a handshake that asks for the leader, before any cryptography. crypto/tls then sends alertCrowded.
 // It also gives visitors their configuration.
 func (m mutualTLS) heeding(cfg *tls.Config) *tls.Config {
-	ofVisitors := forVisitors(cfg)
+	ofVisitors := forVisitors(cfg, "h2", "http/1.1", "http/1.0")
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if slices.Contains(hello.SupportedProtos, leaderRequest) && m.gate.Follows() {
 			return nil, errFollows

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"slices"
 	"sync"
 	"syscall"
+
+	"github.com/jonboulle/clockwork"
 
 	"lockstep/transport"
 	"lockstep/transport/clocks"
@@ -80,31 +83,35 @@ func (l *listener) Close() error {
 
 // run accepts sockets until the listener is closed.
 func (l *listener) run() {
-	for l.ctx.Err() == nil {
-		switch raw, err := l.socket.Accept(); {
-		case err == nil:
-			l.take(raw)
-		case errors.Is(err, net.ErrClosed):
-			l.stop()
-		default:
-			pause, cancel := clocks.WithTimeout(l.ctx, l.network.deps.Clock, acceptPause, err)
-			<-pause.Done()
-			cancel()
-		}
+	defer l.stop()
+	for raw := range arriving(l.ctx, l.socket, l.network.deps.Clock) {
+		l.take(raw)
 	}
 }
 
-// take begins the handshake of a socket if there is room for it. Otherwise it closes the socket without a word, so that the dialer
-// falls back to QUIC, which needs no file descriptor.
+// take begins the handshake of a socket if there is room for it.
 func (l *listener) take(raw net.Conn) {
-	n, s := l.network, newSocket(raw)
-	if s.closed = n.accepted.take(raw.RemoteAddr(), n.cfg.MaxSockets); s.closed != nil {
+	n := l.network
+	if s := n.accepted.socket(raw, n.cfg.MaxSockets, n.deps.Full); s != nil {
 		go l.admit(s)
-		return
 	}
-	_ = s.Close()
-	if n.deps.Full != nil {
-		n.deps.Full()
+}
+
+// arriving yields the connections of a listener until it is closed or ctx ends.
+func arriving(ctx context.Context, from net.Listener, clock clockwork.Clock) iter.Seq[net.Conn] {
+	return func(yield func(net.Conn) bool) {
+		for more := true; more && ctx.Err() == nil; {
+			switch raw, err := from.Accept(); {
+			case err == nil:
+				more = yield(raw)
+			case errors.Is(err, net.ErrClosed):
+				return
+			default:
+				pause, cancel := clocks.WithTimeout(ctx, clock, acceptPause, err)
+				<-pause.Done()
+				cancel()
+			}
+		}
 	}
 }
 

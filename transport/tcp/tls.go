@@ -81,23 +81,15 @@ func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error)
 
 // Server implements Security.
 func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err error) {
-	arrival, err := m.gate.Arrive(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
-	if err == nil {
-		defer func() {
-			if err != nil {
-				arrival.End()
-			}
-		}()
-		err = arrival.Proceed(ctx.Done())
-	}
+	arrival, err := arrive(ctx, m.gate, socket)
 	if err != nil {
-		_, _ = socket.Write(crowded)
 		return Secured{}, err
 	}
-	if abandoned(socket) { // a busy node would otherwise work only for those who have given up
-		arrival.Withdraw()
-		return Secured{}, errGone
-	}
+	defer func() {
+		if err != nil {
+			arrival.End()
+		}
+	}()
 	stranger := &probation{Conn: socket, left: maxHandshake}
 	conn := tls.Server(stranger, m.serverConfig())
 	if err := handshake(conn); err != nil {
@@ -128,6 +120,26 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		m.gate.Track(c, peer)
 		context.AfterFunc(c.Context(), arrival.End)
 	}}, err
+}
+
+// arrive waits until the handshake of a socket may begin. The caller must end the Arrival.
+func arrive(ctx context.Context, gate *secure.Gate, socket net.Conn) (*secure.Arrival, error) {
+	arrival, err := gate.Arrive(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
+	if err == nil {
+		if err = arrival.Proceed(ctx.Done()); err != nil {
+			arrival.End()
+		}
+	}
+	if err != nil {
+		_, _ = socket.Write(crowded)
+		return nil, err
+	}
+	if abandoned(socket) { // a busy node would otherwise work only for those who have given up
+		arrival.Withdraw()
+		arrival.End()
+		return nil, errGone
+	}
+	return arrival, nil
 }
 
 // fullRecords keeps TLS from cutting a frame into small records, each of which would cost a system call.

@@ -24,10 +24,10 @@ func visits(hello *tls.ClientHelloInfo) bool {
 	return !slices.ContainsFunc(hello.SupportedProtos, func(name string) bool { return strings.HasPrefix(name, "lockstep") })
 }
 
-// forVisitors returns a copy of a server's configuration that negotiates HTTP, and needs no certificate.
-func forVisitors(cfg *tls.Config) *tls.Config {
+// forVisitors returns a copy of a server's configuration that negotiates these protocols, if any, and needs no certificate.
+func forVisitors(cfg *tls.Config, protocols ...string) *tls.Config {
 	cfg = cfg.Clone()
-	cfg.NextProtos, cfg.ClientAuth = []string{"h2", "http/1.1", "http/1.0"}, tls.RequestClientCert
+	cfg.NextProtos, cfg.ClientAuth = protocols, tls.RequestClientCert
 	return cfg
 }
 
@@ -35,14 +35,18 @@ func forVisitors(cfg *tls.Config) *tls.Config {
 func visitor(conn *tls.Conn, below *probation) net.Conn {
 	if s, is := below.Conn.(*socket); is {
 		below.Conn = blocking{s} // nothing is queued: the peer has answered all that was written
-		if k, can := s.Conn.(interface {
-			SetKeepAliveConfig(net.KeepAliveConfig) error
-		}); can {
-			_ = k.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * visitorProbe, Interval: visitorProbe, Count: 3})
-		}
+		keepAlive(s)
 	}
 	below.left = maxHandshake
 	return decrypted{conn, renewing{conn, below}}
+}
+
+func keepAlive(s *socket) {
+	if k, can := s.Conn.(interface {
+		SetKeepAliveConfig(net.KeepAliveConfig) error
+	}); can {
+		_ = k.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * visitorProbe, Interval: visitorProbe, Count: 3})
+	}
 }
 
 // decrypted hides that a connection has TLS, and bounds what TLS itself reads.

@@ -1,0 +1,119 @@
+package tcp_test
+
+import (
+	"crypto/tls"
+	"io"
+	"net"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport/certs/certstest"
+	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
+)
+
+// pipes is a listener in memory. Its dialers have the address 10.0.0.1.
+type pipes chan net.Conn
+
+func (p pipes) Accept() (net.Conn, error) {
+	if conn, open := <-p; open {
+		return addressed{conn}, nil
+	}
+	return nil, net.ErrClosed
+}
+func (p pipes) Close() error   { close(p); return nil }
+func (p pipes) Addr() net.Addr { return nil }
+
+func (p pipes) dial() net.Conn {
+	near, far := net.Pipe()
+	p <- far
+	return near
+}
+
+type addressed struct{ net.Conn }
+
+func (addressed) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)} }
+
+// echoPort answers the first byte with that byte and the principal. It returns the TLS configuration of alice.
+func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
+	t.Helper()
+	home, listener := certstest.New(t), make(pipes)
+	t.Cleanup(func() { listener.Close() })
+	cfg.MaxSockets, cfg.HandshakeTimeout = 2, time.Second
+	go tcp.ServePort(listener, cfg, tcp.PortDeps{
+		Gate: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
+		Host: func(v *secure.Visitor) {
+			defer v.Close()
+			peer, _ := v.Certified()
+			first, _ := io.ReadAll(io.LimitReader(v, 1))
+			_, _ = v.Write(append(first, peer.Principal...))
+		},
+	})
+	return listener, home.Client(t, "alice").ClientTLS("any")
+}
+
+func TestPortAdmits(t *testing.T) {
+	open := tcp.PortConfig{Plain: true, Anonymous: true}
+	from := func(network string) tcp.PortConfig {
+		return tcp.PortConfig{Plain: true, Anonymous: true, From: []netip.Prefix{netip.MustParsePrefix(network)}}
+	}
+	for name, c := range map[string]struct {
+		cfg              tcp.PortConfig
+		tls, certificate bool
+		silent, deaf     time.Duration
+		want             string
+	}{
+		"plain":                     {cfg: tcp.PortConfig{Plain: true}, want: "*"},
+		"plain where TLS is needed": {cfg: tcp.PortConfig{Anonymous: true}, want: tcp.ErrPlain.Error()},
+		"TLS":                       {tls: true, want: "*"},
+		"certificate":               {cfg: open, tls: true, certificate: true, want: "*alice"},
+		"silent stranger":           {cfg: tcp.PortConfig{Plain: true}, silent: 11 * time.Second},
+		"silent stranger with TLS":  {tls: true, silent: 11 * time.Second},
+		"silent anonymous":          {cfg: open, silent: time.Hour, want: "*"},
+		"silent anonymous with TLS": {cfg: tcp.PortConfig{Anonymous: true}, tls: true, silent: time.Hour, want: "*"},
+		"slow reader":               {cfg: open, deaf: 29 * time.Second, want: "*"},
+		"no reader":                 {cfg: open, deaf: 31 * time.Second},
+		"inside":                    {cfg: from("10.0.0.0/8"), want: "*"},
+		"outside":                   {cfg: from("10.1.0.0/16"), want: tcp.ErrOutside.Error()},
+		"outside with TLS":          {cfg: from("10.1.0.0/16"), tls: true, certificate: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				listener, alice := echoPort(t, c.cfg)
+				conn, clock := listener.dial(), clockwork.NewRealClock()
+				if !c.certificate {
+					alice.GetClientCertificate, alice.Certificates = nil, nil
+				}
+				if c.tls {
+					secured := tls.Client(conn, alice)
+					conn, _ = secured, secured.Handshake()
+				}
+				clock.Sleep(c.silent)
+				_, _ = io.WriteString(conn, "*")
+				clock.Sleep(c.deaf)
+				answer, _ := io.ReadAll(conn)
+				require.Equal(t, c.want, string(answer))
+			})
+		})
+	}
+}
+
+func TestPortBoundsItsSockets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener, _ := echoPort(t, tcp.PortConfig{Plain: true, Anonymous: true})
+		stays := func(conn net.Conn) bool {
+			clockwork.NewRealClock().Sleep(2 * time.Second)
+			return conn.SetDeadline(time.Time{}) == nil
+		}
+		first := listener.dial()
+		require.False(t, stays(listener.dial()))
+		_, _ = first.Write([]byte{22})
+		require.False(t, stays(first), "its handshake takes too long")
+		require.True(t, stays(listener.dial()))
+	})
+}
