@@ -42,6 +42,8 @@ type Options struct {
 	Nodes int
 	// Relayed sends all traffic to each node through a relay.
 	Relayed bool
+	// Redis gives each node a Redis port, with and without TLS. Clients without credentials are launch.Principal there.
+	Redis bool
 	// Serve has additional arguments for each node.
 	Serve []string
 	// Before, if not nil, is called before the nodes start.
@@ -68,6 +70,8 @@ type Node struct {
 	Behind string
 	// Admin is the address of the node's admin HTTP server.
 	Admin string
+	// Redis is the address of the Redis port, with Options.Redis.
+	Redis string
 	// Process is the running node process, or the last one.
 	Process *Process
 	// Enter is a command that runs the node in another environment, such as a namespace. If it is
@@ -84,18 +88,25 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := &Cluster{Data: t.TempDir(), options: o}
 	_, plan := Prepare(t, c.Data, o.Nodes)
+	if o.Redis {
+		require.NoError(t, c.layout().PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
+	}
 	if o.Relayed {
 		c.Relay = relay.New(relay.Quality{}, rand.New(rand.NewPCG(1, 0)))
 		t.Cleanup(c.Relay.Close)
 		c.Relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
 	for _, m := range plan.Members {
-		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, args: c.layout().Serve(m.Node, o.Serve...)}
+		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.layout().Serve(m.Node)}
 		if o.Relayed {
 			n.Behind = FreeAddress(t)
 			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Behind))
-			n.args = c.layout().Serve(m.Node, append([]string{"--listen", n.Behind, "--advertise", m.Address}, o.Serve...)...)
+			n.args = append(n.args, "--listen", n.Behind, "--advertise", m.Address)
 		}
+		if o.Redis {
+			n.args = append(n.args, launch.RedisFlags(n.Redis, launch.Principal)...)
+		}
+		n.args = append(n.args, o.Serve...)
 		c.Nodes = append(c.Nodes, n)
 	}
 	t.Cleanup(func() { c.dump(t) })

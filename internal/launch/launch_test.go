@@ -1,9 +1,12 @@
 package launch
 
 import (
+	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -72,3 +75,19 @@ func TestFailedCertificatesAreNoFirstStart(t *testing.T) {
 	require.NoError(t, err)
 	assert.Nil(t, plan)
 }
+
+func TestRedisPortsLastForOneStart(t *testing.T) {
+	l := Layout{t.TempDir()}
+	plan, err := l.Prepare(2, Ports{Listen: 10_000 + rand.IntN(20_000), Admin: 10_000 + rand.IntN(20_000)})
+	require.NoError(t, err)
+	require.ErrorIs(t, l.PickRedis(plan, netip.MustParseAddrPort(plan.Members[1].Admin)), ErrBusy)
+	require.NoError(t, l.PickRedis(plan, netip.MustParseAddrPort("127.0.0.1:0")))
+	plan, err = l.Plan()
+	require.NoError(t, err)
+	require.Less(t, plan.Members[0].Redis, plan.Members[1].Redis)
+	plan, err = l.Prepare(0, Ports{})
+	require.NoError(t, err)
+	require.Empty(t, plan.Members[0].Redis)
+}
+
+func loopback(port int) string { return net.JoinHostPort(localhost, strconv.Itoa(port)) }

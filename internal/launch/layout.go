@@ -24,6 +24,8 @@ type Member struct {
 	Node    string `json:"node"`
 	Address string `json:"address"`
 	Admin   string `json:"admin"`
+	// Redis is the address of the Redis port, if the last start has opened one.
+	Redis string `json:"redis,omitempty"`
 }
 
 // Plan is created at the first start and kept by later ones, because the addresses are part of the

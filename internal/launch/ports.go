@@ -20,13 +20,15 @@ func UsualPorts() Ports { return Ports{Listen: 7411, Admin: 7421} }
 // choose, because it could assign such a port to another program while the node is down.
 const maxTries = 1000
 
+const localhost = "127.0.0.1"
+
 // pick returns the plan of a new cluster of n nodes.
 func pick(n int, from Ports) (*Plan, error) {
-	listen, err := freeAddresses(n, from.Listen, nil)
+	listen, err := freeAddresses(n, localhost, from.Listen, nil)
 	if err != nil {
 		return nil, err
 	}
-	admin, err := freeAddresses(n, from.Admin, listen)
+	admin, err := freeAddresses(n, localhost, from.Admin, listen)
 	if err != nil {
 		return nil, err
 	}
@@ -38,9 +40,9 @@ func pick(n int, from Ports) (*Plan, error) {
 }
 
 // freeAddresses returns the first n free addresses from a port on, except those that are picked already.
-func freeAddresses(n, first int, picked []string) (free []string, err error) {
+func freeAddresses(n int, host string, first int, picked []string) (free []string, err error) {
 	for port := first; port < first+maxTries; port++ {
-		if address := loopback(port); !slices.Contains(picked, address) && Free(address) {
+		if address := net.JoinHostPort(host, strconv.Itoa(port)); !slices.Contains(picked, address) && Free(address) {
 			if free = append(free, address); len(free) == n {
 				return free, nil
 			}
@@ -59,8 +61,6 @@ func Free(address string) bool {
 	listener, err := net.Listen("tcp", address)
 	return err == nil && listener.Close() == nil
 }
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // taken returns an error if another process uses a port of the plan.
 func (p *Plan) taken() error {

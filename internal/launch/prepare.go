@@ -30,6 +30,9 @@ func (l Layout) Prepare(nodes int, from Ports) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i := range plan.Members {
+		plan.Members[i].Redis = ""
+	}
 	return plan, l.Write(plan)
 }
 
