@@ -134,7 +134,7 @@ func (f *function) run(m *machine, upvalues []*value, args []value) {
 	caller := m.frame
 	m.base, m.upvalues, m.varargs = len(m.slots), upvalues, args[min(f.parameters, len(args)):]
 	m.descend(f.height)
-	m.charge(1 + f.parameters/2)
+	m.charge(1 + f.slots)
 	checkStack(m.base + f.slots)
 	m.slots = slices.Grow(m.slots, f.slots)[:m.base+f.slots]
 	m.declareAll(0, f.parameters, args)

@@ -24,6 +24,7 @@ type lexer struct {
 	rest     string // the source after the token
 	line     int
 	lastLine int // of the token before
+	extremes int // numbers that were slow to read
 	tokens   int // those that the parser has not yet put on the bill of a statement
 }
 
@@ -159,6 +160,11 @@ func (l *lexer) number() value {
 	n, ok := parseNumber(l.spelling)
 	if !ok {
 		l.failf("malformed number")
+	}
+	if wasSlow(l.spelling, n) {
+		if l.extremes++; l.extremes > maxExtremes {
+			l.failf("script has more than %d very large, small or long numbers", maxExtremes)
+		}
 	}
 	return number(n)
 }

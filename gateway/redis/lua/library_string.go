@@ -3,14 +3,18 @@ package lua
 import "strings"
 
 var stringLibrary = newLibrary(builtins{
-	"byte":  stringByte,
-	"char":  stringChar,
-	"len":   func(m *machine, a arguments) { m.push(integer(len(a.text(0)))) },
-	"lower": func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'a')) },
-	"rep":   stringRep,
-	"sub":   func(m *machine, a arguments) { m.push(text(substring(a.text(0), a.integer(1), a.integerOr(2, -1)))) },
-	"upper": func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'A')) },
-}, nil /* constants */, "dump gfind reverse")
+	"byte":   stringByte,
+	"char":   stringChar,
+	"find":   stringFind,
+	"format": stringFormat,
+	"gmatch": stringGmatch,
+	"len":    func(m *machine, a arguments) { m.push(integer(len(a.text(0)))) },
+	"lower":  func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'a')) },
+	"match":  stringMatch,
+	"rep":    stringRep,
+	"sub":    func(m *machine, a arguments) { m.push(text(substring(a.text(0), a.integer(1), a.integerOr(2, -1)))) },
+	"upper":  func(m *machine, a arguments) { m.push(m.changeCase(a.text(0), 'A')) },
+}, nil /* constants */, "dump gfind gsub reverse")
 
 // absolute converts a position that counts from the end.
 func absolute(s string, i int) int {
@@ -64,4 +68,52 @@ func stringRep(m *machine, a arguments) {
 	s, count := a.text(0), max(a.integer(1), 0)
 	m.allocate(int(min(int64(len(s))*int64(count), maxMemory+1)))
 	m.push(text(strings.Repeat(s, count)))
+}
+
+// locate searches with the arguments of find or match.
+func (x *matcher) locate(a arguments, isFind bool) (start, end int) {
+	pattern := a.text(1)
+	from := max(0, min(absolute(x.subject, a.integerOr(2, 1))-1, len(x.subject)))
+	x.m.charge(2 + len(pattern)/slowBytesPerStep)
+	if !isFind || !a.optional(3).isTrue() && strings.ContainsAny(pattern, "^$*+?.([%-") {
+		pattern, anchored := strings.CutPrefix(pattern, "^")
+		return x.search(from, pattern, anchored)
+	}
+	// strings.Index is faster, but its worst case has no price that is fair to the others.
+	for start = from; start+len(pattern) <= len(x.subject); start++ {
+		if x.m.charge(1 + len(pattern)/bytesPerStep); strings.HasPrefix(x.subject[start:], pattern) {
+			return start, start + len(pattern)
+		}
+	}
+	return 0, noMatch
+}
+
+func stringFind(m *machine, a arguments) {
+	x := matcher{m: m, subject: a.text(0)}
+	if start, end := x.locate(a, true /* isFind */); end != noMatch {
+		m.pushAll(integer(start+1), integer(end))
+		x.pushCaptures()
+	} else {
+		m.push(value{})
+	}
+}
+
+func stringMatch(m *machine, a arguments) {
+	x := matcher{m: m, subject: a.text(0)}
+	if start, end := x.locate(a, false /* isFind */); end != noMatch {
+		x.pushMatch(start, end)
+	} else {
+		m.push(value{})
+	}
+}
+
+func stringGmatch(m *machine, a arguments) {
+	m.allocate(objectBytes)
+	x, pattern, from := matcher{m: m, subject: a.text(0)}, a.text(1), 0
+	m.push(m.newFunction(func(*machine, []value) {
+		if start, end := x.search(from, pattern, false /* anchored */); end != noMatch {
+			from = max(end, start+1)
+			x.pushMatch(start, end)
+		}
+	}))
 }

@@ -10,6 +10,7 @@ const (
 	maxNesting  = 200  // blocks and expressions inside each other
 	maxLocals   = 200  // variables of one function that are in scope at once
 	maxUpvalues = 60   // variables of outer functions that one function uses
+	maxExtremes = 50   // numbers like 5e-324, which take thousands of times as long to read as others
 	maxHeight   = 1000 // closures that call each other; unlike nesting, it grows with a chain like a+b+c
 )
 
@@ -20,6 +21,7 @@ const (
 	maxDepth      = 2000    // the sum of the heights of all running functions, which bounds Go's stack
 	maxStack      = 4096    // arguments and results under way; as many local variables
 	maxReplyDepth = 32
+	maxCaptures   = 32 // of one pattern, as in Lua
 )
 
 // The prices. A step stands for at most about 50 ns: BenchmarkHostile measures that.
@@ -29,11 +31,13 @@ const (
 	slowBytesPerStep = 16 // looked at one by one
 	powerSteps       = 4
 	hostSteps        = 30
+	formatSteps      = 50 // for one directive of string.format
 	errorSteps       = 60
 	extremeSteps     = 3000 // strconv needs big numbers for some very large, small or long numbers
 
-	valueBytes  = 64  // with the room that a growing slice leaves unused
-	entryBytes  = 256 // with its share of the index
+	valueBytes  = 64
+	itemBytes   = 128 // of a list, with the copies that it leaves behind when it grows
+	entryBytes  = 384 // with its share of the index
 	objectBytes = 128
 )
 

@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 )
@@ -65,6 +66,7 @@ func (s *Script) Run(host Host, keys, args []string) (reply Reply, steps int, er
 func (m *machine) stringList(items []string) value {
 	t := m.newObject("table")
 	m.allocate(len(items) * valueBytes)
+	t.list = slices.Grow(t.list, len(items))
 	for _, item := range items {
 		t.list = append(t.list, text(item))
 	}

@@ -24,6 +24,7 @@ func (t *table) inList(key value) (int, bool) {
 func (t *table) inEntries(m *machine, key value) (int, bool) {
 	m.charge(1 + fewEntries*len(key.str)/bytesPerStep)
 	if t.index != nil {
+		m.charge(1)
 		i, ok := t.index[key]
 		return i, ok
 	}
@@ -61,7 +62,7 @@ func (o *object) set(m *machine, key, v value) {
 	} else if i, ok := o.inEntries(m, key); ok {
 		o.entries[i].value = v
 	} else if key == integer(len(o.list)+1) {
-		m.allocate(valueBytes)
+		m.allocate(itemBytes)
 		o.list = append(o.list, v)
 	} else {
 		m.allocate(entryBytes)

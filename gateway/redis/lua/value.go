@@ -62,10 +62,15 @@ func (m *machine) toNumber(v value) (float64, bool) {
 	}
 	m.charge(2 + 2*len(v.str))
 	n, ok := parseNumber(v.str)
-	if ok && (isExtreme(n) || len(v.str) > 40 || n == 0 && strings.Contains(v.str, "-")) {
+	if ok && wasSlow(v.str, n) {
 		m.charge(extremeSteps)
 	}
 	return n, ok
+}
+
+// wasSlow tells whether parseNumber may have needed big numbers. A 0 can be a number that was too small.
+func wasSlow(s string, n float64) bool {
+	return isExtreme(n) || len(s) > 40 || n == 0 && strings.Contains(s, "-")
 }
 
 func isExtreme(n float64) bool { return n != 0 && (math.Abs(n) > 1e30 || math.Abs(n) < 1e-30) }

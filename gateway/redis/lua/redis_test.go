@@ -1,0 +1,73 @@
+package lua
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestRedisAgrees checks the recorded replies themselves. Record those of new scripts with -run TestRedisAgrees -rewrite.
+func TestRedisAgrees(t *testing.T) {
+	conn := startRedis(t)
+	in := bufio.NewReader(conn)
+	ask := func(t *testing.T, args ...string) Reply {
+		fmt.Fprintf(conn, "*%d\r\n", len(args))
+		for _, arg := range args {
+			fmt.Fprintf(conn, "$%d\r\n%s\r\n", len(arg), arg)
+		}
+		return readReply(t, in)
+	}
+	ask(t, "set", "held", "token")
+	eachScript(t, func(t *testing.T, source string) string {
+		if loaded := ask(t, "script", "load", source); loaded.Kind == Error {
+			return refusal(loaded.Text)
+		}
+		return show(ask(t, slices.Concat([]string{"eval", source, "2"}, testKeys, testArgs)...))
+	})
+}
+
+func startRedis(t *testing.T) (conn net.Conn) {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "s")
+	server := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
+	server.Env = []string{"LC_ALL=C"} // the order of strings depends on it
+	require.NoError(t, server.Start(), "install Redis 7 or later (on Debian: apt install redis-server)")
+	t.Cleanup(func() { server.Wait() })
+	require.Eventually(t, func() bool {
+		conn, _ = net.Dial("unix", socket)
+		return conn != nil
+	}, time.Minute, 5*time.Millisecond, "redis-server does not listen")
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}
+
+func readReply(t *testing.T, in *bufio.Reader) Reply {
+	t.Helper()
+	line, err := in.ReadString('\n')
+	require.NoError(t, err)
+	r := Reply{Kind: Kind(strings.IndexByte("_:$+-*", line[0])), Text: line[1 : len(line)-2]}
+	switch r.Int, _ = strconv.ParseInt(r.Text, 10, 64); {
+	case r.Kind == Bulk && r.Int < 0:
+		return Reply{}
+	case r.Kind == Bulk:
+		data := make([]byte, r.Int+2)
+		_, err = io.ReadFull(in, data)
+		require.NoError(t, err)
+		r.Text = string(data[:r.Int])
+	case r.Kind == Array:
+		for range r.Int {
+			r.Items = append(r.Items, readReply(t, in))
+		}
+	}
+	return r
+}
