@@ -70,6 +70,7 @@ var rules = []rule{
 		"a gateway translates for Handle, and reaches neither the log nor a socket",
 	},
 	{"docs/examples", []string{"client"}, "examples import what users import"},
+	{"gateway/redis/lua", []string{}, "a script reaches nothing but the host that is handed in"},
 	{"docs", []string{}, "it turns text into text"},
 	{"cmd", nil, ""},
 	{"e2e", nil, ""},

@@ -1,6 +1,6 @@
 // Package lua runs the Lua 5.1 of Redis lock scripts within fixed bounds, and reaches nothing but the Host that is handed in.
 //
-// The parser turns the source into Go closures in one pass, and gives each local variable a slot.
+// The parser turns the source into Go functions in one pass, and gives each local variable a slot.
 // A machine holds all that one run changes. Scripts and libraries never change, so all runs share them.
 //
 // Every operation pays in steps for its time and in bytes for its memory: see limits.go.

@@ -74,7 +74,7 @@ func (p *parser) simple() operand {
 	case p.accept("false"):
 		return constant(boolean(false))
 	case p.accept("function"):
-		return p.closure()
+		return p.definition()
 	case p.accept("{"):
 		return p.constructor()
 	case p.kind == "..." && !p.scope.variadic:

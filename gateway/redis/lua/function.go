@@ -2,7 +2,7 @@ package lua
 
 import "slices"
 
-// A function is the code that its closures share.
+// A function is the code of a definition. Each value that is made from it has its own upvalues.
 type function struct {
 	body                      statement
 	parameters, slots, height int
@@ -97,8 +97,8 @@ func (p *parser) body(s *scope, parameters []string, end string) *function {
 	return f
 }
 
-// closure parses a function from its parenthesis on. A method brings the parameter self.
-func (p *parser) closure(parameters ...string) operand {
+// definition parses a function from its parenthesis on. A method brings the parameter self.
+func (p *parser) definition(parameters ...string) operand {
 	s := &scope{}
 	p.expect("(")
 	for more := p.kind != ")"; more; more = !s.variadic && p.accept(",") {

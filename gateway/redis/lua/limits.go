@@ -11,7 +11,7 @@ const (
 	maxLocals   = 200  // variables of one function that are in scope at once
 	maxUpvalues = 60   // variables of outer functions that one function uses
 	maxExtremes = 50   // numbers like 5e-324, which take thousands of times as long to read as others
-	maxHeight   = 1000 // closures that call each other; unlike nesting, it grows with a chain like a+b+c
+	maxHeight   = 1000 // Go functions that call each other; unlike nesting, it grows with a chain like a+b+c
 )
 
 // The bounds of one run.

@@ -60,7 +60,7 @@ var hostile = []struct{ name, bound, source string }{
 	{"tables", "memory", forever("x = {x}")},
 	{"list", "memory", "local t = {} for i = 1, 1e9 do t[i] = 1 end"},
 	{"entries", "memory", "local t = {} for i = 1, 1e9 do t[-i] = 1 end"},
-	{"closures", "memory", forever("local y = x x = function() return y end")},
+	{"functions", "memory", forever("local y = x x = function() return y end")},
 	{"shared tables", "memory", "local t = {} for i = 1, 30 do t = {t, t} end return t"},
 	{"shared strings", "memory", often("t[i] = s") + " return t"},
 	{"cycle", "returns tables", "local t = {} t[1] = t return t"},

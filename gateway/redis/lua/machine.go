@@ -24,7 +24,7 @@ type frame struct {
 	depth    int
 }
 
-// A slot holds a local variable. When a closure captures the variable, it moves to the heap.
+// A slot holds a local variable. When an inner function captures the variable, it moves to the heap.
 type slot struct {
 	value    value
 	captured *value

@@ -1,12 +1,12 @@
 package lua
 
-// A parser turns tokens into closures.
+// A parser turns tokens into Go functions.
 type parser struct {
 	lexer
 	scope   *scope
 	visible map[string]*variable
 	nesting int
-	height  int // of the highest tree of closures since the last enter
+	height  int // of the highest tree of Go functions since the last enter
 }
 
 func (p *parser) accept(kind string) bool {
@@ -53,7 +53,7 @@ func (p *parser) leave(outerHeight int) {
 	p.height = max(p.height, outerHeight)
 }
 
-// grow counts a closure that calls those before it.
+// grow counts a Go function that calls those before it.
 func (p *parser) grow() {
 	if p.height++; p.height > maxHeight {
 		p.failf("expression has a chain of more than %d operations", maxHeight)

@@ -106,7 +106,7 @@ func (p *parser) branches() statement {
 
 func (p *parser) local() statement {
 	if p.accept("function") {
-		i, f := p.declare(p.expect(nameToken)), p.closure().eval
+		i, f := p.declare(p.expect(nameToken)), p.definition().eval
 		return func(m *machine) flow {
 			m.declare(i, value{})
 			v := f(m) // may capture the variable, which moves it
@@ -144,9 +144,9 @@ func (p *parser) namedFunction() statement {
 		p.grow()
 	}
 	if p.accept(":") {
-		return assignment([]operand{p.field(target)}, listOf(p.closure("self")))
+		return assignment([]operand{p.field(target)}, listOf(p.definition("self")))
 	}
-	return assignment([]operand{target}, listOf(p.closure()))
+	return assignment([]operand{target}, listOf(p.definition()))
 }
 
 func (p *parser) callOrAssignment() statement {

@@ -60,7 +60,7 @@ func (m *machine) toNumber(v value) (float64, bool) {
 	if !v.isString() {
 		return v.num, v.isNumber()
 	}
-	m.charge(2 + 2*len(v.str))
+	m.charge(2 + 3*len(v.str))
 	n, ok := parseNumber(v.str)
 	if ok && wasSlow(v.str, n) {
 		m.charge(extremeSteps)
