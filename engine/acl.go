@@ -153,7 +153,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	if of.May(verb, path) {
 		return nil
 	}
-	return e.lacks(fmt.Sprintf("%v at %s", verb, path))
+	return e.lacksAt(verb, path)
 }
 
 // lacks refuses a request because its principal has no right to something.

@@ -211,9 +211,12 @@ func (x codec) leaseRecord(s *session) codec {
 	if !x.writes() {
 		s.incarnation, s.state, s.client, s.lease = 1, SessionAlive, &Client{Lease: true}, new(lease)
 	}
-	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxHold)
+	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxKeyHold)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
 	x = x.uint(&s.lease.request).string(&s.lease.path).logTime(&s.lease.claimBy).byte((*byte)(&s.lease.lost))
+	if s.isKey() {
+		x = x.string(&s.lease.data)
+	}
 	return x.outcomes(s).ages(s)
 }
 

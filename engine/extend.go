@@ -43,15 +43,24 @@ func (e *Engine) extend(s *session, c *Extend) Result {
 // prolong lets a grant with a hold last for at least so long from now on. It returns the records that replace l and g.
 func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
 	if until := logtime.Add(e.time, hold); g.terms().until != 0 && until > g.terms().until {
-		l = e.touchLock(l)
-		g = l.holders.change(e.generation, g.token)
-		e.due.Delete(0, dueKey{g.terms().until, g.since()})
-		g.amend(func(t *terms) { t.until = until })
-		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
-		s.grantsChanged = e.emit(Event{
-			Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.terms().until,
-			Client: s.client,
-		})
+		return e.moveEnd(s, l, g, until)
 	}
+	return l, g
+}
+
+// moveEnd gives a grant of a touched session another end, or with 0 none. It returns the records that replace l and g.
+func (e *Engine) moveEnd(s *session, l *lock, g *grant, until LogTime) (*lock, *grant) {
+	l = e.touchLock(l)
+	g = l.holders.change(e.generation, g.token)
+	if g.terms().until != 0 {
+		e.due.Delete(0, dueKey{g.terms().until, g.since()})
+	}
+	g.amend(func(t *terms) { t.until = until })
+	if until != 0 {
+		e.due.Insert(0, dueKey{g.terms().until, g.since()}, dueItem{kind: dueHold, path: l.path, token: g.token})
+	}
+	s.grantsChanged = e.emit(Event{
+		Kind: EventExtended, Path: l.path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: until, Client: s.client,
+	})
 	return l, g
 }

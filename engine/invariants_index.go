@@ -111,6 +111,7 @@ func indexesMatchTheState(e *Engine) error {
 			deadlines++
 		}
 	}
+	keys := 0
 	for _, s := range e.sessions.All() {
 		if s.state == SessionExpired {
 			ending++
@@ -118,12 +119,14 @@ func indexesMatchTheState(e *Engine) error {
 		if s.lease != nil && s.lease.claimBy != 0 {
 			deadlines++
 		}
-		if e.secretsOf(s)[s.secretHash] != s.id {
+		if s.isKey() {
+			keys++
+		} else if e.secretsOf(s)[s.secretHash] != s.id {
 			return violated("session %d is not found by its secret", s.id)
 		}
 	}
 	if grants != e.grants || waiters != e.waiters || deadlines != e.due.Len() ||
-		ending != e.ending.Len() || len(e.bySecret)+e.leases != e.sessions.Len() || len(e.leaseBySecret) != e.leases {
+		ending != e.ending.Len() || len(e.bySecret)+e.leases != e.sessions.Len() || len(e.leaseBySecret)+keys != e.leases {
 		return violated("grants %d/%d, waiters %d/%d, deadlines %d/%d, ending sessions %d/%d, secrets %d/%d",
 			grants, e.grants, waiters, e.waiters, deadlines, e.due.Len(),
 			ending, e.ending.Len(), e.sessions.Len(), len(e.bySecret))

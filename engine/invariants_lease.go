@@ -8,6 +8,9 @@ func leasesWellFormed(e *Engine, s *session) error {
 	if s.waiters+min(s.grants, 1) != 1 || s.waiters > 0 && (s.lease.claimBy == 0 || s.lease.lost != 0) {
 		return violated("%d grants, %d waiters, to be claimed by %d, lost %d", s.grants, s.waiters, s.lease.claimBy, s.lease.lost)
 	}
+	if s.isKey() && s.lease.claimBy != 0 || !s.isKey() && s.ttl > MaxHold || len(s.lease.data) > MaxValueBytes {
+		return violated("key: %t, to be claimed by %d, hold %v, %d bytes of value", s.isKey(), s.lease.claimBy, s.ttl, len(s.lease.data))
+	}
 	if s.lease.claimBy != 0 {
 		if item, _ := e.due.Get(s.claimKey()); item.kind != dueClaim {
 			return violated("the claim by %d is not indexed", s.lease.claimBy)
@@ -26,6 +29,9 @@ func leasesWellFormed(e *Engine, s *session) error {
 		until := g.terms().until
 		if g.owner != leaseOwner || g.count != 1 || g.persistent || (until == 0) != (s.ttl == 0) || end != 0 && until != end {
 			return violated("owner %d holds %q %d times until %d; the hold is %v, and ends at %d", g.owner, l.path, g.count, until, s.ttl, end)
+		}
+		if s.isKey() && (s.grants != 1 || g.mode != Exclusive || g.terms().delay != 0) {
+			return violated("a key has %d grants, and holds %q as %v with a lock delay of %v", s.grants, l.path, g.mode, g.terms().delay)
 		}
 		end = until
 	}

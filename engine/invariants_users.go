@@ -79,7 +79,7 @@ func (c *census) session(s *session) {
 		u.Sessions++
 	} else {
 		u.Leases++
-		c.charge(u, 0, memoryOfLease)
+		c.charge(u, 0, memoryOfLease+len(s.lease.data))
 		if s.lease.claimBy != 0 {
 			u.unclaimed++
 		}

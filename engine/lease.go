@@ -17,13 +17,15 @@ const leaseOwner OwnerID = 1
 
 // lease holds what the record of a lease has beyond that of a session, whose ttl is the hold that was asked for.
 type lease struct {
-	// request is the fingerprint of the AcquireLease, and path its Path.
+	// request is the fingerprint of the AcquireLease or ChangeKeys, and path its Path.
 	request uint64
 	path    string
 	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
 	claimBy LogTime
 	// lost is why the lease lost its wait or the first of its grants, or 0.
 	lost EndReason
+	// data is the value of a key.
+	data string
 }
 
 // Leased answers AcquireLease and ExtendLease.
@@ -128,10 +130,12 @@ func (e *Engine) unreliable(s *session) Result {
 
 // indexLease adds the record of a lease to the indexes, and charges its principal.
 func (e *Engine) indexLease(s *session) {
-	e.leaseBySecret[s.secretHash] = s.id
+	if !s.isKey() {
+		e.leaseBySecret[s.secretHash] = s.id
+	}
 	e.leases++
 	s.user.Leases++
-	e.charge(s.user, 0, memoryOfLease)
+	e.charge(s.user, 0, memoryOfLease+len(s.lease.data))
 	claimBy := s.lease.claimBy
 	s.lease.claimBy = 0
 	e.setClaim(s, claimBy)
@@ -201,16 +205,20 @@ func (e *Engine) endEmptyLeases() {
 	e.shrunk = e.shrunk[:0]
 }
 
-// endLease replaces the touched record of an empty lease by a receipt.
+// endLease replaces the touched record of an empty lease by a receipt. A key leaves none.
 func (e *Engine) endLease(s *session, r receipt) {
 	e.setClaim(s, 0)
 	e.sessions.Delete(e.generation, s.id)
 	e.digest.dropSession(s)
-	delete(e.leaseBySecret, s.secretHash)
 	e.leases--
 	s.user.Leases--
-	e.charge(s.user, 0, -memoryOfLease-int(s.memory))
-	e.keepReceipt(e.time, s.secretHash, s.user, r)
+	e.charge(s.user, 0, -memoryOfLease-len(s.lease.data)-int(s.memory))
+	if s.isKey() {
+		e.forgetUser(s.user)
+	} else {
+		delete(e.leaseBySecret, s.secretHash)
+		e.keepReceipt(e.time, s.secretHash, s.user, r)
+	}
 	if len(e.blankLeases) < maxBlanks {
 		e.blankLeases = append(e.blankLeases, s) // it was touched, so no view contains it
 	}

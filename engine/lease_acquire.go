@@ -98,7 +98,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 		return refusal
 	}
 	e.leasing = c.acquire()
-	s, request := e.beginLease(u, c), &e.leasing
+	s, request := e.beginLease(u, c.Label, c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
 	result := e.forbidden(s, request)
 	if result == nil {
 		result = e.barsValue(s, c)
@@ -114,16 +114,16 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	return e.claim(s, c)
 }
 
-func (e *Engine) beginLease(u *user, c *AcquireLease) *session {
+func (e *Engine) beginLease(u *user, label string, secretHash [32]byte, hold time.Duration, rest lease) *session {
 	e.lastSession++
-	s, client := e.blankLease(), Client{Principal: u.Principal, Label: c.Label, Lease: true}
+	s, client := e.blankLease(), Client{Principal: u.Principal, Label: label, Lease: true}
 	if s.client == nil || *s.client != client {
 		s.client = e.sharedClient(new(client))
 	}
-	*s.lease = lease{request: e.fingerprintOf(c), path: c.Path}
+	*s.lease = rest
 	*s = session{
-		record: record{generation: e.generation}, id: e.lastSession, incarnation: 1, state: SessionAlive, secretHash: c.SecretHash,
-		client: s.client, ttl: c.Hold, opened: e.position(), openedTime: e.time, lease: s.lease, own: s.own, user: u,
+		record: record{generation: e.generation}, id: e.lastSession, incarnation: 1, state: SessionAlive, secretHash: secretHash,
+		client: s.client, ttl: hold, opened: e.position(), openedTime: e.time, lease: s.lease, own: s.own, user: u,
 	}
 	e.sessions.Insert(e.generation, s.id, s)
 	e.digest.session(s)
@@ -163,7 +163,7 @@ func (e *Engine) barsValue(s *session, c *AcquireLease) Result {
 	}
 	switch l, _ := e.findLock(c.Path); {
 	case c.Data != "" && !e.rightsOf(s).May(rights.Value, c.Path):
-		return e.lacks(fmt.Sprintf("%v at %s", rights.Value, c.Path))
+		return e.lacksAt(rights.Value, c.Path)
 	case c.Checked && c.Version != l.version():
 		return e.refuse(ReasonVersion)
 	case c.Data != "":

@@ -14,8 +14,10 @@ const (
 	LevelExtend Level = 2
 	// LevelLeases is the level from which on all members know leases and passwords.
 	LevelLeases Level = 3
+	// LevelKeys is the level from which on all members know keys.
+	LevelKeys Level = 4
 	// LastLevel is the highest level that this program knows.
-	LastLevel = LevelLeases
+	LastLevel = LevelKeys
 )
 
 // RaiseLevel raises the level, unless it is as high already.

@@ -19,6 +19,8 @@ const (
 	// MinHold and MaxHold bound a timed hold.
 	MinHold = time.Millisecond
 	MaxHold = 30 * 24 * time.Hour
+	// MaxKeyHold is higher, because programs for Redis write years when they mean no end.
+	MaxKeyHold = 100 * 365 * 24 * time.Hour
 	// MaxDelay bounds a lock delay.
 	MaxDelay = time.Hour
 	// MinWait and MaxWait bound how long a request waits, unless it waits forever.

@@ -103,6 +103,11 @@ func (*ReleaseLease) Kind() CommandKind { return KindReleaseLease }
 
 func (*ReleaseLease) header() *Request { return nil }
 
+// Kind returns KindChangeKeys.
+func (*ChangeKeys) Kind() CommandKind { return KindChangeKeys }
+
+func (*ChangeKeys) header() *Request { return nil }
+
 // The kinds of commands. The struct of the same name describes each.
 const (
 	KindBecomeLeader   CommandKind = 1
@@ -130,6 +135,7 @@ const (
 	KindAcquireLease   CommandKind = 24
 	KindExtendLease    CommandKind = 25
 	KindReleaseLease   CommandKind = 26
+	KindChangeKeys     CommandKind = 27
 )
 
 var commandKindNames = []string{
@@ -158,6 +164,7 @@ var commandKindNames = []string{
 	KindAcquireLease:   "acquire lease",
 	KindExtendLease:    "extend lease",
 	KindReleaseLease:   "release lease",
+	KindChangeKeys:     "change keys",
 }
 
 var newCommand = [...]func() Command{
@@ -186,6 +193,7 @@ var newCommand = [...]func() Command{
 	KindAcquireLease:   func() Command { return new(AcquireLease) },
 	KindExtendLease:    func() Command { return new(ExtendLease) },
 	KindReleaseLease:   func() Command { return new(ReleaseLease) },
+	KindChangeKeys:     func() Command { return new(ChangeKeys) },
 }
 
 // body encodes a command without its request header.
@@ -241,6 +249,8 @@ func (x codec) body(v Command) codec {
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token).duration(&v.Hold).uint(&v.Nonce)
 	case *ReleaseLease:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Path).token(&v.Token)
+	case *ChangeKeys:
+		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.Again)
 	default:
 		bug("%T is not of the closed set", v)
 		return x
@@ -274,6 +284,8 @@ func (e *Engine) decide(v Command) Result {
 		return e.extendLease(v)
 	case *ReleaseLease:
 		return e.releaseLease(v)
+	case *ChangeKeys:
+		return e.changeKeys(v)
 	default:
 		bug("%T is not of the closed set", v)
 		return nil
@@ -314,6 +326,8 @@ func (e *Engine) perform(s *session, v Command) Result {
 		return nil
 	}
 }
+
+func (*Keys) kept() keptKind { return 0 }
 
 func (*Leased) kept() keptKind { return 0 }
 
@@ -449,6 +463,7 @@ const (
 	// EventTTLChanged: Session, TTL.
 	EventTTLChanged EventKind = 23
 	// EventExtended: Path, Session, Owner, Mode, Token, Until (the new end of the hold).
+	// Only a key can get an earlier end, or none.
 	EventExtended EventKind = 27
 )
 
@@ -519,6 +534,22 @@ var endReasonNames = []string{
 	EndWounded:        "wounded",
 	EndForbidden:      "forbidden",
 	EndAbandoned:      "abandoned",
+}
+
+// What ChangeKeys does to a key. Without an action, the key is only a condition.
+const (
+	// KeyPut: A key with a new token begins, in the place of the present one.
+	KeyPut KeyAction = 1
+	// KeyHold: The key gets another end, which may be earlier.
+	KeyHold KeyAction = 2
+	// KeyDelete: The key ends.
+	KeyDelete KeyAction = 3
+)
+
+var keyActionNames = []string{
+	KeyPut:    "put",
+	KeyHold:   "hold",
+	KeyDelete: "delete",
 }
 
 const (

@@ -237,6 +237,35 @@ func (a *Leased) String() string {
 	return fmt.Sprintf("lease %d %v", a.Session, &Granted{Grant: a.Grant, And: a.And, HoldRemaining: a.HoldRemaining})
 }
 
+func (a *Keys) String() string {
+	var p printer
+	if a.Changed {
+		p.word("changed")
+	} else {
+		p.word("unchanged")
+	}
+	for _, k := range a.Keys {
+		p.word("[%v]", k)
+	}
+	return p.String()
+}
+
+func (k KeyState) String() string {
+	switch {
+	case k.Blocked:
+		return "blocked"
+	case k.Token == 0:
+		return "free"
+	}
+	var p printer
+	p.word("%q token=%d", k.Data, k.Token)
+	p.duration("until", time.Duration(k.Until))
+	if k.Made {
+		p.word("made")
+	}
+	return p.String()
+}
+
 func (a *Queued) String() string { return fmt.Sprintf("queued waiter=%d ahead=%d", a.Waiter, a.Ahead) }
 
 func (a *Revoked) String() string {

@@ -30,6 +30,8 @@ func Weight(c Command) int {
 	case *AcquireLease:
 		request := c.acquire()
 		return request.weight() + len(c.Data)/bytesPerWeight
+	case *ChangeKeys:
+		return c.weight()
 	case *SetValue:
 		return weightOf(depth(c.Path)) + len(c.Data)/bytesPerWeight
 	case onLock:

@@ -47,6 +47,8 @@ var nouns = []noun{
 	{message: "Waiter"},
 	{message: "WaitOutcome"},
 	{message: "LockRequest"},
+	{message: "KeyChange"},
+	{message: "KeyState"},
 	{message: "LockDelay"},
 	{message: "Lock", slices: true, own: []field{{key: "permits", typ: "uint32", doc: "is the total of a counting lock in use"}}},
 	{message: "Value"},
@@ -67,6 +69,7 @@ var enums = []enum{
 	{of: "Policy", numbers: true},
 	{of: "DeadlockScheme", numbers: true},
 	{of: "Reason", prefix: "Reason"},
+	{of: "KeyAction", prefix: "Key"},
 	{of: "Code", prefix: "Code"},
 	{of: "EndReason", prefix: "End"},
 	{of: "EventKind", prefix: "Change"},
@@ -88,6 +91,7 @@ var ownEnums = []string{"Operation", "Outcome", "Beat", "WatchStep", "PhaseName"
 var omitted = []string{
 	// Secrets.
 	"OpenSession.secret", "BindSession.secret", "TakeOverSession.secret", "AcquireLease.secret", "ExtendLease.secret", "ReleaseLease.secret",
+	"ChangeKeys.secret",
 	// Package observe joins these into Command.Hierarchy.
 	"SetRules.hierarchy", "SetRules.remove",
 	// What only one node knows, which does not follow from the log.

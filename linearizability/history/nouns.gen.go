@@ -47,6 +47,8 @@ type Command struct {
 	Number        uint64            `json:"number,omitzero"`
 	ACL           ACL               `json:"acl,omitzero"`
 	Sure          bool              `json:"sure,omitzero"`
+	Keys          List[KeyChange]   `json:"keys,omitzero"`
+	Again         bool              `json:"again,omitzero"`
 	ForHold       bool              `json:"for_hold,omitzero"`
 	Stale         time.Duration     `json:"stale_ns,omitzero"`
 	Limit         uint32            `json:"limit,omitzero"`
@@ -97,13 +99,14 @@ const (
 	CommandAcquireLease   CommandKind = 23
 	CommandExtendLease    CommandKind = 24
 	CommandReleaseLease   CommandKind = 25
-	CommandBindSession    CommandKind = 26
-	CommandGetSession     CommandKind = 27
-	CommandValidate       CommandKind = 28
-	CommandListLocks      CommandKind = 29
-	CommandListSessions   CommandKind = 30
-	CommandListWaiters    CommandKind = 31
-	CommandGetStatus      CommandKind = 32
+	CommandChangeKeys     CommandKind = 26
+	CommandBindSession    CommandKind = 27
+	CommandGetSession     CommandKind = 28
+	CommandValidate       CommandKind = 29
+	CommandListLocks      CommandKind = 30
+	CommandListSessions   CommandKind = 31
+	CommandListWaiters    CommandKind = 32
+	CommandGetStatus      CommandKind = 33
 )
 
 var commandKindNames = names{
@@ -132,6 +135,7 @@ var commandKindNames = names{
 	CommandAcquireLease:   "acquire-lease",
 	CommandExtendLease:    "extend-lease",
 	CommandReleaseLease:   "release-lease",
+	CommandChangeKeys:     "change-keys",
 	CommandBindSession:    "bind-session",
 	CommandGetSession:     "get-session",
 	CommandValidate:       "validate",
@@ -156,31 +160,33 @@ func (v *CommandKind) UnmarshalText(text []byte) error {
 // It has the fields of the bodies of lockstep.v1.NodeFrame, whose comments describe them.
 // The kind determines which fields are set; all others are zero.
 type Result struct {
-	Kind          ResultKind    `json:"kind,omitzero"`
-	Reason        Reason        `json:"reason,omitzero"`
-	Detail        string        `json:"detail,omitzero"`
-	Grant         Grant         `json:"grant,omitzero"`
-	Limit         string        `json:"limit,omitzero"`
-	RetryAfter    time.Duration `json:"retry_after_ns,omitzero"`
-	Position      Position      `json:"position,omitzero"`
-	Age           uint64        `json:"age,omitzero"`
-	Session       uint64        `json:"session,omitzero"`
-	Incarnation   uint32        `json:"incarnation,omitzero"`
-	TTL           time.Duration `json:"ttl_ns,omitzero"`
-	Grace         time.Duration `json:"grace_ns,omitzero"`
-	TTLVersion    uint64        `json:"ttl_version,omitzero"`
-	LastSequence  uint64        `json:"last_sequence,omitzero"`
-	TakeoverWait  time.Duration `json:"takeover_wait_ns,omitzero"`
-	And           List[Grant]   `json:"and,omitzero"`
-	HoldRemaining time.Duration `json:"hold_remaining_ns,omitzero"`
-	Waiter        uint64        `json:"waiter,omitzero"`
-	Ahead         uint32        `json:"ahead,omitzero"`
-	Remaining     uint32        `json:"remaining,omitzero"`
-	Cancel        CancelOutcome `json:"cancel,omitzero"`
-	Version       uint64        `json:"version,omitzero,string"`
-	Number        uint64        `json:"number,omitzero"`
-	Time          time.Duration `json:"time_ns,omitzero"`
-	Code          Code          `json:"code,omitzero"`
+	Kind          ResultKind     `json:"kind,omitzero"`
+	Reason        Reason         `json:"reason,omitzero"`
+	Detail        string         `json:"detail,omitzero"`
+	Grant         Grant          `json:"grant,omitzero"`
+	Limit         string         `json:"limit,omitzero"`
+	RetryAfter    time.Duration  `json:"retry_after_ns,omitzero"`
+	Position      Position       `json:"position,omitzero"`
+	Age           uint64         `json:"age,omitzero"`
+	Session       uint64         `json:"session,omitzero"`
+	Incarnation   uint32         `json:"incarnation,omitzero"`
+	TTL           time.Duration  `json:"ttl_ns,omitzero"`
+	Grace         time.Duration  `json:"grace_ns,omitzero"`
+	TTLVersion    uint64         `json:"ttl_version,omitzero"`
+	LastSequence  uint64         `json:"last_sequence,omitzero"`
+	TakeoverWait  time.Duration  `json:"takeover_wait_ns,omitzero"`
+	And           List[Grant]    `json:"and,omitzero"`
+	HoldRemaining time.Duration  `json:"hold_remaining_ns,omitzero"`
+	Waiter        uint64         `json:"waiter,omitzero"`
+	Ahead         uint32         `json:"ahead,omitzero"`
+	Remaining     uint32         `json:"remaining,omitzero"`
+	Cancel        CancelOutcome  `json:"cancel,omitzero"`
+	Version       uint64         `json:"version,omitzero,string"`
+	Number        uint64         `json:"number,omitzero"`
+	Time          time.Duration  `json:"time_ns,omitzero"`
+	Changed       bool           `json:"changed,omitzero"`
+	Keys          List[KeyState] `json:"keys,omitzero"`
+	Code          Code           `json:"code,omitzero"`
 	// Links describe the cycle, with ReasonDeadlock. Only the log has them.
 	Links List[Link] `json:"links,omitzero"`
 }
@@ -204,7 +210,8 @@ const (
 	ResultValueSet     ResultKind = 13
 	ResultRevoked      ResultKind = 14
 	ResultLeased       ResultKind = 15
-	ResultProblem      ResultKind = 16
+	ResultKeys         ResultKind = 16
+	ResultProblem      ResultKind = 17
 )
 
 var resultKindNames = names{
@@ -223,6 +230,7 @@ var resultKindNames = names{
 	ResultValueSet:     "value-set",
 	ResultRevoked:      "revoked",
 	ResultLeased:       "leased",
+	ResultKeys:         "keys",
 	ResultProblem:      "problem",
 }
 
@@ -291,6 +299,27 @@ type LockRequest struct {
 	Mode    Mode   `json:"mode,omitzero"`
 	Permits uint32 `json:"permits,omitzero"`
 	Of      uint32 `json:"of,omitzero"`
+}
+
+// KeyChange is lockstep.v1.KeyChange, whose comments describe the fields.
+type KeyChange struct {
+	Path    string        `json:"path,omitzero"`
+	Token   uint64        `json:"token,omitzero,string"`
+	Until   time.Duration `json:"until_ns,omitzero"`
+	Blocked bool          `json:"blocked,omitzero"`
+	Action  KeyAction     `json:"action,omitzero"`
+	Data    string        `json:"data,omitzero"`
+	Hold    time.Duration `json:"hold_ns,omitzero"`
+	Forced  bool          `json:"forced,omitzero"`
+}
+
+// KeyState is lockstep.v1.KeyState, whose comments describe the fields.
+type KeyState struct {
+	Token   uint64        `json:"token,omitzero,string"`
+	Until   time.Duration `json:"until_ns,omitzero"`
+	Blocked bool          `json:"blocked,omitzero"`
+	Data    string        `json:"data,omitzero"`
+	Made    bool          `json:"made,omitzero"`
 }
 
 // LockDelay is lockstep.v1.LockDelay, whose comments describe the fields.
@@ -582,6 +611,32 @@ func (v Reason) MarshalText() ([]byte, error) { return reasonNames.marshal(uint8
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (v *Reason) UnmarshalText(text []byte) error { return reasonNames.unmarshal((*uint8)(v), text) }
+
+// KeyAction is lockstep.v1.KeyAction, with the same numbers.
+type KeyAction uint8
+
+const (
+	KeyPut    KeyAction = 1
+	KeyHold   KeyAction = 2
+	KeyDelete KeyAction = 3
+)
+
+var keyActionNames = names{
+	KeyPut:    "put",
+	KeyHold:   "hold",
+	KeyDelete: "delete",
+}
+
+// String returns the value's word.
+func (v KeyAction) String() string { return keyActionNames.print(uint8(v)) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (v KeyAction) MarshalText() ([]byte, error) { return keyActionNames.marshal(uint8(v)) }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *KeyAction) UnmarshalText(text []byte) error {
+	return keyActionNames.unmarshal((*uint8)(v), text)
+}
 
 // Code is lockstep.v1.Code, with the same numbers.
 type Code uint8

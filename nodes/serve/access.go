@@ -138,11 +138,11 @@ func (q *request) barred() *engine.Refused {
 		// The engine alone refuses the requests of sessions, because it remembers its answers. hidden checks the paths of reads.
 		return nil
 	case anyRight:
-		// Without a right, a client can fill no log with its attempts to open a session.
+		// Without a right, a client can fill no log with its attempts.
 		if q.conn.rights(q.server).Some() {
 			return nil
 		}
-		return forbid("%q has no rights anywhere, so a session would be of no use to it: ask an operator for rights", q.Principal())
+		return forbid("%q has no rights anywhere: ask an operator for rights", q.Principal())
 	case affectsOthers:
 		if list := q.server.ACL(); list != nil && len(list.Rules) > 0 || q.operator() {
 			return nil

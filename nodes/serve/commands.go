@@ -27,6 +27,8 @@ func (q *request) translate() engine.Command {
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
 	case *engine.ReleaseLease:
 		c.SecretHash, c.Principal = q.leaseHash(), q.Principal()
+	case *engine.ChangeKeys:
+		c.SecretHash, c.Principal = q.keysHash(), q.Principal()
 	}
 	return c
 }
@@ -51,13 +53,15 @@ func (s *Server) level() (level engine.Level) {
 }
 
 // propose submits the command to the leadership. It has reported the error to the caller.
-func (q *request) propose() error {
+func (q *request) propose() error { return q.proposeFor(q) }
+
+func (q *request) proposeFor(done propose.Completion) error {
 	from := propose.Caller{Principal: q.Principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
 	from.Exhausted = from.Quota > 0 && q.server.meters.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
-	err := q.leadership.Submit(q.ctx, from, q.command, q)
+	err := q.leadership.Submit(q.ctx, from, q.command, done)
 	if err != nil {
-		q.Failed(err)
+		done.Failed(err)
 	}
 	return err
 }

@@ -45,6 +45,18 @@ func (c *Caller) Sending(bytes int, send func()) error {
 	return nil
 }
 
+// Worked charges for work that leads to no request, and waits while the principal has had more than its share. Operators have a
+// share, too.
+func (c *Caller) Worked(ctx context.Context, took time.Duration) {
+	account, clock := c.conn.account, c.server.clocks.Mono
+	if took > 0 {
+		account.Worked(took, 0, clock.Now())
+	}
+	for wait := account.Behind(clock.Now()); wait > 0 && c.server.sleep(ctx, wait); {
+		wait = account.Behind(clock.Now())
+	}
+}
+
 // IgnoreEvents says that nobody will call Next. It must be called before the first request.
 func (c *Caller) IgnoreEvents() { c.inbox.deaf = true }
 

@@ -54,7 +54,7 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	}
 	if ctx.Done() == nil { // the same, but cheaper
 		ctx = in.ctx
-	} else {
+	} else if ctx.Value(withinKey{}) != caller {
 		var cancel context.CancelFunc
 		ctx, cancel = caller.Within(ctx)
 		defer cancel()
@@ -78,9 +78,11 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	}
 }
 
-// Within returns a context that also ends with a caller from Admit. Its cause then wraps ErrEnded.
+type withinKey struct{}
+
+// Within returns a context that also ends with a caller from Admit. Its cause then wraps ErrEnded. Handle is faster with such a context.
 func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, withinKey{}, c))
 	if err := c.inbox.Err(); err != nil { // AfterFunc would let a request begin first
 		cancel(err)
 	}

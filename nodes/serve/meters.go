@@ -107,6 +107,10 @@ func (q *request) hasty() *lockstepv1.Problem {
 		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.length/bytesPerHeartbeat)
 	case givesBack:
 		least, weight = 1-float64(quota), 1 // what it gives back was charged before
+	case byKeys:
+		if c := q.command.(*engine.ChangeKeys); c.Changes() && !c.Puts() {
+			least = 1 - float64(quota)
+		}
 	case ordinary, large, bySession, search:
 	}
 	weight = max(weight, 1+q.length/bytesPerRequest) // also for fields that the command does not keep

@@ -82,6 +82,8 @@ const (
 	// givesBack counts as one request. It gets through for another second when the quota is used up, because others may
 	// wait for it.
 	givesBack
+	// byKeys is ordinary, but gets through like givesBack if it extends or deletes keys and makes none.
+	byKeys
 	// binds counts towards a larger quota of its own.
 	binds
 	// beats counts its heartbeats towards a larger quota of their own, at the node that the client is connected to. It waits

@@ -119,6 +119,8 @@ type Server struct {
 	conns     conns
 	pushes    pushes
 	awaits    awaits
+	changing  changing
+	scripts   *share.Cache[[]byte]
 	fresh     freshness
 	started   int64
 	// certificates may be nil.
@@ -171,6 +173,7 @@ func New(deps Deps) *Server {
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
+	s.changing, s.scripts = changing{of: map[string]*keyChange{}}, NewScripts[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)

@@ -40,6 +40,10 @@ var table = map[protoreflect.Name]*row{
 	"release_lease": {who: knowsSecret, fresh: inLog, cost: givesBack, since: engine.LevelLeases, answer: byEngine, check: checkLease},
 	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: binds, answer: awaitLease, check: checkLease},
 
+	// The Redis port.
+	"change_keys":  {who: anyRight, fresh: inLog, cost: byKeys, since: engine.LevelKeys, answer: changeKeys, check: checkKeys},
+	"share_script": {who: anyRight, fresh: byLeader, cost: ordinary, answer: shareScript, check: checkScript},
+
 	// Listings.
 	"list_locks":     {who: readsBelow, path: "prefix", fresh: asRequested, cost: large, answer: listLocks, check: checkListLocks},
 	"list_waiters":   {who: readsBelow, path: "prefix", fresh: asRequested, cost: large, answer: listWaiters, check: checkListWaiters},

@@ -16,6 +16,7 @@ import (
 //lockstep:copy fromAcquireLease(*lockstepv1.AcquireLease) *engine.AcquireLease SecretHash=- Principal=- Version=IfVersion Checked=-
 //lockstep:copy fromExtendLease(*lockstepv1.ExtendLease) *engine.ExtendLease SecretHash=- Principal=-
 //lockstep:copy fromReleaseLease(*lockstepv1.ReleaseLease) *engine.ReleaseLease SecretHash=- Principal=-
+//lockstep:copy fromChangeKeys(*lockstepv1.ChangeKeys) *engine.ChangeKeys SecretHash=- Principal=-
 //lockstep:copy fromLeave(*lockstepv1.LeaveSession) *engine.Leave
 //lockstep:copy fromShorten(*lockstepv1.ShortenTTL) *engine.Shorten
 //lockstep:copy fromSetValue(*lockstepv1.SetValue) *engine.SetValue Version=IfVersion Checked=-

@@ -194,6 +194,36 @@ func fromReleaseLease(in *lockstepv1.ReleaseLease) (out *engine.ReleaseLease) {
 	return out
 }
 
+// fromKeyChange translates *lockstepv1.KeyChange to engine.KeyChange.
+func fromKeyChange(in *lockstepv1.KeyChange) (out engine.KeyChange) {
+	out.Path = in.GetPath()
+	out.Token = engine.Token(in.GetToken())
+	out.Until = engine.LogTime(in.GetUntilNs())
+	out.Blocked = in.GetBlocked()
+	out.Action = engine.KeyAction(Small(in.GetAction()))
+	out.Data = string(in.GetData())
+	out.Hold = time.Duration(in.GetHoldNs())
+	out.Forced = in.GetForced()
+	return out
+}
+
+// fromChangeKeys translates *lockstepv1.ChangeKeys to *engine.ChangeKeys.
+func fromChangeKeys(in *lockstepv1.ChangeKeys) (out *engine.ChangeKeys) {
+	if in == nil {
+		return nil
+	}
+	out = new(engine.ChangeKeys)
+	out.Label = in.GetLabel()
+	if list := in.GetKeys(); len(list) > 0 {
+		out.Keys = make([]engine.KeyChange, len(list))
+		for i := range list {
+			out.Keys[i] = fromKeyChange(list[i])
+		}
+	}
+	out.Again = in.GetAgain()
+	return out
+}
+
 // fromLeave translates *lockstepv1.LeaveSession to *engine.Leave.
 func fromLeave(in *lockstepv1.LeaveSession) (out *engine.Leave) {
 	if in == nil {
@@ -865,8 +895,42 @@ func Command(f *lockstepv1.ClientFrame) engine.Command {
 		return fromExtendLease(body.ExtendLease)
 	case *lockstepv1.ClientFrame_ReleaseLease:
 		return fromReleaseLease(body.ReleaseLease)
+	case *lockstepv1.ClientFrame_ChangeKeys:
+		return fromChangeKeys(body.ChangeKeys)
 	}
 	return nil
+}
+
+// toKeyState translates *engine.KeyState to *lockstepv1.KeyState.
+func toKeyState(in *engine.KeyState) (out *lockstepv1.KeyState) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.KeyState)
+	out.Token = uint64(in.Token)
+	out.UntilNs = int64(in.Until)
+	out.Blocked = in.Blocked
+	out.Data = []byte(in.Data)
+	out.Made = in.Made
+	return out
+}
+
+// toKeys translates *engine.Keys to *lockstepv1.Keys.
+func toKeys(in *engine.Keys) (out *lockstepv1.Keys) {
+	if in == nil {
+		return nil
+	}
+	out = new(lockstepv1.Keys)
+	out.Changed = in.Changed
+	if list := in.Keys; len(list) > 0 {
+		out.Keys = make([]*lockstepv1.KeyState, len(list))
+		for i := range list {
+			out.Keys[i] = toKeyState(&list[i])
+		}
+	}
+	out.TimeNs = int64(in.Time)
+	out.Position = Position(in.Position)
+	return out
 }
 
 // toDone translates *engine.Done to *lockstepv1.Done.
@@ -945,6 +1009,8 @@ func toRevoked(in *engine.Revoked) (out *lockstepv1.Revoked) {
 // answer returns nil for a result that has no message.
 func answer(r engine.Result) *lockstepv1.NodeFrame {
 	switch r := r.(type) {
+	case *engine.Keys:
+		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Keys{Keys: toKeys(r)}}
 	case *engine.Leased:
 		return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_Leased{Leased: toLeased(r)}}
 	case *engine.Opened:

@@ -214,7 +214,7 @@ func (x Cancelled_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Cancelled_Outcome.Descriptor instead.
 func (Cancelled_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42, 0}
 }
 
 type HeartbeatResult_State int32
@@ -277,7 +277,7 @@ func (x HeartbeatResult_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HeartbeatResult_State.Descriptor instead.
 func (HeartbeatResult_State) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51, 0}
 }
 
 type WatchEnded_Reason int32
@@ -342,7 +342,7 @@ func (x WatchEnded_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchEnded_Reason.Descriptor instead.
 func (WatchEnded_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58, 0}
 }
 
 type Left_Kind int32
@@ -397,7 +397,7 @@ func (x Left_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Left_Kind.Descriptor instead.
 func (Left_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83, 0}
 }
 
 type ChangeMember_Change int32
@@ -472,7 +472,7 @@ func (x ChangeMember_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeMember_Change.Descriptor instead.
 func (ChangeMember_Change) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84, 0}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90, 0}
 }
 
 // Hello opens a stream. A node that cannot serve the stream responds with a Welcome that contains a
@@ -1103,6 +1103,8 @@ type ClientFrame struct {
 	//	*ClientFrame_ExtendLease
 	//	*ClientFrame_ReleaseLease
 	//	*ClientFrame_AwaitLease
+	//	*ClientFrame_ChangeKeys
+	//	*ClientFrame_ShareScript
 	Body          isClientFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1467,6 +1469,24 @@ func (x *ClientFrame) GetAwaitLease() *AwaitLease {
 	return nil
 }
 
+func (x *ClientFrame) GetChangeKeys() *ChangeKeys {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ChangeKeys); ok {
+			return x.ChangeKeys
+		}
+	}
+	return nil
+}
+
+func (x *ClientFrame) GetShareScript() *ShareScript {
+	if x != nil {
+		if x, ok := x.Body.(*ClientFrame_ShareScript); ok {
+			return x.ShareScript
+		}
+	}
+	return nil
+}
+
 type isClientFrame_Body interface {
 	isClientFrame_Body()
 }
@@ -1611,6 +1631,14 @@ type ClientFrame_AwaitLease struct {
 	AwaitLease *AwaitLease `protobuf:"bytes,123,opt,name=await_lease,json=awaitLease,proto3,oneof"`
 }
 
+type ClientFrame_ChangeKeys struct {
+	ChangeKeys *ChangeKeys `protobuf:"bytes,124,opt,name=change_keys,json=changeKeys,proto3,oneof"`
+}
+
+type ClientFrame_ShareScript struct {
+	ShareScript *ShareScript `protobuf:"bytes,125,opt,name=share_script,json=shareScript,proto3,oneof"`
+}
+
 func (*ClientFrame_OpenSession) isClientFrame_Body() {}
 
 func (*ClientFrame_BindSession) isClientFrame_Body() {}
@@ -1681,6 +1709,10 @@ func (*ClientFrame_ReleaseLease) isClientFrame_Body() {}
 
 func (*ClientFrame_AwaitLease) isClientFrame_Body() {}
 
+func (*ClientFrame_ChangeKeys) isClientFrame_Body() {}
+
+func (*ClientFrame_ShareScript) isClientFrame_Body() {}
+
 // NodeFrame is the response to the request with the same id, or a part of the sequence of a session,
 // or both.
 //
@@ -1726,6 +1758,8 @@ type NodeFrame struct {
 	//	*NodeFrame_Acl
 	//	*NodeFrame_LeftList
 	//	*NodeFrame_Leased
+	//	*NodeFrame_Keys
+	//	*NodeFrame_Script
 	Body          isNodeFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2041,6 +2075,24 @@ func (x *NodeFrame) GetLeased() *Leased {
 	return nil
 }
 
+func (x *NodeFrame) GetKeys() *Keys {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Keys); ok {
+			return x.Keys
+		}
+	}
+	return nil
+}
+
+func (x *NodeFrame) GetScript() *Script {
+	if x != nil {
+		if x, ok := x.Body.(*NodeFrame_Script); ok {
+			return x.Script
+		}
+	}
+	return nil
+}
+
 type isNodeFrame_Body interface {
 	isNodeFrame_Body()
 }
@@ -2160,6 +2212,14 @@ type NodeFrame_Leased struct {
 	Leased *Leased `protobuf:"bytes,120,opt,name=leased,proto3,oneof"`
 }
 
+type NodeFrame_Keys struct {
+	Keys *Keys `protobuf:"bytes,124,opt,name=keys,proto3,oneof"`
+}
+
+type NodeFrame_Script struct {
+	Script *Script `protobuf:"bytes,125,opt,name=script,proto3,oneof"`
+}
+
 func (*NodeFrame_Problem) isNodeFrame_Body() {}
 
 func (*NodeFrame_Refusal) isNodeFrame_Body() {}
@@ -2215,6 +2275,10 @@ func (*NodeFrame_Acl) isNodeFrame_Body() {}
 func (*NodeFrame_LeftList) isNodeFrame_Body() {}
 
 func (*NodeFrame_Leased) isNodeFrame_Body() {}
+
+func (*NodeFrame_Keys) isNodeFrame_Body() {}
+
+func (*NodeFrame_Script) isNodeFrame_Body() {}
 
 // RequestHeader identifies a request that changes state, so that it is executed exactly once.
 type RequestHeader struct {
@@ -3807,6 +3871,450 @@ func (x *AwaitLease) GetSecret() []byte {
 	return nil
 }
 
+// ChangeKeys changes keys if all of them are as the caller expects, and returns their states in any case. A key is a lease of one
+// exclusive lock. It is found by its path, has a value, and never waits. A request that changes nothing is answered from a
+// linearizable read, and takes no log entry. The response is Keys.
+type ChangeKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 16 to 256 bytes that the principal uses for no other request.
+	Secret []byte `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	// A description of the new keys for listings, such as host and program.
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// 1 to 64 keys in the order of their paths. All paths have the same number of segments, at most 8.
+	Keys []*KeyChange `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The request was sent before, and its outcome is unknown. It then takes a log entry, after which no copy has an effect.
+	Again         bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeKeys) Reset() {
+	*x = ChangeKeys{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeKeys) ProtoMessage() {}
+
+func (x *ChangeKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeKeys.ProtoReflect.Descriptor instead.
+func (*ChangeKeys) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ChangeKeys) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *ChangeKeys) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ChangeKeys) GetKeys() []*KeyChange {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ChangeKeys) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
+}
+
+// KeyChange is the condition for one key, and its change.
+type KeyChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// The state that the caller expects, as in KeyState.
+	Token   uint64    `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	UntilNs int64     `protobuf:"varint,3,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	Blocked bool      `protobuf:"varint,4,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Action  KeyAction `protobuf:"varint,5,opt,name=action,proto3,enum=lockstep.v1.KeyAction" json:"action,omitempty"`
+	// With PUT: the value, at most 4,096 bytes.
+	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
+	// With PUT and HOLD: the key ends so long from now on, at most 100 years. With 0 it has no end.
+	HoldNs int64 `protobuf:"varint,7,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
+	// With PUT and DELETE: the caller has not made sure that the present key is its own. The grant then ends as broken.
+	Forced        bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyChange) Reset() {
+	*x = KeyChange{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyChange) ProtoMessage() {}
+
+func (x *KeyChange) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyChange.ProtoReflect.Descriptor instead.
+func (*KeyChange) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *KeyChange) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *KeyChange) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *KeyChange) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+func (x *KeyChange) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *KeyChange) GetAction() KeyAction {
+	if x != nil {
+		return x.Action
+	}
+	return KeyAction_KEY_ACTION_UNSPECIFIED
+}
+
+func (x *KeyChange) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *KeyChange) GetHoldNs() int64 {
+	if x != nil {
+		return x.HoldNs
+	}
+	return 0
+}
+
+func (x *KeyChange) GetForced() bool {
+	if x != nil {
+		return x.Forced
+	}
+	return false
+}
+
+// Keys answers ChangeKeys.
+type Keys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// This request or an earlier copy has made its changes.
+	Changed bool `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The states at position, in the order of the request.
+	Keys []*KeyState `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The log time, for until_ns.
+	TimeNs        int64     `protobuf:"varint,3,opt,name=time_ns,json=timeNs,proto3" json:"time_ns,omitempty"`
+	Position      *Position `protobuf:"bytes,4,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Keys) Reset() {
+	*x = Keys{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Keys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Keys) ProtoMessage() {}
+
+func (x *Keys) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Keys.ProtoReflect.Descriptor instead.
+func (*Keys) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Keys) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *Keys) GetKeys() []*KeyState {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Keys) GetTimeNs() int64 {
+	if x != nil {
+		return x.TimeNs
+	}
+	return 0
+}
+
+func (x *Keys) GetPosition() *Position {
+	if x != nil {
+		return x.Position
+	}
+	return nil
+}
+
+// KeyState is the state of a key.
+type KeyState struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The fencing token, or 0 if the key does not exist. A key keeps its value for as long as its token.
+	Token uint64 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
+	// The log time at which the key ends, or 0.
+	UntilNs int64 `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
+	// The key does not exist, and cannot be made: others hold the lock, wait for it, or have left a lock delay.
+	Blocked bool   `protobuf:"varint,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Data    []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	// This request has made the key.
+	Made          bool `protobuf:"varint,5,opt,name=made,proto3" json:"made,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyState) Reset() {
+	*x = KeyState{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyState) ProtoMessage() {}
+
+func (x *KeyState) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyState.ProtoReflect.Descriptor instead.
+func (*KeyState) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *KeyState) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *KeyState) GetUntilNs() int64 {
+	if x != nil {
+		return x.UntilNs
+	}
+	return 0
+}
+
+func (x *KeyState) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *KeyState) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *KeyState) GetMade() bool {
+	if x != nil {
+		return x.Made
+	}
+	return false
+}
+
+// ShareScript lets the Redis ports of all nodes know a principal's scripts. The leader keeps them in memory, and may forget them
+// at any time. The response is Script.
+type ShareScript struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// If not empty: a script to keep, at most 32 KiB.
+	Text []byte `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	// If not empty: the SHA-1 of a script to return, in 40 hexadecimal digits.
+	Sha1 string `protobuf:"bytes,2,opt,name=sha1,proto3" json:"sha1,omitempty"`
+	// Forget all scripts of the principal first.
+	Forget        bool `protobuf:"varint,3,opt,name=forget,proto3" json:"forget,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareScript) Reset() {
+	*x = ShareScript{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareScript) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareScript) ProtoMessage() {}
+
+func (x *ShareScript) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareScript.ProtoReflect.Descriptor instead.
+func (*ShareScript) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ShareScript) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *ShareScript) GetSha1() string {
+	if x != nil {
+		return x.Sha1
+	}
+	return ""
+}
+
+func (x *ShareScript) GetForget() bool {
+	if x != nil {
+		return x.Forget
+	}
+	return false
+}
+
+// Script answers ShareScript.
+type Script struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty if the leader does not know the script.
+	Text          []byte `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Script) Reset() {
+	*x = Script{}
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Script) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Script) ProtoMessage() {}
+
+func (x *Script) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Script.ProtoReflect.Descriptor instead.
+func (*Script) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Script) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
 // Leased is the state of a lease.
 type Leased struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3829,7 +4337,7 @@ type Leased struct {
 
 func (x *Leased) Reset() {
 	*x = Leased{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3841,7 +4349,7 @@ func (x *Leased) String() string {
 func (*Leased) ProtoMessage() {}
 
 func (x *Leased) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[28]
+	mi := &file_lockstep_v1_client_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3854,7 +4362,7 @@ func (x *Leased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leased.ProtoReflect.Descriptor instead.
 func (*Leased) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{28}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Leased) GetSession() uint64 {
@@ -3933,7 +4441,7 @@ type SetValue struct {
 
 func (x *SetValue) Reset() {
 	*x = SetValue{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4453,7 @@ func (x *SetValue) String() string {
 func (*SetValue) ProtoMessage() {}
 
 func (x *SetValue) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[29]
+	mi := &file_lockstep_v1_client_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4466,7 @@ func (x *SetValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValue.ProtoReflect.Descriptor instead.
 func (*SetValue) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{29}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetValue) GetHeader() *RequestHeader {
@@ -4014,7 +4522,7 @@ type ValueSet struct {
 
 func (x *ValueSet) Reset() {
 	*x = ValueSet{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4026,7 +4534,7 @@ func (x *ValueSet) String() string {
 func (*ValueSet) ProtoMessage() {}
 
 func (x *ValueSet) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[30]
+	mi := &file_lockstep_v1_client_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4039,7 +4547,7 @@ func (x *ValueSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueSet.ProtoReflect.Descriptor instead.
 func (*ValueSet) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{30}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ValueSet) GetVersion() uint64 {
@@ -4075,7 +4583,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4595,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[31]
+	mi := &file_lockstep_v1_client_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4608,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{31}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Revoke) GetHeader() *RequestHeader {
@@ -4149,7 +4657,7 @@ type Revoked struct {
 
 func (x *Revoked) Reset() {
 	*x = Revoked{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4669,7 @@ func (x *Revoked) String() string {
 func (*Revoked) ProtoMessage() {}
 
 func (x *Revoked) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[32]
+	mi := &file_lockstep_v1_client_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4682,7 @@ func (x *Revoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoked.ProtoReflect.Descriptor instead.
 func (*Revoked) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{32}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Revoked) GetNumber() uint64 {
@@ -4203,7 +4711,7 @@ type RevocationSeen struct {
 
 func (x *RevocationSeen) Reset() {
 	*x = RevocationSeen{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4215,7 +4723,7 @@ func (x *RevocationSeen) String() string {
 func (*RevocationSeen) ProtoMessage() {}
 
 func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[33]
+	mi := &file_lockstep_v1_client_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4228,7 +4736,7 @@ func (x *RevocationSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeen.ProtoReflect.Descriptor instead.
 func (*RevocationSeen) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{33}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RevocationSeen) GetHeader() *RequestHeader {
@@ -4259,7 +4767,7 @@ type ShortenTTL struct {
 
 func (x *ShortenTTL) Reset() {
 	*x = ShortenTTL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4779,7 @@ func (x *ShortenTTL) String() string {
 func (*ShortenTTL) ProtoMessage() {}
 
 func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[34]
+	mi := &file_lockstep_v1_client_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4792,7 @@ func (x *ShortenTTL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTL.ProtoReflect.Descriptor instead.
 func (*ShortenTTL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{34}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ShortenTTL) GetHeader() *RequestHeader {
@@ -4327,7 +4835,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4339,7 +4847,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[35]
+	mi := &file_lockstep_v1_client_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4352,7 +4860,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{35}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Cancel) GetHeader() *RequestHeader {
@@ -4384,7 +4892,7 @@ type Cancelled struct {
 
 func (x *Cancelled) Reset() {
 	*x = Cancelled{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4396,7 +4904,7 @@ func (x *Cancelled) String() string {
 func (*Cancelled) ProtoMessage() {}
 
 func (x *Cancelled) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[36]
+	mi := &file_lockstep_v1_client_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4409,7 +4917,7 @@ func (x *Cancelled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancelled.ProtoReflect.Descriptor instead.
 func (*Cancelled) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{36}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Cancelled) GetOutcome() Cancelled_Outcome {
@@ -4458,7 +4966,7 @@ type GetSession struct {
 
 func (x *GetSession) Reset() {
 	*x = GetSession{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4470,7 +4978,7 @@ func (x *GetSession) String() string {
 func (*GetSession) ProtoMessage() {}
 
 func (x *GetSession) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[37]
+	mi := &file_lockstep_v1_client_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4483,7 +4991,7 @@ func (x *GetSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSession.ProtoReflect.Descriptor instead.
 func (*GetSession) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{37}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetSession) GetSession() uint64 {
@@ -4509,7 +5017,7 @@ type SessionState struct {
 
 func (x *SessionState) Reset() {
 	*x = SessionState{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +5029,7 @@ func (x *SessionState) String() string {
 func (*SessionState) ProtoMessage() {}
 
 func (x *SessionState) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[38]
+	mi := &file_lockstep_v1_client_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +5042,7 @@ func (x *SessionState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionState.ProtoReflect.Descriptor instead.
 func (*SessionState) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{38}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SessionState) GetSession() *SessionInfo {
@@ -4591,7 +5099,7 @@ type HeldGrant struct {
 
 func (x *HeldGrant) Reset() {
 	*x = HeldGrant{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4603,7 +5111,7 @@ func (x *HeldGrant) String() string {
 func (*HeldGrant) ProtoMessage() {}
 
 func (x *HeldGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[39]
+	mi := &file_lockstep_v1_client_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4616,7 +5124,7 @@ func (x *HeldGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldGrant.ProtoReflect.Descriptor instead.
 func (*HeldGrant) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{39}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HeldGrant) GetGrant() *Grant {
@@ -4649,7 +5157,7 @@ type Validate struct {
 
 func (x *Validate) Reset() {
 	*x = Validate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +5169,7 @@ func (x *Validate) String() string {
 func (*Validate) ProtoMessage() {}
 
 func (x *Validate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[40]
+	mi := &file_lockstep_v1_client_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +5182,7 @@ func (x *Validate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validate.ProtoReflect.Descriptor instead.
 func (*Validate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{40}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Validate) GetSession() uint64 {
@@ -4724,7 +5232,7 @@ type Validated struct {
 
 func (x *Validated) Reset() {
 	*x = Validated{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +5244,7 @@ func (x *Validated) String() string {
 func (*Validated) ProtoMessage() {}
 
 func (x *Validated) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[41]
+	mi := &file_lockstep_v1_client_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +5257,7 @@ func (x *Validated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Validated.ProtoReflect.Descriptor instead.
 func (*Validated) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{41}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Validated) GetHeld() bool {
@@ -4791,7 +5299,7 @@ type SendHeartbeats struct {
 
 func (x *SendHeartbeats) Reset() {
 	*x = SendHeartbeats{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4803,7 +5311,7 @@ func (x *SendHeartbeats) String() string {
 func (*SendHeartbeats) ProtoMessage() {}
 
 func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[42]
+	mi := &file_lockstep_v1_client_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4816,7 +5324,7 @@ func (x *SendHeartbeats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeats.ProtoReflect.Descriptor instead.
 func (*SendHeartbeats) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{42}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SendHeartbeats) GetHeartbeats() []*Heartbeat {
@@ -4836,7 +5344,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4848,7 +5356,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[43]
+	mi := &file_lockstep_v1_client_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4861,7 +5369,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{43}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Heartbeat) GetSession() uint64 {
@@ -4890,7 +5398,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5410,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[44]
+	mi := &file_lockstep_v1_client_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5423,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{44}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HeartbeatReply) GetResults() []*HeartbeatResult {
@@ -4950,7 +5458,7 @@ type HeartbeatResult struct {
 
 func (x *HeartbeatResult) Reset() {
 	*x = HeartbeatResult{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4962,7 +5470,7 @@ func (x *HeartbeatResult) String() string {
 func (*HeartbeatResult) ProtoMessage() {}
 
 func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[45]
+	mi := &file_lockstep_v1_client_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4975,7 +5483,7 @@ func (x *HeartbeatResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatResult.ProtoReflect.Descriptor instead.
 func (*HeartbeatResult) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{45}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *HeartbeatResult) GetSession() uint64 {
@@ -5048,7 +5556,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5060,7 +5568,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[46]
+	mi := &file_lockstep_v1_client_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5073,7 +5581,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{46}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *WatchRequest) GetBody() isWatchRequest_Body {
@@ -5135,7 +5643,7 @@ type StartWatch struct {
 
 func (x *StartWatch) Reset() {
 	*x = StartWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5147,7 +5655,7 @@ func (x *StartWatch) String() string {
 func (*StartWatch) ProtoMessage() {}
 
 func (x *StartWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[47]
+	mi := &file_lockstep_v1_client_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5160,7 +5668,7 @@ func (x *StartWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartWatch.ProtoReflect.Descriptor instead.
 func (*StartWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{47}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StartWatch) GetWatch() uint64 {
@@ -5207,7 +5715,7 @@ type StopWatch struct {
 
 func (x *StopWatch) Reset() {
 	*x = StopWatch{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5219,7 +5727,7 @@ func (x *StopWatch) String() string {
 func (*StopWatch) ProtoMessage() {}
 
 func (x *StopWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[48]
+	mi := &file_lockstep_v1_client_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5232,7 +5740,7 @@ func (x *StopWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopWatch.ProtoReflect.Descriptor instead.
 func (*StopWatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{48}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StopWatch) GetWatch() uint64 {
@@ -5258,7 +5766,7 @@ type WatchFrame struct {
 
 func (x *WatchFrame) Reset() {
 	*x = WatchFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5270,7 +5778,7 @@ func (x *WatchFrame) String() string {
 func (*WatchFrame) ProtoMessage() {}
 
 func (x *WatchFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[49]
+	mi := &file_lockstep_v1_client_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5283,7 +5791,7 @@ func (x *WatchFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchFrame.ProtoReflect.Descriptor instead.
 func (*WatchFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{49}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WatchFrame) GetWatch() uint64 {
@@ -5377,7 +5885,7 @@ type WatchStarted struct {
 
 func (x *WatchStarted) Reset() {
 	*x = WatchStarted{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5389,7 +5897,7 @@ func (x *WatchStarted) String() string {
 func (*WatchStarted) ProtoMessage() {}
 
 func (x *WatchStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[50]
+	mi := &file_lockstep_v1_client_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5402,7 +5910,7 @@ func (x *WatchStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchStarted.ProtoReflect.Descriptor instead.
 func (*WatchStarted) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{50}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchStarted) GetPosition() *Position {
@@ -5423,7 +5931,7 @@ type WatchEvents struct {
 
 func (x *WatchEvents) Reset() {
 	*x = WatchEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5435,7 +5943,7 @@ func (x *WatchEvents) String() string {
 func (*WatchEvents) ProtoMessage() {}
 
 func (x *WatchEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[51]
+	mi := &file_lockstep_v1_client_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5448,7 +5956,7 @@ func (x *WatchEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEvents.ProtoReflect.Descriptor instead.
 func (*WatchEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{51}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchEvents) GetEvents() []*Event {
@@ -5477,7 +5985,7 @@ type WatchEnded struct {
 
 func (x *WatchEnded) Reset() {
 	*x = WatchEnded{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5997,7 @@ func (x *WatchEnded) String() string {
 func (*WatchEnded) ProtoMessage() {}
 
 func (x *WatchEnded) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[52]
+	mi := &file_lockstep_v1_client_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +6010,7 @@ func (x *WatchEnded) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEnded.ProtoReflect.Descriptor instead.
 func (*WatchEnded) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{52}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WatchEnded) GetReason() WatchEnded_Reason {
@@ -5539,7 +6047,7 @@ type SessionEvents struct {
 
 func (x *SessionEvents) Reset() {
 	*x = SessionEvents{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5551,7 +6059,7 @@ func (x *SessionEvents) String() string {
 func (*SessionEvents) ProtoMessage() {}
 
 func (x *SessionEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[53]
+	mi := &file_lockstep_v1_client_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5564,7 +6072,7 @@ func (x *SessionEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvents.ProtoReflect.Descriptor instead.
 func (*SessionEvents) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{53}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SessionEvents) GetSession() uint64 {
@@ -5600,7 +6108,7 @@ type Consistency struct {
 
 func (x *Consistency) Reset() {
 	*x = Consistency{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +6120,7 @@ func (x *Consistency) String() string {
 func (*Consistency) ProtoMessage() {}
 
 func (x *Consistency) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[54]
+	mi := &file_lockstep_v1_client_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +6133,7 @@ func (x *Consistency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consistency.ProtoReflect.Descriptor instead.
 func (*Consistency) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{54}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Consistency) GetStaleNs() int64 {
@@ -5651,7 +6159,7 @@ type ReadInfo struct {
 
 func (x *ReadInfo) Reset() {
 	*x = ReadInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5663,7 +6171,7 @@ func (x *ReadInfo) String() string {
 func (*ReadInfo) ProtoMessage() {}
 
 func (x *ReadInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[55]
+	mi := &file_lockstep_v1_client_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5676,7 +6184,7 @@ func (x *ReadInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadInfo.ProtoReflect.Descriptor instead.
 func (*ReadInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{55}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ReadInfo) GetNode() string {
@@ -5726,7 +6234,7 @@ type ClockMark struct {
 
 func (x *ClockMark) Reset() {
 	*x = ClockMark{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5738,7 +6246,7 @@ func (x *ClockMark) String() string {
 func (*ClockMark) ProtoMessage() {}
 
 func (x *ClockMark) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[56]
+	mi := &file_lockstep_v1_client_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5751,7 +6259,7 @@ func (x *ClockMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockMark.ProtoReflect.Descriptor instead.
 func (*ClockMark) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{56}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ClockMark) GetLogTimeNs() uint64 {
@@ -5783,7 +6291,7 @@ type ListLocks struct {
 
 func (x *ListLocks) Reset() {
 	*x = ListLocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5795,7 +6303,7 @@ func (x *ListLocks) String() string {
 func (*ListLocks) ProtoMessage() {}
 
 func (x *ListLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[57]
+	mi := &file_lockstep_v1_client_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5808,7 +6316,7 @@ func (x *ListLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocks.ProtoReflect.Descriptor instead.
 func (*ListLocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{57}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListLocks) GetPrefix() string {
@@ -5851,7 +6359,7 @@ type LockList struct {
 
 func (x *LockList) Reset() {
 	*x = LockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5863,7 +6371,7 @@ func (x *LockList) String() string {
 func (*LockList) ProtoMessage() {}
 
 func (x *LockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[58]
+	mi := &file_lockstep_v1_client_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5876,7 +6384,7 @@ func (x *LockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockList.ProtoReflect.Descriptor instead.
 func (*LockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{58}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *LockList) GetLocks() []*Lock {
@@ -5914,7 +6422,7 @@ type ListSessions struct {
 
 func (x *ListSessions) Reset() {
 	*x = ListSessions{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5926,7 +6434,7 @@ func (x *ListSessions) String() string {
 func (*ListSessions) ProtoMessage() {}
 
 func (x *ListSessions) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[59]
+	mi := &file_lockstep_v1_client_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5939,7 +6447,7 @@ func (x *ListSessions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessions.ProtoReflect.Descriptor instead.
 func (*ListSessions) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{59}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListSessions) GetConsistency() *Consistency {
@@ -5988,7 +6496,7 @@ type SessionList struct {
 
 func (x *SessionList) Reset() {
 	*x = SessionList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6000,7 +6508,7 @@ func (x *SessionList) String() string {
 func (*SessionList) ProtoMessage() {}
 
 func (x *SessionList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[60]
+	mi := &file_lockstep_v1_client_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6013,7 +6521,7 @@ func (x *SessionList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionList.ProtoReflect.Descriptor instead.
 func (*SessionList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{60}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SessionList) GetSessions() []*SessionInfo {
@@ -6051,7 +6559,7 @@ type ListWaiters struct {
 
 func (x *ListWaiters) Reset() {
 	*x = ListWaiters{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6063,7 +6571,7 @@ func (x *ListWaiters) String() string {
 func (*ListWaiters) ProtoMessage() {}
 
 func (x *ListWaiters) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[61]
+	mi := &file_lockstep_v1_client_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6076,7 +6584,7 @@ func (x *ListWaiters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaiters.ProtoReflect.Descriptor instead.
 func (*ListWaiters) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{61}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListWaiters) GetPrefix() string {
@@ -6125,7 +6633,7 @@ type WaiterList struct {
 
 func (x *WaiterList) Reset() {
 	*x = WaiterList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6137,7 +6645,7 @@ func (x *WaiterList) String() string {
 func (*WaiterList) ProtoMessage() {}
 
 func (x *WaiterList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[62]
+	mi := &file_lockstep_v1_client_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6150,7 +6658,7 @@ func (x *WaiterList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaiterList.ProtoReflect.Descriptor instead.
 func (*WaiterList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{62}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *WaiterList) GetWaiters() []*Waiter {
@@ -6193,7 +6701,7 @@ type SetRules struct {
 
 func (x *SetRules) Reset() {
 	*x = SetRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6205,7 +6713,7 @@ func (x *SetRules) String() string {
 func (*SetRules) ProtoMessage() {}
 
 func (x *SetRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[63]
+	mi := &file_lockstep_v1_client_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6218,7 +6726,7 @@ func (x *SetRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRules.ProtoReflect.Descriptor instead.
 func (*SetRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{63}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetRules) GetHeader() *RequestHeader {
@@ -6289,7 +6797,7 @@ type ListRules struct {
 
 func (x *ListRules) Reset() {
 	*x = ListRules{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6301,7 +6809,7 @@ func (x *ListRules) String() string {
 func (*ListRules) ProtoMessage() {}
 
 func (x *ListRules) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[64]
+	mi := &file_lockstep_v1_client_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6314,7 +6822,7 @@ func (x *ListRules) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRules.ProtoReflect.Descriptor instead.
 func (*ListRules) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{64}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListRules) GetPath() string {
@@ -6341,7 +6849,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6353,7 +6861,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[65]
+	mi := &file_lockstep_v1_client_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6366,7 +6874,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{65}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RuleList) GetRules() []*Rules {
@@ -6393,7 +6901,7 @@ type ListDeadlocks struct {
 
 func (x *ListDeadlocks) Reset() {
 	*x = ListDeadlocks{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6405,7 +6913,7 @@ func (x *ListDeadlocks) String() string {
 func (*ListDeadlocks) ProtoMessage() {}
 
 func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[66]
+	mi := &file_lockstep_v1_client_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6418,7 +6926,7 @@ func (x *ListDeadlocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocks.ProtoReflect.Descriptor instead.
 func (*ListDeadlocks) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{66}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListDeadlocks) GetConsistency() *Consistency {
@@ -6438,7 +6946,7 @@ type DeadlockList struct {
 
 func (x *DeadlockList) Reset() {
 	*x = DeadlockList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6450,7 +6958,7 @@ func (x *DeadlockList) String() string {
 func (*DeadlockList) ProtoMessage() {}
 
 func (x *DeadlockList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[67]
+	mi := &file_lockstep_v1_client_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6463,7 +6971,7 @@ func (x *DeadlockList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlockList.ProtoReflect.Descriptor instead.
 func (*DeadlockList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{67}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeadlockList) GetDeadlocks() []*Deadlock {
@@ -6493,7 +7001,7 @@ type Explain struct {
 
 func (x *Explain) Reset() {
 	*x = Explain{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6505,7 +7013,7 @@ func (x *Explain) String() string {
 func (*Explain) ProtoMessage() {}
 
 func (x *Explain) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[68]
+	mi := &file_lockstep_v1_client_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6518,7 +7026,7 @@ func (x *Explain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explain.ProtoReflect.Descriptor instead.
 func (*Explain) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{68}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Explain) GetPath() string {
@@ -6558,7 +7066,7 @@ type Explanation struct {
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6570,7 +7078,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[69]
+	mi := &file_lockstep_v1_client_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6583,7 +7091,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{69}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Explanation) GetLock() *Lock {
@@ -6635,7 +7143,7 @@ type ExplainedWaiter struct {
 
 func (x *ExplainedWaiter) Reset() {
 	*x = ExplainedWaiter{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6647,7 +7155,7 @@ func (x *ExplainedWaiter) String() string {
 func (*ExplainedWaiter) ProtoMessage() {}
 
 func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[70]
+	mi := &file_lockstep_v1_client_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6660,7 +7168,7 @@ func (x *ExplainedWaiter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainedWaiter.ProtoReflect.Descriptor instead.
 func (*ExplainedWaiter) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{70}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExplainedWaiter) GetWaiter() *Waiter {
@@ -6714,7 +7222,7 @@ type InTheWay struct {
 
 func (x *InTheWay) Reset() {
 	*x = InTheWay{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6726,7 +7234,7 @@ func (x *InTheWay) String() string {
 func (*InTheWay) ProtoMessage() {}
 
 func (x *InTheWay) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[71]
+	mi := &file_lockstep_v1_client_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6739,7 +7247,7 @@ func (x *InTheWay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InTheWay.ProtoReflect.Descriptor instead.
 func (*InTheWay) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{71}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InTheWay) GetPath() string {
@@ -6802,7 +7310,7 @@ type GetACL struct {
 
 func (x *GetACL) Reset() {
 	*x = GetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6814,7 +7322,7 @@ func (x *GetACL) String() string {
 func (*GetACL) ProtoMessage() {}
 
 func (x *GetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[72]
+	mi := &file_lockstep_v1_client_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6827,7 +7335,7 @@ func (x *GetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACL.ProtoReflect.Descriptor instead.
 func (*GetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{72}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *GetACL) GetConsistency() *Consistency {
@@ -6861,7 +7369,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6873,7 +7381,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[73]
+	mi := &file_lockstep_v1_client_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6886,7 +7394,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{73}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ACL) GetRules() []*AccessRule {
@@ -6979,7 +7487,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6991,7 +7499,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[74]
+	mi := &file_lockstep_v1_client_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7004,7 +7512,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{74}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Usage) GetPrincipal() string {
@@ -7108,7 +7616,7 @@ type ListLeft struct {
 
 func (x *ListLeft) Reset() {
 	*x = ListLeft{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +7628,7 @@ func (x *ListLeft) String() string {
 func (*ListLeft) ProtoMessage() {}
 
 func (x *ListLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[75]
+	mi := &file_lockstep_v1_client_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +7641,7 @@ func (x *ListLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeft.ProtoReflect.Descriptor instead.
 func (*ListLeft) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{75}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListLeft) GetPrefix() string {
@@ -7182,7 +7690,7 @@ type LeftList struct {
 
 func (x *LeftList) Reset() {
 	*x = LeftList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7194,7 +7702,7 @@ func (x *LeftList) String() string {
 func (*LeftList) ProtoMessage() {}
 
 func (x *LeftList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[76]
+	mi := &file_lockstep_v1_client_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7207,7 +7715,7 @@ func (x *LeftList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeftList.ProtoReflect.Descriptor instead.
 func (*LeftList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{76}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *LeftList) GetLeft() []*Left {
@@ -7244,7 +7752,7 @@ type Left struct {
 
 func (x *Left) Reset() {
 	*x = Left{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7256,7 +7764,7 @@ func (x *Left) String() string {
 func (*Left) ProtoMessage() {}
 
 func (x *Left) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[77]
+	mi := &file_lockstep_v1_client_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7269,7 +7777,7 @@ func (x *Left) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Left.ProtoReflect.Descriptor instead.
 func (*Left) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{77}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Left) GetPath() string {
@@ -7314,7 +7822,7 @@ type AccessRule struct {
 
 func (x *AccessRule) Reset() {
 	*x = AccessRule{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7834,7 @@ func (x *AccessRule) String() string {
 func (*AccessRule) ProtoMessage() {}
 
 func (x *AccessRule) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[78]
+	mi := &file_lockstep_v1_client_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7339,7 +7847,7 @@ func (x *AccessRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessRule.ProtoReflect.Descriptor instead.
 func (*AccessRule) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{78}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AccessRule) GetPrincipal() string {
@@ -7385,7 +7893,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7397,7 +7905,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[79]
+	mi := &file_lockstep_v1_client_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7410,7 +7918,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{79}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Quota) GetPrincipal() string {
@@ -7484,7 +7992,7 @@ type RevokedCertificate struct {
 
 func (x *RevokedCertificate) Reset() {
 	*x = RevokedCertificate{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7496,7 +8004,7 @@ func (x *RevokedCertificate) String() string {
 func (*RevokedCertificate) ProtoMessage() {}
 
 func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[80]
+	mi := &file_lockstep_v1_client_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7509,7 +8017,7 @@ func (x *RevokedCertificate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokedCertificate.ProtoReflect.Descriptor instead.
 func (*RevokedCertificate) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{80}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *RevokedCertificate) GetPrincipal() string {
@@ -7556,7 +8064,7 @@ type Password struct {
 
 func (x *Password) Reset() {
 	*x = Password{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7568,7 +8076,7 @@ func (x *Password) String() string {
 func (*Password) ProtoMessage() {}
 
 func (x *Password) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[81]
+	mi := &file_lockstep_v1_client_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7581,7 +8089,7 @@ func (x *Password) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Password.ProtoReflect.Descriptor instead.
 func (*Password) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{81}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Password) GetId() string {
@@ -7658,7 +8166,7 @@ type SetACL struct {
 
 func (x *SetACL) Reset() {
 	*x = SetACL{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7670,7 +8178,7 @@ func (x *SetACL) String() string {
 func (*SetACL) ProtoMessage() {}
 
 func (x *SetACL) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[82]
+	mi := &file_lockstep_v1_client_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7683,7 +8191,7 @@ func (x *SetACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACL.ProtoReflect.Descriptor instead.
 func (*SetACL) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{82}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SetACL) GetHeader() *RequestHeader {
@@ -7730,7 +8238,7 @@ type ListMembers struct {
 
 func (x *ListMembers) Reset() {
 	*x = ListMembers{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7742,7 +8250,7 @@ func (x *ListMembers) String() string {
 func (*ListMembers) ProtoMessage() {}
 
 func (x *ListMembers) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[83]
+	mi := &file_lockstep_v1_client_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7755,7 +8263,7 @@ func (x *ListMembers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembers.ProtoReflect.Descriptor instead.
 func (*ListMembers) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{83}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
 }
 
 // ChangeMember changes the members of the cluster. The response is MemberList. Sending it twice is
@@ -7781,7 +8289,7 @@ type ChangeMember struct {
 
 func (x *ChangeMember) Reset() {
 	*x = ChangeMember{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7793,7 +8301,7 @@ func (x *ChangeMember) String() string {
 func (*ChangeMember) ProtoMessage() {}
 
 func (x *ChangeMember) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[84]
+	mi := &file_lockstep_v1_client_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7806,7 +8314,7 @@ func (x *ChangeMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMember.ProtoReflect.Descriptor instead.
 func (*ChangeMember) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{84}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *ChangeMember) GetChange() ChangeMember_Change {
@@ -7860,7 +8368,7 @@ type MemberList struct {
 
 func (x *MemberList) Reset() {
 	*x = MemberList{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7872,7 +8380,7 @@ func (x *MemberList) String() string {
 func (*MemberList) ProtoMessage() {}
 
 func (x *MemberList) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[85]
+	mi := &file_lockstep_v1_client_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7885,7 +8393,7 @@ func (x *MemberList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberList.ProtoReflect.Descriptor instead.
 func (*MemberList) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{85}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *MemberList) GetMembers() []*MemberInfo {
@@ -7915,7 +8423,7 @@ type MemberInfo struct {
 
 func (x *MemberInfo) Reset() {
 	*x = MemberInfo{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7927,7 +8435,7 @@ func (x *MemberInfo) String() string {
 func (*MemberInfo) ProtoMessage() {}
 
 func (x *MemberInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[86]
+	mi := &file_lockstep_v1_client_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7940,7 +8448,7 @@ func (x *MemberInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberInfo.ProtoReflect.Descriptor instead.
 func (*MemberInfo) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{86}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *MemberInfo) GetMember() *Member {
@@ -8011,7 +8519,7 @@ type ListHistory struct {
 
 func (x *ListHistory) Reset() {
 	*x = ListHistory{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8023,7 +8531,7 @@ func (x *ListHistory) String() string {
 func (*ListHistory) ProtoMessage() {}
 
 func (x *ListHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[87]
+	mi := &file_lockstep_v1_client_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8036,7 +8544,7 @@ func (x *ListHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistory.ProtoReflect.Descriptor instead.
 func (*ListHistory) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{87}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *ListHistory) GetPrefix() string {
@@ -8110,7 +8618,7 @@ type HistoryPosition struct {
 
 func (x *HistoryPosition) Reset() {
 	*x = HistoryPosition{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8122,7 +8630,7 @@ func (x *HistoryPosition) String() string {
 func (*HistoryPosition) ProtoMessage() {}
 
 func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[88]
+	mi := &file_lockstep_v1_client_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8135,7 +8643,7 @@ func (x *HistoryPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPosition.ProtoReflect.Descriptor instead.
 func (*HistoryPosition) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{88}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *HistoryPosition) GetEpoch() uint64 {
@@ -8182,7 +8690,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8194,7 +8702,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[89]
+	mi := &file_lockstep_v1_client_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8207,7 +8715,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{89}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *History) GetRecords() [][]byte {
@@ -8249,7 +8757,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8261,7 +8769,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[90]
+	mi := &file_lockstep_v1_client_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8274,7 +8782,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{90}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *HistorySource) GetNode() string {
@@ -8314,7 +8822,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8326,7 +8834,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[91]
+	mi := &file_lockstep_v1_client_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8339,7 +8847,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{91}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *HistoryGap) GetAfter() *HistoryPosition {
@@ -8400,7 +8908,7 @@ type GetStatus struct {
 
 func (x *GetStatus) Reset() {
 	*x = GetStatus{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8412,7 +8920,7 @@ func (x *GetStatus) String() string {
 func (*GetStatus) ProtoMessage() {}
 
 func (x *GetStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[92]
+	mi := &file_lockstep_v1_client_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8425,7 +8933,7 @@ func (x *GetStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatus.ProtoReflect.Descriptor instead.
 func (*GetStatus) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{92}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
 }
 
 type Status struct {
@@ -8492,7 +9000,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8504,7 +9012,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[93]
+	mi := &file_lockstep_v1_client_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8517,7 +9025,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{93}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Status) GetNode() string {
@@ -8784,7 +9292,7 @@ type Distance struct {
 
 func (x *Distance) Reset() {
 	*x = Distance{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8796,7 +9304,7 @@ func (x *Distance) String() string {
 func (*Distance) ProtoMessage() {}
 
 func (x *Distance) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[94]
+	mi := &file_lockstep_v1_client_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8809,7 +9317,7 @@ func (x *Distance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distance.ProtoReflect.Descriptor instead.
 func (*Distance) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{94}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Distance) GetNode() string {
@@ -8845,7 +9353,7 @@ type Certificates struct {
 
 func (x *Certificates) Reset() {
 	*x = Certificates{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8857,7 +9365,7 @@ func (x *Certificates) String() string {
 func (*Certificates) ProtoMessage() {}
 
 func (x *Certificates) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[95]
+	mi := &file_lockstep_v1_client_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8870,7 +9378,7 @@ func (x *Certificates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Certificates.ProtoReflect.Descriptor instead.
 func (*Certificates) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{95}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Certificates) GetNotAfterS() int64 {
@@ -8925,7 +9433,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8937,7 +9445,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[96]
+	mi := &file_lockstep_v1_client_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8950,7 +9458,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{96}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Authority) GetId() string {
@@ -9001,7 +9509,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9013,7 +9521,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[97]
+	mi := &file_lockstep_v1_client_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9026,7 +9534,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{97}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ScheduledBackups) GetDirectory() string {
@@ -9088,7 +9596,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9100,7 +9608,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[98]
+	mi := &file_lockstep_v1_client_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9113,7 +9621,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{98}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
 }
 
 type BackupFrame struct {
@@ -9130,7 +9638,7 @@ type BackupFrame struct {
 
 func (x *BackupFrame) Reset() {
 	*x = BackupFrame{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9142,7 +9650,7 @@ func (x *BackupFrame) String() string {
 func (*BackupFrame) ProtoMessage() {}
 
 func (x *BackupFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[99]
+	mi := &file_lockstep_v1_client_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9155,7 +9663,7 @@ func (x *BackupFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupFrame.ProtoReflect.Descriptor instead.
 func (*BackupFrame) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{99}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *BackupFrame) GetBody() isBackupFrame_Body {
@@ -9225,7 +9733,7 @@ type FollowRequest struct {
 
 func (x *FollowRequest) Reset() {
 	*x = FollowRequest{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9237,7 +9745,7 @@ func (x *FollowRequest) String() string {
 func (*FollowRequest) ProtoMessage() {}
 
 func (x *FollowRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[100]
+	mi := &file_lockstep_v1_client_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9250,7 +9758,7 @@ func (x *FollowRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowRequest.ProtoReflect.Descriptor instead.
 func (*FollowRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{100}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *FollowRequest) GetSession() uint64 {
@@ -9273,7 +9781,7 @@ type FollowResponse struct {
 
 func (x *FollowResponse) Reset() {
 	*x = FollowResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9285,7 +9793,7 @@ func (x *FollowResponse) String() string {
 func (*FollowResponse) ProtoMessage() {}
 
 func (x *FollowResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[101]
+	mi := &file_lockstep_v1_client_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9298,7 +9806,7 @@ func (x *FollowResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowResponse.ProtoReflect.Descriptor instead.
 func (*FollowResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{101}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *FollowResponse) GetBody() isFollowResponse_Body {
@@ -9351,7 +9859,7 @@ type OpenSessionResponse struct {
 
 func (x *OpenSessionResponse) Reset() {
 	*x = OpenSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +9871,7 @@ func (x *OpenSessionResponse) String() string {
 func (*OpenSessionResponse) ProtoMessage() {}
 
 func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[102]
+	mi := &file_lockstep_v1_client_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +9884,7 @@ func (x *OpenSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionResponse.ProtoReflect.Descriptor instead.
 func (*OpenSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{102}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *OpenSessionResponse) GetSessionOpened() *SessionOpened {
@@ -9395,7 +9903,7 @@ type BindSessionResponse struct {
 
 func (x *BindSessionResponse) Reset() {
 	*x = BindSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9407,7 +9915,7 @@ func (x *BindSessionResponse) String() string {
 func (*BindSessionResponse) ProtoMessage() {}
 
 func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[103]
+	mi := &file_lockstep_v1_client_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9420,7 +9928,7 @@ func (x *BindSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BindSessionResponse.ProtoReflect.Descriptor instead.
 func (*BindSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{103}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *BindSessionResponse) GetSessionBound() *SessionBound {
@@ -9439,7 +9947,7 @@ type TakeOverSessionResponse struct {
 
 func (x *TakeOverSessionResponse) Reset() {
 	*x = TakeOverSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9451,7 +9959,7 @@ func (x *TakeOverSessionResponse) String() string {
 func (*TakeOverSessionResponse) ProtoMessage() {}
 
 func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[104]
+	mi := &file_lockstep_v1_client_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9464,7 +9972,7 @@ func (x *TakeOverSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverSessionResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{104}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *TakeOverSessionResponse) GetSessionTakenOver() *SessionTakenOver {
@@ -9483,7 +9991,7 @@ type LeaveSessionResponse struct {
 
 func (x *LeaveSessionResponse) Reset() {
 	*x = LeaveSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9495,7 +10003,7 @@ func (x *LeaveSessionResponse) String() string {
 func (*LeaveSessionResponse) ProtoMessage() {}
 
 func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[105]
+	mi := &file_lockstep_v1_client_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9508,7 +10016,7 @@ func (x *LeaveSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveSessionResponse.ProtoReflect.Descriptor instead.
 func (*LeaveSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{105}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *LeaveSessionResponse) GetDone() *Done {
@@ -9527,7 +10035,7 @@ type EndSessionResponse struct {
 
 func (x *EndSessionResponse) Reset() {
 	*x = EndSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9539,7 +10047,7 @@ func (x *EndSessionResponse) String() string {
 func (*EndSessionResponse) ProtoMessage() {}
 
 func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[106]
+	mi := &file_lockstep_v1_client_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9552,7 +10060,7 @@ func (x *EndSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSessionResponse.ProtoReflect.Descriptor instead.
 func (*EndSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{106}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *EndSessionResponse) GetDone() *Done {
@@ -9571,7 +10079,7 @@ type SendHeartbeatsResponse struct {
 
 func (x *SendHeartbeatsResponse) Reset() {
 	*x = SendHeartbeatsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9583,7 +10091,7 @@ func (x *SendHeartbeatsResponse) String() string {
 func (*SendHeartbeatsResponse) ProtoMessage() {}
 
 func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[107]
+	mi := &file_lockstep_v1_client_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9596,7 +10104,7 @@ func (x *SendHeartbeatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendHeartbeatsResponse.ProtoReflect.Descriptor instead.
 func (*SendHeartbeatsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{107}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SendHeartbeatsResponse) GetHeartbeatReply() *HeartbeatReply {
@@ -9615,7 +10123,7 @@ type ShortenTTLResponse struct {
 
 func (x *ShortenTTLResponse) Reset() {
 	*x = ShortenTTLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9627,7 +10135,7 @@ func (x *ShortenTTLResponse) String() string {
 func (*ShortenTTLResponse) ProtoMessage() {}
 
 func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[108]
+	mi := &file_lockstep_v1_client_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9640,7 +10148,7 @@ func (x *ShortenTTLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShortenTTLResponse.ProtoReflect.Descriptor instead.
 func (*ShortenTTLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{108}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ShortenTTLResponse) GetDone() *Done {
@@ -9659,7 +10167,7 @@ type GetSessionResponse struct {
 
 func (x *GetSessionResponse) Reset() {
 	*x = GetSessionResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9671,7 +10179,7 @@ func (x *GetSessionResponse) String() string {
 func (*GetSessionResponse) ProtoMessage() {}
 
 func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[109]
+	mi := &file_lockstep_v1_client_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9684,7 +10192,7 @@ func (x *GetSessionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSessionResponse.ProtoReflect.Descriptor instead.
 func (*GetSessionResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{109}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *GetSessionResponse) GetSessionState() *SessionState {
@@ -9703,7 +10211,7 @@ type ListSessionsResponse struct {
 
 func (x *ListSessionsResponse) Reset() {
 	*x = ListSessionsResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9715,7 +10223,7 @@ func (x *ListSessionsResponse) String() string {
 func (*ListSessionsResponse) ProtoMessage() {}
 
 func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[110]
+	mi := &file_lockstep_v1_client_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9728,7 +10236,7 @@ func (x *ListSessionsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSessionsResponse.ProtoReflect.Descriptor instead.
 func (*ListSessionsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{110}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ListSessionsResponse) GetSessionList() *SessionList {
@@ -9751,7 +10259,7 @@ type AcquireResponse struct {
 
 func (x *AcquireResponse) Reset() {
 	*x = AcquireResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9763,7 +10271,7 @@ func (x *AcquireResponse) String() string {
 func (*AcquireResponse) ProtoMessage() {}
 
 func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[111]
+	mi := &file_lockstep_v1_client_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9776,7 +10284,7 @@ func (x *AcquireResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireResponse.ProtoReflect.Descriptor instead.
 func (*AcquireResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{111}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *AcquireResponse) GetBody() isAcquireResponse_Body {
@@ -9833,7 +10341,7 @@ type ConvertResponse struct {
 
 func (x *ConvertResponse) Reset() {
 	*x = ConvertResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9845,7 +10353,7 @@ func (x *ConvertResponse) String() string {
 func (*ConvertResponse) ProtoMessage() {}
 
 func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[112]
+	mi := &file_lockstep_v1_client_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9858,7 +10366,7 @@ func (x *ConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertResponse.ProtoReflect.Descriptor instead.
 func (*ConvertResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{112}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ConvertResponse) GetBody() isConvertResponse_Body {
@@ -9911,7 +10419,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +10431,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[113]
+	mi := &file_lockstep_v1_client_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +10444,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{113}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ExtendResponse) GetGranted() *Granted {
@@ -9955,7 +10463,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9967,7 +10475,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[114]
+	mi := &file_lockstep_v1_client_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9980,7 +10488,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{114}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ReleaseResponse) GetReleased() *Released {
@@ -9999,7 +10507,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10011,7 +10519,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[115]
+	mi := &file_lockstep_v1_client_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10024,7 +10532,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{115}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *CancelResponse) GetCancelled() *Cancelled {
@@ -10043,7 +10551,7 @@ type ValidateResponse struct {
 
 func (x *ValidateResponse) Reset() {
 	*x = ValidateResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10055,7 +10563,7 @@ func (x *ValidateResponse) String() string {
 func (*ValidateResponse) ProtoMessage() {}
 
 func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[116]
+	mi := &file_lockstep_v1_client_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10068,7 +10576,7 @@ func (x *ValidateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValidateResponse.ProtoReflect.Descriptor instead.
 func (*ValidateResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{116}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ValidateResponse) GetValidated() *Validated {
@@ -10087,7 +10595,7 @@ type SetValueResponse struct {
 
 func (x *SetValueResponse) Reset() {
 	*x = SetValueResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10099,7 +10607,7 @@ func (x *SetValueResponse) String() string {
 func (*SetValueResponse) ProtoMessage() {}
 
 func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[117]
+	mi := &file_lockstep_v1_client_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10112,7 +10620,7 @@ func (x *SetValueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetValueResponse.ProtoReflect.Descriptor instead.
 func (*SetValueResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{117}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *SetValueResponse) GetValueSet() *ValueSet {
@@ -10131,7 +10639,7 @@ type RevokeResponse struct {
 
 func (x *RevokeResponse) Reset() {
 	*x = RevokeResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10143,7 +10651,7 @@ func (x *RevokeResponse) String() string {
 func (*RevokeResponse) ProtoMessage() {}
 
 func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[118]
+	mi := &file_lockstep_v1_client_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10156,7 +10664,7 @@ func (x *RevokeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeResponse.ProtoReflect.Descriptor instead.
 func (*RevokeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{118}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RevokeResponse) GetRevoked() *Revoked {
@@ -10175,7 +10683,7 @@ type RevocationSeenResponse struct {
 
 func (x *RevocationSeenResponse) Reset() {
 	*x = RevocationSeenResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10187,7 +10695,7 @@ func (x *RevocationSeenResponse) String() string {
 func (*RevocationSeenResponse) ProtoMessage() {}
 
 func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[119]
+	mi := &file_lockstep_v1_client_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10200,7 +10708,7 @@ func (x *RevocationSeenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevocationSeenResponse.ProtoReflect.Descriptor instead.
 func (*RevocationSeenResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{119}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RevocationSeenResponse) GetDone() *Done {
@@ -10219,7 +10727,7 @@ type SetRulesResponse struct {
 
 func (x *SetRulesResponse) Reset() {
 	*x = SetRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10231,7 +10739,7 @@ func (x *SetRulesResponse) String() string {
 func (*SetRulesResponse) ProtoMessage() {}
 
 func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[120]
+	mi := &file_lockstep_v1_client_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10244,7 +10752,7 @@ func (x *SetRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRulesResponse.ProtoReflect.Descriptor instead.
 func (*SetRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{120}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SetRulesResponse) GetDone() *Done {
@@ -10263,7 +10771,7 @@ type ListRulesResponse struct {
 
 func (x *ListRulesResponse) Reset() {
 	*x = ListRulesResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10275,7 +10783,7 @@ func (x *ListRulesResponse) String() string {
 func (*ListRulesResponse) ProtoMessage() {}
 
 func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[121]
+	mi := &file_lockstep_v1_client_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10288,7 +10796,7 @@ func (x *ListRulesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRulesResponse.ProtoReflect.Descriptor instead.
 func (*ListRulesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{121}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListRulesResponse) GetRuleList() *RuleList {
@@ -10307,7 +10815,7 @@ type ListLocksResponse struct {
 
 func (x *ListLocksResponse) Reset() {
 	*x = ListLocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10319,7 +10827,7 @@ func (x *ListLocksResponse) String() string {
 func (*ListLocksResponse) ProtoMessage() {}
 
 func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[122]
+	mi := &file_lockstep_v1_client_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10332,7 +10840,7 @@ func (x *ListLocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLocksResponse.ProtoReflect.Descriptor instead.
 func (*ListLocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{122}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListLocksResponse) GetLockList() *LockList {
@@ -10351,7 +10859,7 @@ type ListWaitersResponse struct {
 
 func (x *ListWaitersResponse) Reset() {
 	*x = ListWaitersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10363,7 +10871,7 @@ func (x *ListWaitersResponse) String() string {
 func (*ListWaitersResponse) ProtoMessage() {}
 
 func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[123]
+	mi := &file_lockstep_v1_client_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10376,7 +10884,7 @@ func (x *ListWaitersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListWaitersResponse.ProtoReflect.Descriptor instead.
 func (*ListWaitersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{123}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ListWaitersResponse) GetWaiterList() *WaiterList {
@@ -10395,7 +10903,7 @@ type ListLeftResponse struct {
 
 func (x *ListLeftResponse) Reset() {
 	*x = ListLeftResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10407,7 +10915,7 @@ func (x *ListLeftResponse) String() string {
 func (*ListLeftResponse) ProtoMessage() {}
 
 func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[124]
+	mi := &file_lockstep_v1_client_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10420,7 +10928,7 @@ func (x *ListLeftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLeftResponse.ProtoReflect.Descriptor instead.
 func (*ListLeftResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{124}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListLeftResponse) GetLeftList() *LeftList {
@@ -10439,7 +10947,7 @@ type ListDeadlocksResponse struct {
 
 func (x *ListDeadlocksResponse) Reset() {
 	*x = ListDeadlocksResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10451,7 +10959,7 @@ func (x *ListDeadlocksResponse) String() string {
 func (*ListDeadlocksResponse) ProtoMessage() {}
 
 func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[125]
+	mi := &file_lockstep_v1_client_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10464,7 +10972,7 @@ func (x *ListDeadlocksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDeadlocksResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadlocksResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{125}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListDeadlocksResponse) GetDeadlockList() *DeadlockList {
@@ -10483,7 +10991,7 @@ type ExplainResponse struct {
 
 func (x *ExplainResponse) Reset() {
 	*x = ExplainResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10495,7 +11003,7 @@ func (x *ExplainResponse) String() string {
 func (*ExplainResponse) ProtoMessage() {}
 
 func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[126]
+	mi := &file_lockstep_v1_client_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10508,7 +11016,7 @@ func (x *ExplainResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainResponse.ProtoReflect.Descriptor instead.
 func (*ExplainResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{126}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ExplainResponse) GetExplanation() *Explanation {
@@ -10527,7 +11035,7 @@ type ListHistoryResponse struct {
 
 func (x *ListHistoryResponse) Reset() {
 	*x = ListHistoryResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10539,7 +11047,7 @@ func (x *ListHistoryResponse) String() string {
 func (*ListHistoryResponse) ProtoMessage() {}
 
 func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[127]
+	mi := &file_lockstep_v1_client_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10552,7 +11060,7 @@ func (x *ListHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHistoryResponse.ProtoReflect.Descriptor instead.
 func (*ListHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{127}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListHistoryResponse) GetHistory() *History {
@@ -10571,7 +11079,7 @@ type GetStatusResponse struct {
 
 func (x *GetStatusResponse) Reset() {
 	*x = GetStatusResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10583,7 +11091,7 @@ func (x *GetStatusResponse) String() string {
 func (*GetStatusResponse) ProtoMessage() {}
 
 func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[128]
+	mi := &file_lockstep_v1_client_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10596,7 +11104,7 @@ func (x *GetStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusResponse.ProtoReflect.Descriptor instead.
 func (*GetStatusResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{128}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *GetStatusResponse) GetStatus() *Status {
@@ -10615,7 +11123,7 @@ type ListMembersResponse struct {
 
 func (x *ListMembersResponse) Reset() {
 	*x = ListMembersResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10627,7 +11135,7 @@ func (x *ListMembersResponse) String() string {
 func (*ListMembersResponse) ProtoMessage() {}
 
 func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[129]
+	mi := &file_lockstep_v1_client_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10640,7 +11148,7 @@ func (x *ListMembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMembersResponse.ProtoReflect.Descriptor instead.
 func (*ListMembersResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{129}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListMembersResponse) GetMemberList() *MemberList {
@@ -10659,7 +11167,7 @@ type ChangeMemberResponse struct {
 
 func (x *ChangeMemberResponse) Reset() {
 	*x = ChangeMemberResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10671,7 +11179,7 @@ func (x *ChangeMemberResponse) String() string {
 func (*ChangeMemberResponse) ProtoMessage() {}
 
 func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[130]
+	mi := &file_lockstep_v1_client_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10684,7 +11192,7 @@ func (x *ChangeMemberResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMemberResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMemberResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{130}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ChangeMemberResponse) GetMemberList() *MemberList {
@@ -10703,7 +11211,7 @@ type GetACLResponse struct {
 
 func (x *GetACLResponse) Reset() {
 	*x = GetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10715,7 +11223,7 @@ func (x *GetACLResponse) String() string {
 func (*GetACLResponse) ProtoMessage() {}
 
 func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[131]
+	mi := &file_lockstep_v1_client_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10728,7 +11236,7 @@ func (x *GetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetACLResponse.ProtoReflect.Descriptor instead.
 func (*GetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{131}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *GetACLResponse) GetAcl() *ACL {
@@ -10747,7 +11255,7 @@ type SetACLResponse struct {
 
 func (x *SetACLResponse) Reset() {
 	*x = SetACLResponse{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10759,7 +11267,7 @@ func (x *SetACLResponse) String() string {
 func (*SetACLResponse) ProtoMessage() {}
 
 func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[132]
+	mi := &file_lockstep_v1_client_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10772,7 +11280,7 @@ func (x *SetACLResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetACLResponse.ProtoReflect.Descriptor instead.
 func (*SetACLResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{132}
+	return file_lockstep_v1_client_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SetACLResponse) GetDone() *Done {
@@ -10792,7 +11300,7 @@ type OpenSession_Outer struct {
 
 func (x *OpenSession_Outer) Reset() {
 	*x = OpenSession_Outer{}
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10804,7 +11312,7 @@ func (x *OpenSession_Outer) String() string {
 func (*OpenSession_Outer) ProtoMessage() {}
 
 func (x *OpenSession_Outer) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_client_proto_msgTypes[133]
+	mi := &file_lockstep_v1_client_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10902,7 +11410,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\aproblem\x18\a \x01(\v2\x14.lockstep.v1.ProblemR\aproblem\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\b \x01(\tR\tclusterId\x12=\n" +
-	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xb1\x10\n" +
+	"\fintroduction\x18\t \x01(\v2\x19.lockstep.v1.IntroductionR\fintroduction\"\xac\x11\n" +
 	"\vClientFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12=\n" +
 	"\fopen_session\x18\x02 \x01(\v2\x18.lockstep.v1.OpenSessionH\x00R\vopenSession\x12=\n" +
@@ -10947,8 +11455,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\fextend_lease\x18y \x01(\v2\x18.lockstep.v1.ExtendLeaseH\x00R\vextendLease\x12@\n" +
 	"\rrelease_lease\x18z \x01(\v2\x19.lockstep.v1.ReleaseLeaseH\x00R\freleaseLease\x12:\n" +
 	"\vawait_lease\x18{ \x01(\v2\x17.lockstep.v1.AwaitLeaseH\x00R\n" +
-	"awaitLeaseB\x06\n" +
-	"\x04body\"\x88\r\n" +
+	"awaitLease\x12:\n" +
+	"\vchange_keys\x18| \x01(\v2\x17.lockstep.v1.ChangeKeysH\x00R\n" +
+	"changeKeys\x12=\n" +
+	"\fshare_script\x18} \x01(\v2\x18.lockstep.v1.ShareScriptH\x00R\vshareScriptB\x06\n" +
+	"\x04body\"\xe0\r\n" +
 	"\tNodeFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x18\n" +
 	"\asession\x18\x13 \x01(\x04R\asession\x12\x1a\n" +
@@ -10983,7 +11494,9 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\ahistory\x18U \x01(\v2\x14.lockstep.v1.HistoryH\x00R\ahistory\x12$\n" +
 	"\x03acl\x18F \x01(\v2\x10.lockstep.v1.ACLH\x00R\x03acl\x124\n" +
 	"\tleft_list\x18n \x01(\v2\x15.lockstep.v1.LeftListH\x00R\bleftList\x12-\n" +
-	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leasedB\x06\n" +
+	"\x06leased\x18x \x01(\v2\x13.lockstep.v1.LeasedH\x00R\x06leased\x12'\n" +
+	"\x04keys\x18| \x01(\v2\x11.lockstep.v1.KeysH\x00R\x04keys\x12-\n" +
+	"\x06script\x18} \x01(\v2\x13.lockstep.v1.ScriptH\x00R\x06scriptB\x06\n" +
 	"\x04body\"\xd4\x01\n" +
 	"\rRequestHeader\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -11114,7 +11627,39 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x98\x02\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"|\n" +
+	"\n" +
+	"ChangeKeys\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
+	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x14\n" +
+	"\x05again\x18\x04 \x01(\bR\x05again\"\xdf\x01\n" +
+	"\tKeyChange\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
+	"\buntil_ns\x18\x03 \x01(\x03R\auntilNs\x12\x18\n" +
+	"\ablocked\x18\x04 \x01(\bR\ablocked\x12.\n" +
+	"\x06action\x18\x05 \x01(\x0e2\x16.lockstep.v1.KeyActionR\x06action\x12\x12\n" +
+	"\x04data\x18\x06 \x01(\fR\x04data\x12\x17\n" +
+	"\ahold_ns\x18\a \x01(\x03R\x06holdNs\x12\x16\n" +
+	"\x06forced\x18\b \x01(\bR\x06forced\"\x97\x01\n" +
+	"\x04Keys\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\x12)\n" +
+	"\x04keys\x18\x02 \x03(\v2\x15.lockstep.v1.KeyStateR\x04keys\x12\x17\n" +
+	"\atime_ns\x18\x03 \x01(\x03R\x06timeNs\x121\n" +
+	"\bposition\x18\x04 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"}\n" +
+	"\bKeyState\x12\x14\n" +
+	"\x05token\x18\x01 \x01(\x04R\x05token\x12\x19\n" +
+	"\buntil_ns\x18\x02 \x01(\x03R\auntilNs\x12\x18\n" +
+	"\ablocked\x18\x03 \x01(\bR\ablocked\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\x12\x12\n" +
+	"\x04made\x18\x05 \x01(\bR\x04made\"M\n" +
+	"\vShareScript\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\x12\x12\n" +
+	"\x04sha1\x18\x02 \x01(\tR\x04sha1\x12\x16\n" +
+	"\x06forget\x18\x03 \x01(\bR\x06forget\"\x1c\n" +
+	"\x06Script\x12\x12\n" +
+	"\x04text\x18\x01 \x01(\fR\x04text\"\x98\x02\n" +
 	"\x06Leased\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12(\n" +
 	"\x05grant\x18\x02 \x01(\v2\x12.lockstep.v1.GrantR\x05grant\x12$\n" +
@@ -11707,7 +12252,7 @@ func file_lockstep_v1_client_proto_rawDescGZIP() []byte {
 }
 
 var file_lockstep_v1_client_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
+var file_lockstep_v1_client_proto_msgTypes = make([]protoimpl.MessageInfo, 140)
 var file_lockstep_v1_client_proto_goTypes = []any{
 	(Alone)(0),                      // 0: lockstep.v1.Alone
 	(Hello_Kind)(0),                 // 1: lockstep.v1.Hello.Kind
@@ -11744,129 +12289,136 @@ var file_lockstep_v1_client_proto_goTypes = []any{
 	(*ExtendLease)(nil),             // 32: lockstep.v1.ExtendLease
 	(*ReleaseLease)(nil),            // 33: lockstep.v1.ReleaseLease
 	(*AwaitLease)(nil),              // 34: lockstep.v1.AwaitLease
-	(*Leased)(nil),                  // 35: lockstep.v1.Leased
-	(*SetValue)(nil),                // 36: lockstep.v1.SetValue
-	(*ValueSet)(nil),                // 37: lockstep.v1.ValueSet
-	(*Revoke)(nil),                  // 38: lockstep.v1.Revoke
-	(*Revoked)(nil),                 // 39: lockstep.v1.Revoked
-	(*RevocationSeen)(nil),          // 40: lockstep.v1.RevocationSeen
-	(*ShortenTTL)(nil),              // 41: lockstep.v1.ShortenTTL
-	(*Cancel)(nil),                  // 42: lockstep.v1.Cancel
-	(*Cancelled)(nil),               // 43: lockstep.v1.Cancelled
-	(*GetSession)(nil),              // 44: lockstep.v1.GetSession
-	(*SessionState)(nil),            // 45: lockstep.v1.SessionState
-	(*HeldGrant)(nil),               // 46: lockstep.v1.HeldGrant
-	(*Validate)(nil),                // 47: lockstep.v1.Validate
-	(*Validated)(nil),               // 48: lockstep.v1.Validated
-	(*SendHeartbeats)(nil),          // 49: lockstep.v1.SendHeartbeats
-	(*Heartbeat)(nil),               // 50: lockstep.v1.Heartbeat
-	(*HeartbeatReply)(nil),          // 51: lockstep.v1.HeartbeatReply
-	(*HeartbeatResult)(nil),         // 52: lockstep.v1.HeartbeatResult
-	(*WatchRequest)(nil),            // 53: lockstep.v1.WatchRequest
-	(*StartWatch)(nil),              // 54: lockstep.v1.StartWatch
-	(*StopWatch)(nil),               // 55: lockstep.v1.StopWatch
-	(*WatchFrame)(nil),              // 56: lockstep.v1.WatchFrame
-	(*WatchStarted)(nil),            // 57: lockstep.v1.WatchStarted
-	(*WatchEvents)(nil),             // 58: lockstep.v1.WatchEvents
-	(*WatchEnded)(nil),              // 59: lockstep.v1.WatchEnded
-	(*SessionEvents)(nil),           // 60: lockstep.v1.SessionEvents
-	(*Consistency)(nil),             // 61: lockstep.v1.Consistency
-	(*ReadInfo)(nil),                // 62: lockstep.v1.ReadInfo
-	(*ClockMark)(nil),               // 63: lockstep.v1.ClockMark
-	(*ListLocks)(nil),               // 64: lockstep.v1.ListLocks
-	(*LockList)(nil),                // 65: lockstep.v1.LockList
-	(*ListSessions)(nil),            // 66: lockstep.v1.ListSessions
-	(*SessionList)(nil),             // 67: lockstep.v1.SessionList
-	(*ListWaiters)(nil),             // 68: lockstep.v1.ListWaiters
-	(*WaiterList)(nil),              // 69: lockstep.v1.WaiterList
-	(*SetRules)(nil),                // 70: lockstep.v1.SetRules
-	(*ListRules)(nil),               // 71: lockstep.v1.ListRules
-	(*RuleList)(nil),                // 72: lockstep.v1.RuleList
-	(*ListDeadlocks)(nil),           // 73: lockstep.v1.ListDeadlocks
-	(*DeadlockList)(nil),            // 74: lockstep.v1.DeadlockList
-	(*Explain)(nil),                 // 75: lockstep.v1.Explain
-	(*Explanation)(nil),             // 76: lockstep.v1.Explanation
-	(*ExplainedWaiter)(nil),         // 77: lockstep.v1.ExplainedWaiter
-	(*InTheWay)(nil),                // 78: lockstep.v1.InTheWay
-	(*GetACL)(nil),                  // 79: lockstep.v1.GetACL
-	(*ACL)(nil),                     // 80: lockstep.v1.ACL
-	(*Usage)(nil),                   // 81: lockstep.v1.Usage
-	(*ListLeft)(nil),                // 82: lockstep.v1.ListLeft
-	(*LeftList)(nil),                // 83: lockstep.v1.LeftList
-	(*Left)(nil),                    // 84: lockstep.v1.Left
-	(*AccessRule)(nil),              // 85: lockstep.v1.AccessRule
-	(*Quota)(nil),                   // 86: lockstep.v1.Quota
-	(*RevokedCertificate)(nil),      // 87: lockstep.v1.RevokedCertificate
-	(*Password)(nil),                // 88: lockstep.v1.Password
-	(*SetACL)(nil),                  // 89: lockstep.v1.SetACL
-	(*ListMembers)(nil),             // 90: lockstep.v1.ListMembers
-	(*ChangeMember)(nil),            // 91: lockstep.v1.ChangeMember
-	(*MemberList)(nil),              // 92: lockstep.v1.MemberList
-	(*MemberInfo)(nil),              // 93: lockstep.v1.MemberInfo
-	(*ListHistory)(nil),             // 94: lockstep.v1.ListHistory
-	(*HistoryPosition)(nil),         // 95: lockstep.v1.HistoryPosition
-	(*History)(nil),                 // 96: lockstep.v1.History
-	(*HistorySource)(nil),           // 97: lockstep.v1.HistorySource
-	(*HistoryGap)(nil),              // 98: lockstep.v1.HistoryGap
-	(*GetStatus)(nil),               // 99: lockstep.v1.GetStatus
-	(*Status)(nil),                  // 100: lockstep.v1.Status
-	(*Distance)(nil),                // 101: lockstep.v1.Distance
-	(*Certificates)(nil),            // 102: lockstep.v1.Certificates
-	(*Authority)(nil),               // 103: lockstep.v1.Authority
-	(*ScheduledBackups)(nil),        // 104: lockstep.v1.ScheduledBackups
-	(*BackupRequest)(nil),           // 105: lockstep.v1.BackupRequest
-	(*BackupFrame)(nil),             // 106: lockstep.v1.BackupFrame
-	(*FollowRequest)(nil),           // 107: lockstep.v1.FollowRequest
-	(*FollowResponse)(nil),          // 108: lockstep.v1.FollowResponse
-	(*OpenSessionResponse)(nil),     // 109: lockstep.v1.OpenSessionResponse
-	(*BindSessionResponse)(nil),     // 110: lockstep.v1.BindSessionResponse
-	(*TakeOverSessionResponse)(nil), // 111: lockstep.v1.TakeOverSessionResponse
-	(*LeaveSessionResponse)(nil),    // 112: lockstep.v1.LeaveSessionResponse
-	(*EndSessionResponse)(nil),      // 113: lockstep.v1.EndSessionResponse
-	(*SendHeartbeatsResponse)(nil),  // 114: lockstep.v1.SendHeartbeatsResponse
-	(*ShortenTTLResponse)(nil),      // 115: lockstep.v1.ShortenTTLResponse
-	(*GetSessionResponse)(nil),      // 116: lockstep.v1.GetSessionResponse
-	(*ListSessionsResponse)(nil),    // 117: lockstep.v1.ListSessionsResponse
-	(*AcquireResponse)(nil),         // 118: lockstep.v1.AcquireResponse
-	(*ConvertResponse)(nil),         // 119: lockstep.v1.ConvertResponse
-	(*ExtendResponse)(nil),          // 120: lockstep.v1.ExtendResponse
-	(*ReleaseResponse)(nil),         // 121: lockstep.v1.ReleaseResponse
-	(*CancelResponse)(nil),          // 122: lockstep.v1.CancelResponse
-	(*ValidateResponse)(nil),        // 123: lockstep.v1.ValidateResponse
-	(*SetValueResponse)(nil),        // 124: lockstep.v1.SetValueResponse
-	(*RevokeResponse)(nil),          // 125: lockstep.v1.RevokeResponse
-	(*RevocationSeenResponse)(nil),  // 126: lockstep.v1.RevocationSeenResponse
-	(*SetRulesResponse)(nil),        // 127: lockstep.v1.SetRulesResponse
-	(*ListRulesResponse)(nil),       // 128: lockstep.v1.ListRulesResponse
-	(*ListLocksResponse)(nil),       // 129: lockstep.v1.ListLocksResponse
-	(*ListWaitersResponse)(nil),     // 130: lockstep.v1.ListWaitersResponse
-	(*ListLeftResponse)(nil),        // 131: lockstep.v1.ListLeftResponse
-	(*ListDeadlocksResponse)(nil),   // 132: lockstep.v1.ListDeadlocksResponse
-	(*ExplainResponse)(nil),         // 133: lockstep.v1.ExplainResponse
-	(*ListHistoryResponse)(nil),     // 134: lockstep.v1.ListHistoryResponse
-	(*GetStatusResponse)(nil),       // 135: lockstep.v1.GetStatusResponse
-	(*ListMembersResponse)(nil),     // 136: lockstep.v1.ListMembersResponse
-	(*ChangeMemberResponse)(nil),    // 137: lockstep.v1.ChangeMemberResponse
-	(*GetACLResponse)(nil),          // 138: lockstep.v1.GetACLResponse
-	(*SetACLResponse)(nil),          // 139: lockstep.v1.SetACLResponse
-	(*OpenSession_Outer)(nil),       // 140: lockstep.v1.OpenSession.Outer
-	(*Member)(nil),                  // 141: lockstep.v1.Member
-	(*Problem)(nil),                 // 142: lockstep.v1.Problem
-	(*Refusal)(nil),                 // 143: lockstep.v1.Refusal
-	(*Position)(nil),                // 144: lockstep.v1.Position
-	(Mode)(0),                       // 145: lockstep.v1.Mode
-	(*LockRequest)(nil),             // 146: lockstep.v1.LockRequest
-	(*Grant)(nil),                   // 147: lockstep.v1.Grant
-	(*SessionInfo)(nil),             // 148: lockstep.v1.SessionInfo
-	(*Waiter)(nil),                  // 149: lockstep.v1.Waiter
-	(*WaitOutcome)(nil),             // 150: lockstep.v1.WaitOutcome
-	(*Event)(nil),                   // 151: lockstep.v1.Event
-	(*Lock)(nil),                    // 152: lockstep.v1.Lock
-	(Policy)(0),                     // 153: lockstep.v1.Policy
-	(DeadlockScheme)(0),             // 154: lockstep.v1.DeadlockScheme
-	(*Rules)(nil),                   // 155: lockstep.v1.Rules
-	(*Deadlock)(nil),                // 156: lockstep.v1.Deadlock
-	(*LockDelay)(nil),               // 157: lockstep.v1.LockDelay
+	(*ChangeKeys)(nil),              // 35: lockstep.v1.ChangeKeys
+	(*KeyChange)(nil),               // 36: lockstep.v1.KeyChange
+	(*Keys)(nil),                    // 37: lockstep.v1.Keys
+	(*KeyState)(nil),                // 38: lockstep.v1.KeyState
+	(*ShareScript)(nil),             // 39: lockstep.v1.ShareScript
+	(*Script)(nil),                  // 40: lockstep.v1.Script
+	(*Leased)(nil),                  // 41: lockstep.v1.Leased
+	(*SetValue)(nil),                // 42: lockstep.v1.SetValue
+	(*ValueSet)(nil),                // 43: lockstep.v1.ValueSet
+	(*Revoke)(nil),                  // 44: lockstep.v1.Revoke
+	(*Revoked)(nil),                 // 45: lockstep.v1.Revoked
+	(*RevocationSeen)(nil),          // 46: lockstep.v1.RevocationSeen
+	(*ShortenTTL)(nil),              // 47: lockstep.v1.ShortenTTL
+	(*Cancel)(nil),                  // 48: lockstep.v1.Cancel
+	(*Cancelled)(nil),               // 49: lockstep.v1.Cancelled
+	(*GetSession)(nil),              // 50: lockstep.v1.GetSession
+	(*SessionState)(nil),            // 51: lockstep.v1.SessionState
+	(*HeldGrant)(nil),               // 52: lockstep.v1.HeldGrant
+	(*Validate)(nil),                // 53: lockstep.v1.Validate
+	(*Validated)(nil),               // 54: lockstep.v1.Validated
+	(*SendHeartbeats)(nil),          // 55: lockstep.v1.SendHeartbeats
+	(*Heartbeat)(nil),               // 56: lockstep.v1.Heartbeat
+	(*HeartbeatReply)(nil),          // 57: lockstep.v1.HeartbeatReply
+	(*HeartbeatResult)(nil),         // 58: lockstep.v1.HeartbeatResult
+	(*WatchRequest)(nil),            // 59: lockstep.v1.WatchRequest
+	(*StartWatch)(nil),              // 60: lockstep.v1.StartWatch
+	(*StopWatch)(nil),               // 61: lockstep.v1.StopWatch
+	(*WatchFrame)(nil),              // 62: lockstep.v1.WatchFrame
+	(*WatchStarted)(nil),            // 63: lockstep.v1.WatchStarted
+	(*WatchEvents)(nil),             // 64: lockstep.v1.WatchEvents
+	(*WatchEnded)(nil),              // 65: lockstep.v1.WatchEnded
+	(*SessionEvents)(nil),           // 66: lockstep.v1.SessionEvents
+	(*Consistency)(nil),             // 67: lockstep.v1.Consistency
+	(*ReadInfo)(nil),                // 68: lockstep.v1.ReadInfo
+	(*ClockMark)(nil),               // 69: lockstep.v1.ClockMark
+	(*ListLocks)(nil),               // 70: lockstep.v1.ListLocks
+	(*LockList)(nil),                // 71: lockstep.v1.LockList
+	(*ListSessions)(nil),            // 72: lockstep.v1.ListSessions
+	(*SessionList)(nil),             // 73: lockstep.v1.SessionList
+	(*ListWaiters)(nil),             // 74: lockstep.v1.ListWaiters
+	(*WaiterList)(nil),              // 75: lockstep.v1.WaiterList
+	(*SetRules)(nil),                // 76: lockstep.v1.SetRules
+	(*ListRules)(nil),               // 77: lockstep.v1.ListRules
+	(*RuleList)(nil),                // 78: lockstep.v1.RuleList
+	(*ListDeadlocks)(nil),           // 79: lockstep.v1.ListDeadlocks
+	(*DeadlockList)(nil),            // 80: lockstep.v1.DeadlockList
+	(*Explain)(nil),                 // 81: lockstep.v1.Explain
+	(*Explanation)(nil),             // 82: lockstep.v1.Explanation
+	(*ExplainedWaiter)(nil),         // 83: lockstep.v1.ExplainedWaiter
+	(*InTheWay)(nil),                // 84: lockstep.v1.InTheWay
+	(*GetACL)(nil),                  // 85: lockstep.v1.GetACL
+	(*ACL)(nil),                     // 86: lockstep.v1.ACL
+	(*Usage)(nil),                   // 87: lockstep.v1.Usage
+	(*ListLeft)(nil),                // 88: lockstep.v1.ListLeft
+	(*LeftList)(nil),                // 89: lockstep.v1.LeftList
+	(*Left)(nil),                    // 90: lockstep.v1.Left
+	(*AccessRule)(nil),              // 91: lockstep.v1.AccessRule
+	(*Quota)(nil),                   // 92: lockstep.v1.Quota
+	(*RevokedCertificate)(nil),      // 93: lockstep.v1.RevokedCertificate
+	(*Password)(nil),                // 94: lockstep.v1.Password
+	(*SetACL)(nil),                  // 95: lockstep.v1.SetACL
+	(*ListMembers)(nil),             // 96: lockstep.v1.ListMembers
+	(*ChangeMember)(nil),            // 97: lockstep.v1.ChangeMember
+	(*MemberList)(nil),              // 98: lockstep.v1.MemberList
+	(*MemberInfo)(nil),              // 99: lockstep.v1.MemberInfo
+	(*ListHistory)(nil),             // 100: lockstep.v1.ListHistory
+	(*HistoryPosition)(nil),         // 101: lockstep.v1.HistoryPosition
+	(*History)(nil),                 // 102: lockstep.v1.History
+	(*HistorySource)(nil),           // 103: lockstep.v1.HistorySource
+	(*HistoryGap)(nil),              // 104: lockstep.v1.HistoryGap
+	(*GetStatus)(nil),               // 105: lockstep.v1.GetStatus
+	(*Status)(nil),                  // 106: lockstep.v1.Status
+	(*Distance)(nil),                // 107: lockstep.v1.Distance
+	(*Certificates)(nil),            // 108: lockstep.v1.Certificates
+	(*Authority)(nil),               // 109: lockstep.v1.Authority
+	(*ScheduledBackups)(nil),        // 110: lockstep.v1.ScheduledBackups
+	(*BackupRequest)(nil),           // 111: lockstep.v1.BackupRequest
+	(*BackupFrame)(nil),             // 112: lockstep.v1.BackupFrame
+	(*FollowRequest)(nil),           // 113: lockstep.v1.FollowRequest
+	(*FollowResponse)(nil),          // 114: lockstep.v1.FollowResponse
+	(*OpenSessionResponse)(nil),     // 115: lockstep.v1.OpenSessionResponse
+	(*BindSessionResponse)(nil),     // 116: lockstep.v1.BindSessionResponse
+	(*TakeOverSessionResponse)(nil), // 117: lockstep.v1.TakeOverSessionResponse
+	(*LeaveSessionResponse)(nil),    // 118: lockstep.v1.LeaveSessionResponse
+	(*EndSessionResponse)(nil),      // 119: lockstep.v1.EndSessionResponse
+	(*SendHeartbeatsResponse)(nil),  // 120: lockstep.v1.SendHeartbeatsResponse
+	(*ShortenTTLResponse)(nil),      // 121: lockstep.v1.ShortenTTLResponse
+	(*GetSessionResponse)(nil),      // 122: lockstep.v1.GetSessionResponse
+	(*ListSessionsResponse)(nil),    // 123: lockstep.v1.ListSessionsResponse
+	(*AcquireResponse)(nil),         // 124: lockstep.v1.AcquireResponse
+	(*ConvertResponse)(nil),         // 125: lockstep.v1.ConvertResponse
+	(*ExtendResponse)(nil),          // 126: lockstep.v1.ExtendResponse
+	(*ReleaseResponse)(nil),         // 127: lockstep.v1.ReleaseResponse
+	(*CancelResponse)(nil),          // 128: lockstep.v1.CancelResponse
+	(*ValidateResponse)(nil),        // 129: lockstep.v1.ValidateResponse
+	(*SetValueResponse)(nil),        // 130: lockstep.v1.SetValueResponse
+	(*RevokeResponse)(nil),          // 131: lockstep.v1.RevokeResponse
+	(*RevocationSeenResponse)(nil),  // 132: lockstep.v1.RevocationSeenResponse
+	(*SetRulesResponse)(nil),        // 133: lockstep.v1.SetRulesResponse
+	(*ListRulesResponse)(nil),       // 134: lockstep.v1.ListRulesResponse
+	(*ListLocksResponse)(nil),       // 135: lockstep.v1.ListLocksResponse
+	(*ListWaitersResponse)(nil),     // 136: lockstep.v1.ListWaitersResponse
+	(*ListLeftResponse)(nil),        // 137: lockstep.v1.ListLeftResponse
+	(*ListDeadlocksResponse)(nil),   // 138: lockstep.v1.ListDeadlocksResponse
+	(*ExplainResponse)(nil),         // 139: lockstep.v1.ExplainResponse
+	(*ListHistoryResponse)(nil),     // 140: lockstep.v1.ListHistoryResponse
+	(*GetStatusResponse)(nil),       // 141: lockstep.v1.GetStatusResponse
+	(*ListMembersResponse)(nil),     // 142: lockstep.v1.ListMembersResponse
+	(*ChangeMemberResponse)(nil),    // 143: lockstep.v1.ChangeMemberResponse
+	(*GetACLResponse)(nil),          // 144: lockstep.v1.GetACLResponse
+	(*SetACLResponse)(nil),          // 145: lockstep.v1.SetACLResponse
+	(*OpenSession_Outer)(nil),       // 146: lockstep.v1.OpenSession.Outer
+	(*Member)(nil),                  // 147: lockstep.v1.Member
+	(*Problem)(nil),                 // 148: lockstep.v1.Problem
+	(*Refusal)(nil),                 // 149: lockstep.v1.Refusal
+	(*Position)(nil),                // 150: lockstep.v1.Position
+	(Mode)(0),                       // 151: lockstep.v1.Mode
+	(*LockRequest)(nil),             // 152: lockstep.v1.LockRequest
+	(*Grant)(nil),                   // 153: lockstep.v1.Grant
+	(KeyAction)(0),                  // 154: lockstep.v1.KeyAction
+	(*SessionInfo)(nil),             // 155: lockstep.v1.SessionInfo
+	(*Waiter)(nil),                  // 156: lockstep.v1.Waiter
+	(*WaitOutcome)(nil),             // 157: lockstep.v1.WaitOutcome
+	(*Event)(nil),                   // 158: lockstep.v1.Event
+	(*Lock)(nil),                    // 159: lockstep.v1.Lock
+	(Policy)(0),                     // 160: lockstep.v1.Policy
+	(DeadlockScheme)(0),             // 161: lockstep.v1.DeadlockScheme
+	(*Rules)(nil),                   // 162: lockstep.v1.Rules
+	(*Deadlock)(nil),                // 163: lockstep.v1.Deadlock
+	(*LockDelay)(nil),               // 164: lockstep.v1.LockDelay
 }
 var file_lockstep_v1_client_proto_depIdxs = []int32{
 	1,   // 0: lockstep.v1.Hello.kind:type_name -> lockstep.v1.Hello.Kind
@@ -11874,9 +12426,9 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	9,   // 2: lockstep.v1.Introduction.members:type_name -> lockstep.v1.DiskMember
 	10,  // 3: lockstep.v1.Introduction.memory:type_name -> lockstep.v1.DiskMemory
 	0,   // 4: lockstep.v1.Introduction.alone:type_name -> lockstep.v1.Alone
-	141, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
-	141, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
-	142, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
+	147, // 5: lockstep.v1.Welcome.leader:type_name -> lockstep.v1.Member
+	147, // 6: lockstep.v1.Welcome.members:type_name -> lockstep.v1.Member
+	148, // 7: lockstep.v1.Welcome.problem:type_name -> lockstep.v1.Problem
 	8,   // 8: lockstep.v1.Welcome.introduction:type_name -> lockstep.v1.Introduction
 	15,  // 9: lockstep.v1.ClientFrame.open_session:type_name -> lockstep.v1.OpenSession
 	17,  // 10: lockstep.v1.ClientFrame.bind_session:type_name -> lockstep.v1.BindSession
@@ -11885,296 +12437,304 @@ var file_lockstep_v1_client_proto_depIdxs = []int32{
 	22,  // 13: lockstep.v1.ClientFrame.end_session:type_name -> lockstep.v1.EndSession
 	24,  // 14: lockstep.v1.ClientFrame.acquire:type_name -> lockstep.v1.Acquire
 	27,  // 15: lockstep.v1.ClientFrame.release:type_name -> lockstep.v1.Release
-	42,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
-	44,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
-	47,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
-	64,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
-	66,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
-	68,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
-	99,  // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
+	48,  // 16: lockstep.v1.ClientFrame.cancel:type_name -> lockstep.v1.Cancel
+	50,  // 17: lockstep.v1.ClientFrame.get_session:type_name -> lockstep.v1.GetSession
+	53,  // 18: lockstep.v1.ClientFrame.validate:type_name -> lockstep.v1.Validate
+	70,  // 19: lockstep.v1.ClientFrame.list_locks:type_name -> lockstep.v1.ListLocks
+	72,  // 20: lockstep.v1.ClientFrame.list_sessions:type_name -> lockstep.v1.ListSessions
+	74,  // 21: lockstep.v1.ClientFrame.list_waiters:type_name -> lockstep.v1.ListWaiters
+	105, // 22: lockstep.v1.ClientFrame.get_status:type_name -> lockstep.v1.GetStatus
 	29,  // 23: lockstep.v1.ClientFrame.convert:type_name -> lockstep.v1.Convert
 	30,  // 24: lockstep.v1.ClientFrame.extend:type_name -> lockstep.v1.Extend
-	70,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
-	71,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
-	73,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
-	75,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
-	36,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
-	38,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
-	40,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
-	41,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
-	49,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
-	90,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
-	91,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
-	94,  // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
-	89,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
-	79,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
-	82,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
+	76,  // 25: lockstep.v1.ClientFrame.set_rules:type_name -> lockstep.v1.SetRules
+	77,  // 26: lockstep.v1.ClientFrame.list_rules:type_name -> lockstep.v1.ListRules
+	79,  // 27: lockstep.v1.ClientFrame.list_deadlocks:type_name -> lockstep.v1.ListDeadlocks
+	81,  // 28: lockstep.v1.ClientFrame.explain:type_name -> lockstep.v1.Explain
+	42,  // 29: lockstep.v1.ClientFrame.set_value:type_name -> lockstep.v1.SetValue
+	44,  // 30: lockstep.v1.ClientFrame.revoke:type_name -> lockstep.v1.Revoke
+	46,  // 31: lockstep.v1.ClientFrame.revocation_seen:type_name -> lockstep.v1.RevocationSeen
+	47,  // 32: lockstep.v1.ClientFrame.shorten_ttl:type_name -> lockstep.v1.ShortenTTL
+	55,  // 33: lockstep.v1.ClientFrame.send_heartbeats:type_name -> lockstep.v1.SendHeartbeats
+	96,  // 34: lockstep.v1.ClientFrame.list_members:type_name -> lockstep.v1.ListMembers
+	97,  // 35: lockstep.v1.ClientFrame.change_member:type_name -> lockstep.v1.ChangeMember
+	100, // 36: lockstep.v1.ClientFrame.list_history:type_name -> lockstep.v1.ListHistory
+	95,  // 37: lockstep.v1.ClientFrame.set_acl:type_name -> lockstep.v1.SetACL
+	85,  // 38: lockstep.v1.ClientFrame.get_acl:type_name -> lockstep.v1.GetACL
+	88,  // 39: lockstep.v1.ClientFrame.list_left:type_name -> lockstep.v1.ListLeft
 	31,  // 40: lockstep.v1.ClientFrame.acquire_lease:type_name -> lockstep.v1.AcquireLease
 	32,  // 41: lockstep.v1.ClientFrame.extend_lease:type_name -> lockstep.v1.ExtendLease
 	33,  // 42: lockstep.v1.ClientFrame.release_lease:type_name -> lockstep.v1.ReleaseLease
 	34,  // 43: lockstep.v1.ClientFrame.await_lease:type_name -> lockstep.v1.AwaitLease
-	142, // 44: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
-	143, // 45: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
-	16,  // 46: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 47: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 48: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 49: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
-	25,  // 50: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
-	26,  // 51: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
-	28,  // 52: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
-	43,  // 53: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
-	45,  // 54: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
-	48,  // 55: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
-	65,  // 56: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
-	67,  // 57: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
-	69,  // 58: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
-	100, // 59: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
-	60,  // 60: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
-	72,  // 61: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
-	74,  // 62: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	76,  // 63: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
-	37,  // 64: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
-	39,  // 65: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
-	51,  // 66: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	92,  // 67: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
-	96,  // 68: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
-	80,  // 69: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
-	83,  // 70: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
-	35,  // 71: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
-	144, // 72: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
-	140, // 73: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
-	144, // 74: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
-	144, // 75: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
-	144, // 76: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
-	14,  // 77: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 78: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
-	144, // 79: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
-	14,  // 80: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
-	145, // 81: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
-	146, // 82: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
-	147, // 83: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
-	147, // 84: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
-	144, // 85: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
-	144, // 86: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
-	14,  // 87: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
-	144, // 88: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
-	14,  // 89: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
-	145, // 90: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
-	14,  // 91: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
-	145, // 92: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
-	146, // 93: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
-	147, // 94: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
-	147, // 95: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
-	144, // 96: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
-	14,  // 97: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
-	144, // 98: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
-	14,  // 99: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
-	144, // 100: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
-	14,  // 101: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 102: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
-	14,  // 103: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
-	2,   // 104: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
-	147, // 105: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
-	147, // 106: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
-	144, // 107: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
-	148, // 108: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
-	46,  // 109: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
-	149, // 110: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
-	150, // 111: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
-	144, // 112: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
-	13,  // 113: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
-	147, // 114: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
-	147, // 115: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
-	144, // 116: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
-	50,  // 117: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
-	52,  // 118: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
-	3,   // 119: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
-	144, // 120: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
-	54,  // 121: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
-	55,  // 122: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
-	144, // 123: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
-	57,  // 124: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
-	65,  // 125: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
-	58,  // 126: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
-	59,  // 127: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
-	144, // 128: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
-	151, // 129: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
-	144, // 130: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
-	4,   // 131: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
-	144, // 132: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
-	151, // 133: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
-	144, // 134: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
-	63,  // 135: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
-	61,  // 136: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
-	152, // 137: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
-	62,  // 138: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
-	61,  // 139: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
-	148, // 140: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
-	62,  // 141: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
-	61,  // 142: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
-	149, // 143: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
-	62,  // 144: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
-	14,  // 145: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
-	153, // 146: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
-	154, // 147: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	61,  // 148: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
-	155, // 149: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
-	62,  // 150: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
-	61,  // 151: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
-	156, // 152: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
-	62,  // 153: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
-	61,  // 154: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
-	152, // 155: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
-	155, // 156: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
-	77,  // 157: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
-	148, // 158: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
-	62,  // 159: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
-	149, // 160: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
-	78,  // 161: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
-	145, // 162: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
-	147, // 163: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
-	157, // 164: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
-	149, // 165: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
-	61,  // 166: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
-	85,  // 167: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
-	86,  // 168: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
-	87,  // 169: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
-	62,  // 170: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
-	81,  // 171: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
-	88,  // 172: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
-	61,  // 173: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
-	84,  // 174: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
-	84,  // 175: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
-	62,  // 176: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
-	5,   // 177: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
-	14,  // 178: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
-	80,  // 179: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
-	88,  // 180: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
-	6,   // 181: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
-	93,  // 182: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
-	141, // 183: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
-	95,  // 184: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
-	95,  // 185: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
-	98,  // 186: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
-	97,  // 187: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
-	95,  // 188: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
-	95,  // 189: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
-	141, // 190: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
-	141, // 191: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
-	144, // 192: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
-	104, // 193: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
-	102, // 194: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
-	101, // 195: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
-	103, // 196: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
-	142, // 197: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
-	45,  // 198: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
-	60,  // 199: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
-	16,  // 200: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
-	18,  // 201: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
-	20,  // 202: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
-	23,  // 203: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
-	23,  // 204: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
-	51,  // 205: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
-	23,  // 206: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
-	45,  // 207: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
-	67,  // 208: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
-	25,  // 209: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 210: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 211: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
-	26,  // 212: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
-	25,  // 213: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
-	28,  // 214: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
-	43,  // 215: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
-	48,  // 216: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
-	37,  // 217: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
-	39,  // 218: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
-	23,  // 219: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
-	23,  // 220: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
-	72,  // 221: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
-	65,  // 222: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
-	69,  // 223: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
-	83,  // 224: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
-	74,  // 225: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
-	76,  // 226: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
-	96,  // 227: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
-	100, // 228: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
-	92,  // 229: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
-	92,  // 230: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
-	80,  // 231: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
-	23,  // 232: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
-	15,  // 233: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
-	17,  // 234: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
-	19,  // 235: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
-	21,  // 236: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
-	22,  // 237: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
-	49,  // 238: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
-	41,  // 239: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
-	44,  // 240: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
-	66,  // 241: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
-	107, // 242: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
-	24,  // 243: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
-	29,  // 244: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
-	30,  // 245: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
-	27,  // 246: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
-	42,  // 247: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
-	47,  // 248: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
-	36,  // 249: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
-	38,  // 250: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
-	40,  // 251: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
-	70,  // 252: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
-	71,  // 253: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
-	64,  // 254: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
-	68,  // 255: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
-	82,  // 256: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
-	73,  // 257: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
-	75,  // 258: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
-	94,  // 259: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
-	54,  // 260: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
-	99,  // 261: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
-	90,  // 262: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
-	91,  // 263: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
-	79,  // 264: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
-	89,  // 265: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
-	105, // 266: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
-	109, // 267: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
-	110, // 268: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
-	111, // 269: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
-	112, // 270: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
-	113, // 271: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
-	114, // 272: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
-	115, // 273: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
-	116, // 274: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
-	117, // 275: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
-	108, // 276: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
-	118, // 277: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
-	119, // 278: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
-	120, // 279: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
-	121, // 280: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
-	122, // 281: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
-	123, // 282: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
-	124, // 283: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
-	125, // 284: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
-	126, // 285: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
-	127, // 286: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
-	128, // 287: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
-	129, // 288: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
-	130, // 289: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
-	131, // 290: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
-	132, // 291: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
-	133, // 292: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
-	134, // 293: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
-	56,  // 294: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
-	135, // 295: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
-	136, // 296: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
-	137, // 297: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
-	138, // 298: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
-	139, // 299: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
-	106, // 300: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
-	267, // [267:301] is the sub-list for method output_type
-	233, // [233:267] is the sub-list for method input_type
-	233, // [233:233] is the sub-list for extension type_name
-	233, // [233:233] is the sub-list for extension extendee
-	0,   // [0:233] is the sub-list for field type_name
+	35,  // 44: lockstep.v1.ClientFrame.change_keys:type_name -> lockstep.v1.ChangeKeys
+	39,  // 45: lockstep.v1.ClientFrame.share_script:type_name -> lockstep.v1.ShareScript
+	148, // 46: lockstep.v1.NodeFrame.problem:type_name -> lockstep.v1.Problem
+	149, // 47: lockstep.v1.NodeFrame.refusal:type_name -> lockstep.v1.Refusal
+	16,  // 48: lockstep.v1.NodeFrame.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 49: lockstep.v1.NodeFrame.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 50: lockstep.v1.NodeFrame.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 51: lockstep.v1.NodeFrame.done:type_name -> lockstep.v1.Done
+	25,  // 52: lockstep.v1.NodeFrame.granted:type_name -> lockstep.v1.Granted
+	26,  // 53: lockstep.v1.NodeFrame.queued:type_name -> lockstep.v1.Queued
+	28,  // 54: lockstep.v1.NodeFrame.released:type_name -> lockstep.v1.Released
+	49,  // 55: lockstep.v1.NodeFrame.cancelled:type_name -> lockstep.v1.Cancelled
+	51,  // 56: lockstep.v1.NodeFrame.session_state:type_name -> lockstep.v1.SessionState
+	54,  // 57: lockstep.v1.NodeFrame.validated:type_name -> lockstep.v1.Validated
+	71,  // 58: lockstep.v1.NodeFrame.lock_list:type_name -> lockstep.v1.LockList
+	73,  // 59: lockstep.v1.NodeFrame.session_list:type_name -> lockstep.v1.SessionList
+	75,  // 60: lockstep.v1.NodeFrame.waiter_list:type_name -> lockstep.v1.WaiterList
+	106, // 61: lockstep.v1.NodeFrame.status:type_name -> lockstep.v1.Status
+	66,  // 62: lockstep.v1.NodeFrame.session_events:type_name -> lockstep.v1.SessionEvents
+	78,  // 63: lockstep.v1.NodeFrame.rule_list:type_name -> lockstep.v1.RuleList
+	80,  // 64: lockstep.v1.NodeFrame.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	82,  // 65: lockstep.v1.NodeFrame.explanation:type_name -> lockstep.v1.Explanation
+	43,  // 66: lockstep.v1.NodeFrame.value_set:type_name -> lockstep.v1.ValueSet
+	45,  // 67: lockstep.v1.NodeFrame.revoked:type_name -> lockstep.v1.Revoked
+	57,  // 68: lockstep.v1.NodeFrame.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	98,  // 69: lockstep.v1.NodeFrame.member_list:type_name -> lockstep.v1.MemberList
+	102, // 70: lockstep.v1.NodeFrame.history:type_name -> lockstep.v1.History
+	86,  // 71: lockstep.v1.NodeFrame.acl:type_name -> lockstep.v1.ACL
+	89,  // 72: lockstep.v1.NodeFrame.left_list:type_name -> lockstep.v1.LeftList
+	41,  // 73: lockstep.v1.NodeFrame.leased:type_name -> lockstep.v1.Leased
+	37,  // 74: lockstep.v1.NodeFrame.keys:type_name -> lockstep.v1.Keys
+	40,  // 75: lockstep.v1.NodeFrame.script:type_name -> lockstep.v1.Script
+	150, // 76: lockstep.v1.RequestHeader.seen_through:type_name -> lockstep.v1.Position
+	146, // 77: lockstep.v1.OpenSession.outers:type_name -> lockstep.v1.OpenSession.Outer
+	150, // 78: lockstep.v1.SessionOpened.position:type_name -> lockstep.v1.Position
+	150, // 79: lockstep.v1.SessionBound.position:type_name -> lockstep.v1.Position
+	150, // 80: lockstep.v1.SessionTakenOver.position:type_name -> lockstep.v1.Position
+	14,  // 81: lockstep.v1.LeaveSession.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 82: lockstep.v1.EndSession.header:type_name -> lockstep.v1.RequestHeader
+	150, // 83: lockstep.v1.Done.position:type_name -> lockstep.v1.Position
+	14,  // 84: lockstep.v1.Acquire.header:type_name -> lockstep.v1.RequestHeader
+	151, // 85: lockstep.v1.Acquire.mode:type_name -> lockstep.v1.Mode
+	152, // 86: lockstep.v1.Acquire.and:type_name -> lockstep.v1.LockRequest
+	153, // 87: lockstep.v1.Granted.grant:type_name -> lockstep.v1.Grant
+	153, // 88: lockstep.v1.Granted.and:type_name -> lockstep.v1.Grant
+	150, // 89: lockstep.v1.Granted.position:type_name -> lockstep.v1.Position
+	150, // 90: lockstep.v1.Queued.position:type_name -> lockstep.v1.Position
+	14,  // 91: lockstep.v1.Release.header:type_name -> lockstep.v1.RequestHeader
+	150, // 92: lockstep.v1.Released.position:type_name -> lockstep.v1.Position
+	14,  // 93: lockstep.v1.Convert.header:type_name -> lockstep.v1.RequestHeader
+	151, // 94: lockstep.v1.Convert.mode:type_name -> lockstep.v1.Mode
+	14,  // 95: lockstep.v1.Extend.header:type_name -> lockstep.v1.RequestHeader
+	151, // 96: lockstep.v1.AcquireLease.mode:type_name -> lockstep.v1.Mode
+	152, // 97: lockstep.v1.AcquireLease.and:type_name -> lockstep.v1.LockRequest
+	36,  // 98: lockstep.v1.ChangeKeys.keys:type_name -> lockstep.v1.KeyChange
+	154, // 99: lockstep.v1.KeyChange.action:type_name -> lockstep.v1.KeyAction
+	38,  // 100: lockstep.v1.Keys.keys:type_name -> lockstep.v1.KeyState
+	150, // 101: lockstep.v1.Keys.position:type_name -> lockstep.v1.Position
+	153, // 102: lockstep.v1.Leased.grant:type_name -> lockstep.v1.Grant
+	153, // 103: lockstep.v1.Leased.and:type_name -> lockstep.v1.Grant
+	150, // 104: lockstep.v1.Leased.position:type_name -> lockstep.v1.Position
+	14,  // 105: lockstep.v1.SetValue.header:type_name -> lockstep.v1.RequestHeader
+	150, // 106: lockstep.v1.ValueSet.position:type_name -> lockstep.v1.Position
+	14,  // 107: lockstep.v1.Revoke.header:type_name -> lockstep.v1.RequestHeader
+	150, // 108: lockstep.v1.Revoked.position:type_name -> lockstep.v1.Position
+	14,  // 109: lockstep.v1.RevocationSeen.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 110: lockstep.v1.ShortenTTL.header:type_name -> lockstep.v1.RequestHeader
+	14,  // 111: lockstep.v1.Cancel.header:type_name -> lockstep.v1.RequestHeader
+	2,   // 112: lockstep.v1.Cancelled.outcome:type_name -> lockstep.v1.Cancelled.Outcome
+	153, // 113: lockstep.v1.Cancelled.grant:type_name -> lockstep.v1.Grant
+	153, // 114: lockstep.v1.Cancelled.and:type_name -> lockstep.v1.Grant
+	150, // 115: lockstep.v1.Cancelled.position:type_name -> lockstep.v1.Position
+	155, // 116: lockstep.v1.SessionState.session:type_name -> lockstep.v1.SessionInfo
+	52,  // 117: lockstep.v1.SessionState.grants:type_name -> lockstep.v1.HeldGrant
+	156, // 118: lockstep.v1.SessionState.waiters:type_name -> lockstep.v1.Waiter
+	157, // 119: lockstep.v1.SessionState.ended:type_name -> lockstep.v1.WaitOutcome
+	150, // 120: lockstep.v1.SessionState.position:type_name -> lockstep.v1.Position
+	13,  // 121: lockstep.v1.SessionState.answers:type_name -> lockstep.v1.NodeFrame
+	153, // 122: lockstep.v1.HeldGrant.grant:type_name -> lockstep.v1.Grant
+	153, // 123: lockstep.v1.Validated.grant:type_name -> lockstep.v1.Grant
+	150, // 124: lockstep.v1.Validated.position:type_name -> lockstep.v1.Position
+	56,  // 125: lockstep.v1.SendHeartbeats.heartbeats:type_name -> lockstep.v1.Heartbeat
+	58,  // 126: lockstep.v1.HeartbeatReply.results:type_name -> lockstep.v1.HeartbeatResult
+	3,   // 127: lockstep.v1.HeartbeatResult.state:type_name -> lockstep.v1.HeartbeatResult.State
+	150, // 128: lockstep.v1.HeartbeatResult.grants_position:type_name -> lockstep.v1.Position
+	60,  // 129: lockstep.v1.WatchRequest.start:type_name -> lockstep.v1.StartWatch
+	61,  // 130: lockstep.v1.WatchRequest.stop:type_name -> lockstep.v1.StopWatch
+	150, // 131: lockstep.v1.StartWatch.after:type_name -> lockstep.v1.Position
+	63,  // 132: lockstep.v1.WatchFrame.started:type_name -> lockstep.v1.WatchStarted
+	71,  // 133: lockstep.v1.WatchFrame.listing:type_name -> lockstep.v1.LockList
+	64,  // 134: lockstep.v1.WatchFrame.events:type_name -> lockstep.v1.WatchEvents
+	65,  // 135: lockstep.v1.WatchFrame.ended:type_name -> lockstep.v1.WatchEnded
+	150, // 136: lockstep.v1.WatchStarted.position:type_name -> lockstep.v1.Position
+	158, // 137: lockstep.v1.WatchEvents.events:type_name -> lockstep.v1.Event
+	150, // 138: lockstep.v1.WatchEvents.through:type_name -> lockstep.v1.Position
+	4,   // 139: lockstep.v1.WatchEnded.reason:type_name -> lockstep.v1.WatchEnded.Reason
+	150, // 140: lockstep.v1.WatchEnded.oldest:type_name -> lockstep.v1.Position
+	158, // 141: lockstep.v1.SessionEvents.events:type_name -> lockstep.v1.Event
+	150, // 142: lockstep.v1.ReadInfo.position:type_name -> lockstep.v1.Position
+	69,  // 143: lockstep.v1.ReadInfo.clocks:type_name -> lockstep.v1.ClockMark
+	67,  // 144: lockstep.v1.ListLocks.consistency:type_name -> lockstep.v1.Consistency
+	159, // 145: lockstep.v1.LockList.locks:type_name -> lockstep.v1.Lock
+	68,  // 146: lockstep.v1.LockList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 147: lockstep.v1.ListSessions.consistency:type_name -> lockstep.v1.Consistency
+	155, // 148: lockstep.v1.SessionList.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 149: lockstep.v1.SessionList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 150: lockstep.v1.ListWaiters.consistency:type_name -> lockstep.v1.Consistency
+	156, // 151: lockstep.v1.WaiterList.waiters:type_name -> lockstep.v1.Waiter
+	68,  // 152: lockstep.v1.WaiterList.info:type_name -> lockstep.v1.ReadInfo
+	14,  // 153: lockstep.v1.SetRules.header:type_name -> lockstep.v1.RequestHeader
+	160, // 154: lockstep.v1.SetRules.policy:type_name -> lockstep.v1.Policy
+	161, // 155: lockstep.v1.SetRules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
+	67,  // 156: lockstep.v1.ListRules.consistency:type_name -> lockstep.v1.Consistency
+	162, // 157: lockstep.v1.RuleList.rules:type_name -> lockstep.v1.Rules
+	68,  // 158: lockstep.v1.RuleList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 159: lockstep.v1.ListDeadlocks.consistency:type_name -> lockstep.v1.Consistency
+	163, // 160: lockstep.v1.DeadlockList.deadlocks:type_name -> lockstep.v1.Deadlock
+	68,  // 161: lockstep.v1.DeadlockList.info:type_name -> lockstep.v1.ReadInfo
+	67,  // 162: lockstep.v1.Explain.consistency:type_name -> lockstep.v1.Consistency
+	159, // 163: lockstep.v1.Explanation.lock:type_name -> lockstep.v1.Lock
+	162, // 164: lockstep.v1.Explanation.rules:type_name -> lockstep.v1.Rules
+	83,  // 165: lockstep.v1.Explanation.waiters:type_name -> lockstep.v1.ExplainedWaiter
+	155, // 166: lockstep.v1.Explanation.sessions:type_name -> lockstep.v1.SessionInfo
+	68,  // 167: lockstep.v1.Explanation.info:type_name -> lockstep.v1.ReadInfo
+	156, // 168: lockstep.v1.ExplainedWaiter.waiter:type_name -> lockstep.v1.Waiter
+	84,  // 169: lockstep.v1.ExplainedWaiter.in_the_way:type_name -> lockstep.v1.InTheWay
+	151, // 170: lockstep.v1.InTheWay.mode:type_name -> lockstep.v1.Mode
+	153, // 171: lockstep.v1.InTheWay.holder:type_name -> lockstep.v1.Grant
+	164, // 172: lockstep.v1.InTheWay.lock_delay:type_name -> lockstep.v1.LockDelay
+	156, // 173: lockstep.v1.InTheWay.ahead:type_name -> lockstep.v1.Waiter
+	67,  // 174: lockstep.v1.GetACL.consistency:type_name -> lockstep.v1.Consistency
+	91,  // 175: lockstep.v1.ACL.rules:type_name -> lockstep.v1.AccessRule
+	92,  // 176: lockstep.v1.ACL.quotas:type_name -> lockstep.v1.Quota
+	93,  // 177: lockstep.v1.ACL.revoked:type_name -> lockstep.v1.RevokedCertificate
+	68,  // 178: lockstep.v1.ACL.info:type_name -> lockstep.v1.ReadInfo
+	87,  // 179: lockstep.v1.ACL.usage:type_name -> lockstep.v1.Usage
+	94,  // 180: lockstep.v1.ACL.passwords:type_name -> lockstep.v1.Password
+	67,  // 181: lockstep.v1.ListLeft.consistency:type_name -> lockstep.v1.Consistency
+	90,  // 182: lockstep.v1.ListLeft.after:type_name -> lockstep.v1.Left
+	90,  // 183: lockstep.v1.LeftList.left:type_name -> lockstep.v1.Left
+	68,  // 184: lockstep.v1.LeftList.info:type_name -> lockstep.v1.ReadInfo
+	5,   // 185: lockstep.v1.Left.kind:type_name -> lockstep.v1.Left.Kind
+	14,  // 186: lockstep.v1.SetACL.header:type_name -> lockstep.v1.RequestHeader
+	86,  // 187: lockstep.v1.SetACL.acl:type_name -> lockstep.v1.ACL
+	94,  // 188: lockstep.v1.SetACL.password:type_name -> lockstep.v1.Password
+	6,   // 189: lockstep.v1.ChangeMember.change:type_name -> lockstep.v1.ChangeMember.Change
+	99,  // 190: lockstep.v1.MemberList.members:type_name -> lockstep.v1.MemberInfo
+	147, // 191: lockstep.v1.MemberInfo.member:type_name -> lockstep.v1.Member
+	101, // 192: lockstep.v1.ListHistory.before:type_name -> lockstep.v1.HistoryPosition
+	101, // 193: lockstep.v1.History.next:type_name -> lockstep.v1.HistoryPosition
+	104, // 194: lockstep.v1.History.missing:type_name -> lockstep.v1.HistoryGap
+	103, // 195: lockstep.v1.History.nodes:type_name -> lockstep.v1.HistorySource
+	101, // 196: lockstep.v1.HistoryGap.after:type_name -> lockstep.v1.HistoryPosition
+	101, // 197: lockstep.v1.HistoryGap.through:type_name -> lockstep.v1.HistoryPosition
+	147, // 198: lockstep.v1.Status.leader:type_name -> lockstep.v1.Member
+	147, // 199: lockstep.v1.Status.members:type_name -> lockstep.v1.Member
+	150, // 200: lockstep.v1.Status.position:type_name -> lockstep.v1.Position
+	110, // 201: lockstep.v1.Status.backups:type_name -> lockstep.v1.ScheduledBackups
+	108, // 202: lockstep.v1.Status.certificates:type_name -> lockstep.v1.Certificates
+	107, // 203: lockstep.v1.Status.distances:type_name -> lockstep.v1.Distance
+	109, // 204: lockstep.v1.Certificates.authorities:type_name -> lockstep.v1.Authority
+	148, // 205: lockstep.v1.BackupFrame.problem:type_name -> lockstep.v1.Problem
+	51,  // 206: lockstep.v1.FollowResponse.session_state:type_name -> lockstep.v1.SessionState
+	66,  // 207: lockstep.v1.FollowResponse.session_events:type_name -> lockstep.v1.SessionEvents
+	16,  // 208: lockstep.v1.OpenSessionResponse.session_opened:type_name -> lockstep.v1.SessionOpened
+	18,  // 209: lockstep.v1.BindSessionResponse.session_bound:type_name -> lockstep.v1.SessionBound
+	20,  // 210: lockstep.v1.TakeOverSessionResponse.session_taken_over:type_name -> lockstep.v1.SessionTakenOver
+	23,  // 211: lockstep.v1.LeaveSessionResponse.done:type_name -> lockstep.v1.Done
+	23,  // 212: lockstep.v1.EndSessionResponse.done:type_name -> lockstep.v1.Done
+	57,  // 213: lockstep.v1.SendHeartbeatsResponse.heartbeat_reply:type_name -> lockstep.v1.HeartbeatReply
+	23,  // 214: lockstep.v1.ShortenTTLResponse.done:type_name -> lockstep.v1.Done
+	51,  // 215: lockstep.v1.GetSessionResponse.session_state:type_name -> lockstep.v1.SessionState
+	73,  // 216: lockstep.v1.ListSessionsResponse.session_list:type_name -> lockstep.v1.SessionList
+	25,  // 217: lockstep.v1.AcquireResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 218: lockstep.v1.AcquireResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 219: lockstep.v1.ConvertResponse.granted:type_name -> lockstep.v1.Granted
+	26,  // 220: lockstep.v1.ConvertResponse.queued:type_name -> lockstep.v1.Queued
+	25,  // 221: lockstep.v1.ExtendResponse.granted:type_name -> lockstep.v1.Granted
+	28,  // 222: lockstep.v1.ReleaseResponse.released:type_name -> lockstep.v1.Released
+	49,  // 223: lockstep.v1.CancelResponse.cancelled:type_name -> lockstep.v1.Cancelled
+	54,  // 224: lockstep.v1.ValidateResponse.validated:type_name -> lockstep.v1.Validated
+	43,  // 225: lockstep.v1.SetValueResponse.value_set:type_name -> lockstep.v1.ValueSet
+	45,  // 226: lockstep.v1.RevokeResponse.revoked:type_name -> lockstep.v1.Revoked
+	23,  // 227: lockstep.v1.RevocationSeenResponse.done:type_name -> lockstep.v1.Done
+	23,  // 228: lockstep.v1.SetRulesResponse.done:type_name -> lockstep.v1.Done
+	78,  // 229: lockstep.v1.ListRulesResponse.rule_list:type_name -> lockstep.v1.RuleList
+	71,  // 230: lockstep.v1.ListLocksResponse.lock_list:type_name -> lockstep.v1.LockList
+	75,  // 231: lockstep.v1.ListWaitersResponse.waiter_list:type_name -> lockstep.v1.WaiterList
+	89,  // 232: lockstep.v1.ListLeftResponse.left_list:type_name -> lockstep.v1.LeftList
+	80,  // 233: lockstep.v1.ListDeadlocksResponse.deadlock_list:type_name -> lockstep.v1.DeadlockList
+	82,  // 234: lockstep.v1.ExplainResponse.explanation:type_name -> lockstep.v1.Explanation
+	102, // 235: lockstep.v1.ListHistoryResponse.history:type_name -> lockstep.v1.History
+	106, // 236: lockstep.v1.GetStatusResponse.status:type_name -> lockstep.v1.Status
+	98,  // 237: lockstep.v1.ListMembersResponse.member_list:type_name -> lockstep.v1.MemberList
+	98,  // 238: lockstep.v1.ChangeMemberResponse.member_list:type_name -> lockstep.v1.MemberList
+	86,  // 239: lockstep.v1.GetACLResponse.acl:type_name -> lockstep.v1.ACL
+	23,  // 240: lockstep.v1.SetACLResponse.done:type_name -> lockstep.v1.Done
+	15,  // 241: lockstep.v1.SessionService.OpenSession:input_type -> lockstep.v1.OpenSession
+	17,  // 242: lockstep.v1.SessionService.BindSession:input_type -> lockstep.v1.BindSession
+	19,  // 243: lockstep.v1.SessionService.TakeOverSession:input_type -> lockstep.v1.TakeOverSession
+	21,  // 244: lockstep.v1.SessionService.LeaveSession:input_type -> lockstep.v1.LeaveSession
+	22,  // 245: lockstep.v1.SessionService.EndSession:input_type -> lockstep.v1.EndSession
+	55,  // 246: lockstep.v1.SessionService.SendHeartbeats:input_type -> lockstep.v1.SendHeartbeats
+	47,  // 247: lockstep.v1.SessionService.ShortenTTL:input_type -> lockstep.v1.ShortenTTL
+	50,  // 248: lockstep.v1.SessionService.GetSession:input_type -> lockstep.v1.GetSession
+	72,  // 249: lockstep.v1.SessionService.ListSessions:input_type -> lockstep.v1.ListSessions
+	113, // 250: lockstep.v1.SessionService.Follow:input_type -> lockstep.v1.FollowRequest
+	24,  // 251: lockstep.v1.LockService.Acquire:input_type -> lockstep.v1.Acquire
+	29,  // 252: lockstep.v1.LockService.Convert:input_type -> lockstep.v1.Convert
+	30,  // 253: lockstep.v1.LockService.Extend:input_type -> lockstep.v1.Extend
+	27,  // 254: lockstep.v1.LockService.Release:input_type -> lockstep.v1.Release
+	48,  // 255: lockstep.v1.LockService.Cancel:input_type -> lockstep.v1.Cancel
+	53,  // 256: lockstep.v1.LockService.Validate:input_type -> lockstep.v1.Validate
+	42,  // 257: lockstep.v1.LockService.SetValue:input_type -> lockstep.v1.SetValue
+	44,  // 258: lockstep.v1.LockService.Revoke:input_type -> lockstep.v1.Revoke
+	46,  // 259: lockstep.v1.LockService.RevocationSeen:input_type -> lockstep.v1.RevocationSeen
+	76,  // 260: lockstep.v1.LockService.SetRules:input_type -> lockstep.v1.SetRules
+	77,  // 261: lockstep.v1.LockService.ListRules:input_type -> lockstep.v1.ListRules
+	70,  // 262: lockstep.v1.LockService.ListLocks:input_type -> lockstep.v1.ListLocks
+	74,  // 263: lockstep.v1.LockService.ListWaiters:input_type -> lockstep.v1.ListWaiters
+	88,  // 264: lockstep.v1.LockService.ListLeft:input_type -> lockstep.v1.ListLeft
+	79,  // 265: lockstep.v1.LockService.ListDeadlocks:input_type -> lockstep.v1.ListDeadlocks
+	81,  // 266: lockstep.v1.LockService.Explain:input_type -> lockstep.v1.Explain
+	100, // 267: lockstep.v1.LockService.ListHistory:input_type -> lockstep.v1.ListHistory
+	60,  // 268: lockstep.v1.LockService.Watch:input_type -> lockstep.v1.StartWatch
+	105, // 269: lockstep.v1.ClusterService.GetStatus:input_type -> lockstep.v1.GetStatus
+	96,  // 270: lockstep.v1.ClusterService.ListMembers:input_type -> lockstep.v1.ListMembers
+	97,  // 271: lockstep.v1.ClusterService.ChangeMember:input_type -> lockstep.v1.ChangeMember
+	85,  // 272: lockstep.v1.ClusterService.GetACL:input_type -> lockstep.v1.GetACL
+	95,  // 273: lockstep.v1.ClusterService.SetACL:input_type -> lockstep.v1.SetACL
+	111, // 274: lockstep.v1.ClusterService.Backup:input_type -> lockstep.v1.BackupRequest
+	115, // 275: lockstep.v1.SessionService.OpenSession:output_type -> lockstep.v1.OpenSessionResponse
+	116, // 276: lockstep.v1.SessionService.BindSession:output_type -> lockstep.v1.BindSessionResponse
+	117, // 277: lockstep.v1.SessionService.TakeOverSession:output_type -> lockstep.v1.TakeOverSessionResponse
+	118, // 278: lockstep.v1.SessionService.LeaveSession:output_type -> lockstep.v1.LeaveSessionResponse
+	119, // 279: lockstep.v1.SessionService.EndSession:output_type -> lockstep.v1.EndSessionResponse
+	120, // 280: lockstep.v1.SessionService.SendHeartbeats:output_type -> lockstep.v1.SendHeartbeatsResponse
+	121, // 281: lockstep.v1.SessionService.ShortenTTL:output_type -> lockstep.v1.ShortenTTLResponse
+	122, // 282: lockstep.v1.SessionService.GetSession:output_type -> lockstep.v1.GetSessionResponse
+	123, // 283: lockstep.v1.SessionService.ListSessions:output_type -> lockstep.v1.ListSessionsResponse
+	114, // 284: lockstep.v1.SessionService.Follow:output_type -> lockstep.v1.FollowResponse
+	124, // 285: lockstep.v1.LockService.Acquire:output_type -> lockstep.v1.AcquireResponse
+	125, // 286: lockstep.v1.LockService.Convert:output_type -> lockstep.v1.ConvertResponse
+	126, // 287: lockstep.v1.LockService.Extend:output_type -> lockstep.v1.ExtendResponse
+	127, // 288: lockstep.v1.LockService.Release:output_type -> lockstep.v1.ReleaseResponse
+	128, // 289: lockstep.v1.LockService.Cancel:output_type -> lockstep.v1.CancelResponse
+	129, // 290: lockstep.v1.LockService.Validate:output_type -> lockstep.v1.ValidateResponse
+	130, // 291: lockstep.v1.LockService.SetValue:output_type -> lockstep.v1.SetValueResponse
+	131, // 292: lockstep.v1.LockService.Revoke:output_type -> lockstep.v1.RevokeResponse
+	132, // 293: lockstep.v1.LockService.RevocationSeen:output_type -> lockstep.v1.RevocationSeenResponse
+	133, // 294: lockstep.v1.LockService.SetRules:output_type -> lockstep.v1.SetRulesResponse
+	134, // 295: lockstep.v1.LockService.ListRules:output_type -> lockstep.v1.ListRulesResponse
+	135, // 296: lockstep.v1.LockService.ListLocks:output_type -> lockstep.v1.ListLocksResponse
+	136, // 297: lockstep.v1.LockService.ListWaiters:output_type -> lockstep.v1.ListWaitersResponse
+	137, // 298: lockstep.v1.LockService.ListLeft:output_type -> lockstep.v1.ListLeftResponse
+	138, // 299: lockstep.v1.LockService.ListDeadlocks:output_type -> lockstep.v1.ListDeadlocksResponse
+	139, // 300: lockstep.v1.LockService.Explain:output_type -> lockstep.v1.ExplainResponse
+	140, // 301: lockstep.v1.LockService.ListHistory:output_type -> lockstep.v1.ListHistoryResponse
+	62,  // 302: lockstep.v1.LockService.Watch:output_type -> lockstep.v1.WatchFrame
+	141, // 303: lockstep.v1.ClusterService.GetStatus:output_type -> lockstep.v1.GetStatusResponse
+	142, // 304: lockstep.v1.ClusterService.ListMembers:output_type -> lockstep.v1.ListMembersResponse
+	143, // 305: lockstep.v1.ClusterService.ChangeMember:output_type -> lockstep.v1.ChangeMemberResponse
+	144, // 306: lockstep.v1.ClusterService.GetACL:output_type -> lockstep.v1.GetACLResponse
+	145, // 307: lockstep.v1.ClusterService.SetACL:output_type -> lockstep.v1.SetACLResponse
+	112, // 308: lockstep.v1.ClusterService.Backup:output_type -> lockstep.v1.BackupFrame
+	275, // [275:309] is the sub-list for method output_type
+	241, // [241:275] is the sub-list for method input_type
+	241, // [241:241] is the sub-list for extension type_name
+	241, // [241:241] is the sub-list for extension extendee
+	0,   // [0:241] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_client_proto_init() }
@@ -12219,6 +12779,8 @@ func file_lockstep_v1_client_proto_init() {
 		(*ClientFrame_ExtendLease)(nil),
 		(*ClientFrame_ReleaseLease)(nil),
 		(*ClientFrame_AwaitLease)(nil),
+		(*ClientFrame_ChangeKeys)(nil),
+		(*ClientFrame_ShareScript)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[6].OneofWrappers = []any{
 		(*NodeFrame_Problem)(nil),
@@ -12249,35 +12811,37 @@ func file_lockstep_v1_client_proto_init() {
 		(*NodeFrame_Acl)(nil),
 		(*NodeFrame_LeftList)(nil),
 		(*NodeFrame_Leased)(nil),
+		(*NodeFrame_Keys)(nil),
+		(*NodeFrame_Script)(nil),
 	}
 	file_lockstep_v1_client_proto_msgTypes[24].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[29].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[46].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[35].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[52].OneofWrappers = []any{
 		(*WatchRequest_Start)(nil),
 		(*WatchRequest_Stop)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[49].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[55].OneofWrappers = []any{
 		(*WatchFrame_Started)(nil),
 		(*WatchFrame_Listing)(nil),
 		(*WatchFrame_Events)(nil),
 		(*WatchFrame_Ended)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[54].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[63].OneofWrappers = []any{}
-	file_lockstep_v1_client_proto_msgTypes[99].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[60].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[69].OneofWrappers = []any{}
+	file_lockstep_v1_client_proto_msgTypes[105].OneofWrappers = []any{
 		(*BackupFrame_Data)(nil),
 		(*BackupFrame_Done)(nil),
 		(*BackupFrame_Problem)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[101].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[107].OneofWrappers = []any{
 		(*FollowResponse_SessionState)(nil),
 		(*FollowResponse_SessionEvents)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[111].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[117].OneofWrappers = []any{
 		(*AcquireResponse_Granted)(nil),
 		(*AcquireResponse_Queued)(nil),
 	}
-	file_lockstep_v1_client_proto_msgTypes[112].OneofWrappers = []any{
+	file_lockstep_v1_client_proto_msgTypes[118].OneofWrappers = []any{
 		(*ConvertResponse_Granted)(nil),
 		(*ConvertResponse_Queued)(nil),
 	}
@@ -12287,7 +12851,7 @@ func file_lockstep_v1_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_client_proto_rawDesc), len(file_lockstep_v1_client_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   134,
+			NumMessages:   140,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -349,7 +349,7 @@ const (
 	// Session, TTL.
 	EventKind_EVENT_KIND_TTL_CHANGED EventKind = 23
 	// Path, Session, Owner, Mode, Token, Until (the new end of the hold).
-	EventKind_EVENT_KIND_EXTENDED EventKind = 27
+	EventKind_EVENT_KIND_EXTENDED EventKind = 27 // Only a key can get an earlier end, or none.
 )
 
 // Enum value maps for EventKind.
@@ -742,6 +742,62 @@ func (Reason) EnumDescriptor() ([]byte, []int) {
 	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
+// What ChangeKeys does to a key. Without an action, the key is only a condition.
+type KeyAction int32
+
+const (
+	KeyAction_KEY_ACTION_UNSPECIFIED KeyAction = 0
+	// A key with a new token begins, in the place of the present one.
+	KeyAction_KEY_ACTION_PUT KeyAction = 1
+	// The key gets another end, which may be earlier.
+	KeyAction_KEY_ACTION_HOLD KeyAction = 2
+	// The key ends.
+	KeyAction_KEY_ACTION_DELETE KeyAction = 3
+)
+
+// Enum value maps for KeyAction.
+var (
+	KeyAction_name = map[int32]string{
+		0: "KEY_ACTION_UNSPECIFIED",
+		1: "KEY_ACTION_PUT",
+		2: "KEY_ACTION_HOLD",
+		3: "KEY_ACTION_DELETE",
+	}
+	KeyAction_value = map[string]int32{
+		"KEY_ACTION_UNSPECIFIED": 0,
+		"KEY_ACTION_PUT":         1,
+		"KEY_ACTION_HOLD":        2,
+		"KEY_ACTION_DELETE":      3,
+	}
+)
+
+func (x KeyAction) Enum() *KeyAction {
+	p := new(KeyAction)
+	*p = x
+	return p
+}
+
+func (x KeyAction) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (KeyAction) Descriptor() protoreflect.EnumDescriptor {
+	return file_lockstep_v1_lock_proto_enumTypes[8].Descriptor()
+}
+
+func (KeyAction) Type() protoreflect.EnumType {
+	return &file_lockstep_v1_lock_proto_enumTypes[8]
+}
+
+func (x KeyAction) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use KeyAction.Descriptor instead.
+func (KeyAction) EnumDescriptor() ([]byte, []int) {
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{8}
+}
+
 type Code int32
 
 const (
@@ -825,11 +881,11 @@ func (x Code) String() string {
 }
 
 func (Code) Descriptor() protoreflect.EnumDescriptor {
-	return file_lockstep_v1_lock_proto_enumTypes[8].Descriptor()
+	return file_lockstep_v1_lock_proto_enumTypes[9].Descriptor()
 }
 
 func (Code) Type() protoreflect.EnumType {
-	return &file_lockstep_v1_lock_proto_enumTypes[8]
+	return &file_lockstep_v1_lock_proto_enumTypes[9]
 }
 
 func (x Code) Number() protoreflect.EnumNumber {
@@ -838,7 +894,7 @@ func (x Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Code.Descriptor instead.
 func (Code) EnumDescriptor() ([]byte, []int) {
-	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 // Position is a place in the log. It consists of a Raft index and the number of the event within
@@ -2929,7 +2985,12 @@ const file_lockstep_v1_lock_proto_rawDesc = "" +
 	"\x14REASON_LEASE_UNKNOWN\x10!\x12\x16\n" +
 	"\x12REASON_LEASE_ENDED\x10\"\x12\x14\n" +
 	"\x10REASON_TIMED_OUT\x10#\x12\x18\n" +
-	"\x14REASON_SECRET_REUSED\x10$*\xc9\x02\n" +
+	"\x14REASON_SECRET_REUSED\x10$*g\n" +
+	"\tKeyAction\x12\x1a\n" +
+	"\x16KEY_ACTION_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eKEY_ACTION_PUT\x10\x01\x12\x13\n" +
+	"\x0fKEY_ACTION_HOLD\x10\x02\x12\x15\n" +
+	"\x11KEY_ACTION_DELETE\x10\x03*\xc9\x02\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eCODE_NO_LEADER\x10\x01\x12\x12\n" +
@@ -2960,7 +3021,7 @@ func file_lockstep_v1_lock_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_lock_proto_rawDescData
 }
 
-var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
+var file_lockstep_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
 var file_lockstep_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_lockstep_v1_lock_proto_goTypes = []any{
 	(Mode)(0),             // 0: lockstep.v1.Mode
@@ -2971,57 +3032,58 @@ var file_lockstep_v1_lock_proto_goTypes = []any{
 	(Policy)(0),           // 5: lockstep.v1.Policy
 	(DeadlockScheme)(0),   // 6: lockstep.v1.DeadlockScheme
 	(Reason)(0),           // 7: lockstep.v1.Reason
-	(Code)(0),             // 8: lockstep.v1.Code
-	(*Position)(nil),      // 9: lockstep.v1.Position
-	(*Grant)(nil),         // 10: lockstep.v1.Grant
-	(*LockRequest)(nil),   // 11: lockstep.v1.LockRequest
-	(*Waiter)(nil),        // 12: lockstep.v1.Waiter
-	(*LockDelay)(nil),     // 13: lockstep.v1.LockDelay
-	(*Lock)(nil),          // 14: lockstep.v1.Lock
-	(*Value)(nil),         // 15: lockstep.v1.Value
-	(*SessionInfo)(nil),   // 16: lockstep.v1.SessionInfo
-	(*WaitOutcome)(nil),   // 17: lockstep.v1.WaitOutcome
-	(*Event)(nil),         // 18: lockstep.v1.Event
-	(*Revoker)(nil),       // 19: lockstep.v1.Revoker
-	(*Refusal)(nil),       // 20: lockstep.v1.Refusal
-	(*Rules)(nil),         // 21: lockstep.v1.Rules
-	(*Deadlock)(nil),      // 22: lockstep.v1.Deadlock
-	(*Member)(nil),        // 23: lockstep.v1.Member
-	(*Problem)(nil),       // 24: lockstep.v1.Problem
-	(*Deadlock_Link)(nil), // 25: lockstep.v1.Deadlock.Link
+	(KeyAction)(0),        // 8: lockstep.v1.KeyAction
+	(Code)(0),             // 9: lockstep.v1.Code
+	(*Position)(nil),      // 10: lockstep.v1.Position
+	(*Grant)(nil),         // 11: lockstep.v1.Grant
+	(*LockRequest)(nil),   // 12: lockstep.v1.LockRequest
+	(*Waiter)(nil),        // 13: lockstep.v1.Waiter
+	(*LockDelay)(nil),     // 14: lockstep.v1.LockDelay
+	(*Lock)(nil),          // 15: lockstep.v1.Lock
+	(*Value)(nil),         // 16: lockstep.v1.Value
+	(*SessionInfo)(nil),   // 17: lockstep.v1.SessionInfo
+	(*WaitOutcome)(nil),   // 18: lockstep.v1.WaitOutcome
+	(*Event)(nil),         // 19: lockstep.v1.Event
+	(*Revoker)(nil),       // 20: lockstep.v1.Revoker
+	(*Refusal)(nil),       // 21: lockstep.v1.Refusal
+	(*Rules)(nil),         // 22: lockstep.v1.Rules
+	(*Deadlock)(nil),      // 23: lockstep.v1.Deadlock
+	(*Member)(nil),        // 24: lockstep.v1.Member
+	(*Problem)(nil),       // 25: lockstep.v1.Problem
+	(*Deadlock_Link)(nil), // 26: lockstep.v1.Deadlock.Link
 }
 var file_lockstep_v1_lock_proto_depIdxs = []int32{
 	0,  // 0: lockstep.v1.Grant.mode:type_name -> lockstep.v1.Mode
-	9,  // 1: lockstep.v1.Grant.since:type_name -> lockstep.v1.Position
+	10, // 1: lockstep.v1.Grant.since:type_name -> lockstep.v1.Position
 	0,  // 2: lockstep.v1.LockRequest.mode:type_name -> lockstep.v1.Mode
 	0,  // 3: lockstep.v1.Waiter.mode:type_name -> lockstep.v1.Mode
-	9,  // 4: lockstep.v1.Waiter.since:type_name -> lockstep.v1.Position
-	11, // 5: lockstep.v1.Waiter.and:type_name -> lockstep.v1.LockRequest
+	10, // 4: lockstep.v1.Waiter.since:type_name -> lockstep.v1.Position
+	12, // 5: lockstep.v1.Waiter.and:type_name -> lockstep.v1.LockRequest
 	0,  // 6: lockstep.v1.LockDelay.mode:type_name -> lockstep.v1.Mode
 	1,  // 7: lockstep.v1.Lock.state:type_name -> lockstep.v1.LockState
-	10, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
-	13, // 9: lockstep.v1.Lock.lock_delays:type_name -> lockstep.v1.LockDelay
-	15, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
+	11, // 8: lockstep.v1.Lock.holders:type_name -> lockstep.v1.Grant
+	14, // 9: lockstep.v1.Lock.lock_delays:type_name -> lockstep.v1.LockDelay
+	16, // 10: lockstep.v1.Lock.value:type_name -> lockstep.v1.Value
 	2,  // 11: lockstep.v1.SessionInfo.state:type_name -> lockstep.v1.SessionStateKind
-	9,  // 12: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
-	9,  // 13: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
+	10, // 12: lockstep.v1.SessionInfo.opened:type_name -> lockstep.v1.Position
+	10, // 13: lockstep.v1.SessionInfo.grants_position:type_name -> lockstep.v1.Position
 	3,  // 14: lockstep.v1.WaitOutcome.reason:type_name -> lockstep.v1.EndReason
-	9,  // 15: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
-	9,  // 16: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
+	10, // 15: lockstep.v1.WaitOutcome.position:type_name -> lockstep.v1.Position
+	10, // 16: lockstep.v1.Event.position:type_name -> lockstep.v1.Position
 	4,  // 17: lockstep.v1.Event.kind:type_name -> lockstep.v1.EventKind
 	0,  // 18: lockstep.v1.Event.mode:type_name -> lockstep.v1.Mode
 	3,  // 19: lockstep.v1.Event.reason:type_name -> lockstep.v1.EndReason
-	15, // 20: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
-	19, // 21: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
+	16, // 20: lockstep.v1.Event.value:type_name -> lockstep.v1.Value
+	20, // 21: lockstep.v1.Event.revoker:type_name -> lockstep.v1.Revoker
 	7,  // 22: lockstep.v1.Refusal.reason:type_name -> lockstep.v1.Reason
-	10, // 23: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
-	9,  // 24: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
+	11, // 23: lockstep.v1.Refusal.holder:type_name -> lockstep.v1.Grant
+	10, // 24: lockstep.v1.Refusal.position:type_name -> lockstep.v1.Position
 	5,  // 25: lockstep.v1.Rules.policy:type_name -> lockstep.v1.Policy
 	6,  // 26: lockstep.v1.Rules.deadlocks:type_name -> lockstep.v1.DeadlockScheme
-	9,  // 27: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
-	25, // 28: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
-	8,  // 29: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
-	23, // 30: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
+	10, // 27: lockstep.v1.Deadlock.position:type_name -> lockstep.v1.Position
+	26, // 28: lockstep.v1.Deadlock.links:type_name -> lockstep.v1.Deadlock.Link
+	9,  // 29: lockstep.v1.Problem.code:type_name -> lockstep.v1.Code
+	24, // 30: lockstep.v1.Problem.leader:type_name -> lockstep.v1.Member
 	0,  // 31: lockstep.v1.Deadlock.Link.mode:type_name -> lockstep.v1.Mode
 	32, // [32:32] is the sub-list for method output_type
 	32, // [32:32] is the sub-list for method input_type
@@ -3040,7 +3102,7 @@ func file_lockstep_v1_lock_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_lock_proto_rawDesc), len(file_lockstep_v1_lock_proto_rawDesc)),
-			NumEnums:      9,
+			NumEnums:      10,
 			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,

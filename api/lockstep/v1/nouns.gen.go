@@ -624,6 +624,10 @@ func (x *ClientFrame) BodyName() protoreflect.Name {
 		return "release_lease"
 	case *ClientFrame_AwaitLease:
 		return "await_lease"
+	case *ClientFrame_ChangeKeys:
+		return "change_keys"
+	case *ClientFrame_ShareScript:
+		return "share_script"
 	}
 	return ""
 }

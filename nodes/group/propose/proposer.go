@@ -401,7 +401,8 @@ func relays(batch []pending) (note []byte) {
 			continue
 		}
 		switch w.command.(type) {
-		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.ReleaseLease, *engine.Revoke, *engine.SetRules, *engine.SetACL:
+		case *engine.OpenSession, *engine.TakeOver, *engine.AcquireLease, *engine.ReleaseLease, *engine.ChangeKeys,
+			*engine.Revoke, *engine.SetRules, *engine.SetACL:
 			note = replica.AppendRelay(note, i+1, w.Relay)
 		}
 	}

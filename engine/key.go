@@ -1,0 +1,138 @@
+package engine
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A key is a lease of one exclusive lock, as clients of Redis take them. It has a value in the place of a secret, is found by its
+// path, and never waits. Callers compare the value themselves, and then make their change depend on the token that came with it.
+
+// ChangeKeys makes all its changes if all keys are as the caller expects, and otherwise none. The answer is Keys in both cases.
+// The secret identifies the request: only its first copy can have an effect.
+//
+// The principal needs the right to read each key, to acquire those that it puts or holds, and to force those of other principals.
+//
+//lockstep:command 27
+type ChangeKeys struct {
+	SecretHash [32]byte
+	Principal  string
+	Label      string
+	// Keys is sorted by path. The paths have the same number of segments, so no key lies below another.
+	Keys []KeyChange
+	// Again says that another copy may be on its way. Only a receipt can stop that one, so Foresee gives no answer.
+	Again bool
+}
+
+// KeyAction numbers the changes of a key as lockstep.v1.KeyAction does.
+//
+//lockstep:enum Key
+type KeyAction uint8
+
+// KeyChange is the condition for one key, and its change.
+type KeyChange struct {
+	Path string
+	// Token, Until and Blocked are the expected KeyState.
+	Token   Token
+	Until   LogTime
+	Blocked bool
+	Action  KeyAction
+	// Data is the value for KeyPut. It may be empty.
+	Data string
+	// Hold is for KeyPut and KeyHold. With 0, the key has no end.
+	Hold time.Duration
+	// Forced lets the present grant end as broken. That of another principal always does.
+	Forced bool
+}
+
+// Keys answers ChangeKeys.
+//
+//lockstep:answer 0
+type Keys struct {
+	// Changed is set if the command or an earlier copy has made its changes.
+	Changed bool
+	// Keys holds the present states, in the order of the command.
+	Keys     []KeyState
+	Time     LogTime
+	Position Position
+}
+
+// KeyState is the state of a key.
+type KeyState struct {
+	// Token is 0 if the key does not exist, and Until if it has no end.
+	Token Token
+	Until LogTime
+	// Blocked is set if the key does not exist, and a grant, a lock delay or a waiter is in its way.
+	Blocked bool
+	Data    string
+	// Made is set if this command has made the key.
+	Made bool
+}
+
+// isKey reports whether a record is that of a key. All other leases have a secret.
+func (s *session) isKey() bool { return s.lease != nil && s.secretHash == [32]byte{} }
+
+// Changes reports whether the command has an action for any key.
+func (c *ChangeKeys) Changes() bool {
+	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action != 0 })
+}
+
+// Puts reports whether the command would make a key.
+func (c *ChangeKeys) Puts() bool {
+	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut })
+}
+
+func (c *ChangeKeys) fingerprint() uint64 { return binary.BigEndian.Uint64(c.SecretHash[:]) }
+
+func (c *ChangeKeys) weight() (weight int) {
+	for i := range c.Keys {
+		weight += 1 + len(c.Keys[i].Path)/pathPerWeight + len(c.Keys[i].Data)/bytesPerWeight
+	}
+	return max(1, weight)
+}
+
+func (c *ChangeKeys) check() string {
+	if len(c.Keys) == 0 || len(c.Keys) > MaxLocksAtOnce {
+		return fmt.Sprintf("the request has %d keys: it takes 1 to %d", len(c.Keys), MaxLocksAtOnce)
+	}
+	for i := range c.Keys {
+		k := &c.Keys[i]
+		if wrong := firstOf(checkPath(k.Path), k.check()); wrong != "" {
+			return wrong
+		}
+		if i > 0 && (k.Path <= c.Keys[i-1].Path || depth(k.Path) != depth(c.Keys[0].Path)) {
+			return "the paths of the keys must be in ascending order, and have the same number of segments"
+		}
+	}
+	return firstOf(checkBearer(c.SecretHash, c.Principal), checkText("label", c.Label, MaxLabelBytes))
+}
+
+func (k *KeyChange) check() string {
+	switch {
+	case depth(k.Path) > plainPlaces:
+		return fmt.Sprintf("the path of a key has %d segments, at most %d are allowed", depth(k.Path), plainPlaces)
+	case k.Action > KeyDelete:
+		return "the action for a key is unknown"
+	case k.Action != 0 && k.Blocked, k.Action > KeyPut && k.Token == 0:
+		return "the action is not possible for a key in the expected state"
+	case len(k.Data) > MaxValueBytes:
+		return fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(k.Data), MaxValueBytes)
+	case k.Hold != 0:
+		return checkSpan("hold", k.Hold, MinHold, MaxKeyHold)
+	}
+	return ""
+}
+
+const minKeyChangeBytes = 8
+
+func (x codec) keyChanges(keys *[]KeyChange) codec {
+	x = elements(x, keys, minKeyChangeBytes)
+	for i := range *keys {
+		k := &(*keys)[i]
+		x = x.string(&k.Path).token(&k.Token).int((*int64)(&k.Until)).bool(&k.Blocked)
+		x = x.byte((*byte)(&k.Action)).string(&k.Data).duration(&k.Hold).bool(&k.Forced)
+	}
+	return x
+}

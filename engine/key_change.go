@@ -1,0 +1,77 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+
+	"lockstep/engine/logtime"
+)
+
+// The receipt of a ChangeKeys says whether it has made its changes.
+var keysChanged, keysUnchanged = receipt{reason: ReasonSecretReused}, receipt{reason: ReasonCancelled}
+
+func (e *Engine) changeKeys(c *ChangeKeys) Result {
+	u := e.userOf(c.Principal)
+	if r, repeated := e.receiptOf(c.SecretHash); repeated {
+		defer e.forgetUser(u)
+		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
+	}
+	if answer := e.judgeKeys(u, c); answer != nil {
+		// Without a receipt, a late copy could make a key that nobody knows of.
+		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), answer)
+	}
+	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
+		e.keepReceipt(e.time, c.SecretHash, u, keysChanged) // roomForKeys has seen room for it, or a deleted key leaves some
+	} else {
+		// Nobody must lose a key because memory is full. Without the receipt, a repetition finds another end and changes nothing.
+		_ = e.addReceipt(c.SecretHash, c.Principal, keysChanged)
+	}
+	for i := range c.Keys {
+		switch k := &c.Keys[i]; k.Action {
+		case KeyPut:
+			e.deleteKey(c, k)
+			e.putKey(u, c, k)
+		case KeyHold:
+			e.holdKey(k)
+		case KeyDelete:
+			e.deleteKey(c, k)
+		}
+	}
+	return e.keys(c, true /* changed */)
+}
+
+// deleteKey ends a key, if it exists.
+func (e *Engine) deleteKey(c *ChangeKeys, k *KeyChange) {
+	if k.Token == 0 {
+		return
+	}
+	if !k.Forced && e.recordOfKey(k.Path).client.Principal == c.Principal {
+		e.endGrant(k.Path, k.Token, EndReleased)
+		return
+	}
+	by := &Revoker{Client: &Client{Principal: c.Principal, Label: c.Label, Lease: true}, Reason: "the key was deleted"}
+	if k.Action == KeyPut {
+		by.Reason = "the key was overwritten"
+	}
+	e.endGrantBy(k.Path, k.Token, EndBroken, by)
+}
+
+func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
+	s, w := e.beginLease(u, c.Label, [32]byte{}, k.Hold, lease{request: c.fingerprint(), path: k.Path, data: k.Data}), &e.newcomer
+	*w = waiter{
+		session: s.id, incarnation: s.incarnation, owner: leaseOwner, hold: k.Hold, age: e.ageOf(s, leaseOwner, 0),
+		requested: append(w.requested[:0], LockRequest{Path: k.Path, Mode: Exclusive}), places: w.places,
+	}
+	w.places = e.places(w.places[:0], w.requested)
+	e.give(s, w)
+}
+
+func (e *Engine) holdKey(k *KeyChange) {
+	s, until := e.touchSession(e.recordOfKey(k.Path)), LogTime(0)
+	if s.ttl = k.Hold; k.Hold != 0 {
+		until = logtime.Add(e.time, k.Hold)
+	}
+	l, _ := e.findLock(k.Path)
+	g, _ := l.holders.get(k.Token)
+	e.moveEnd(s, l, g, until)
+}

@@ -1,0 +1,147 @@
+package engine
+
+import (
+	"fmt"
+
+	"lockstep/engine/logtime"
+	"lockstep/engine/mode"
+	"lockstep/engine/rights"
+)
+
+// Foresee returns the answer to a valid command that would change no key now, or says that the command needs the log.
+// Foresee leaves the state as it is, but uses the engine's caches: nobody else may use the engine meanwhile.
+func (e *Engine) Foresee(c *ChangeKeys) (answer Result, needsLog bool) {
+	if c.Again && c.Changes() {
+		return nil, true
+	}
+	u := e.userOf(c.Principal)
+	defer e.forgetUser(u)
+	answer = e.judgeKeys(u, c)
+	return answer, answer == nil
+}
+
+// judgeKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
+func (e *Engine) judgeKeys(u *user, c *ChangeKeys) Result {
+	if refusal := e.hidesKeys(u, c); refusal != nil {
+		return refusal
+	}
+	var refusal Result
+	for i := range c.Keys {
+		k := &c.Keys[i]
+		state, s := e.keyAt(k.Path)
+		if state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked {
+			return e.keys(c, false /* changed */)
+		}
+		if refusal == nil && k.Action != 0 {
+			refusal = e.barsKey(u, s, k)
+		}
+	}
+	switch {
+	case refusal != nil: // only now, because a caller with a wrong guess may want something else when it knows better
+		return refusal
+	case !c.Changes():
+		return e.keys(c, false /* changed */)
+	case c.Puts():
+		return e.roomForKeys(u, c)
+	}
+	return nil
+}
+
+// hidesKeys refuses a principal that may not read all keys of a command, and otherwise returns nil.
+func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
+	e.heed(u)
+	for i := range c.Keys {
+		if k := &c.Keys[i]; !u.rights.May(rights.Read, k.Path) {
+			if k.Action == KeyPut {
+				return e.lacksAt(rights.Acquire, k.Path)
+			}
+			return e.lacksAt(rights.Read, k.Path)
+		}
+	}
+	return nil
+}
+
+func (e *Engine) lacksAt(verb rights.Verbs, path string) Result {
+	return e.lacks(fmt.Sprintf("%v at %s", verb, path))
+}
+
+// barsKey refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
+func (e *Engine) barsKey(u *user, s *session, k *KeyChange) Result {
+	switch {
+	case k.Action != KeyDelete && !u.rights.May(rights.Acquire, k.Path):
+		return e.lacksAt(rights.Acquire, k.Path)
+	case s == nil:
+		return nil
+	case s.user != u && !u.rights.May(rights.Force, k.Path): // every reader knows the value, so that proves nothing
+		return e.lacksAt(rights.Force, k.Path)
+	case k.Action == KeyDelete, k.Action == KeyHold && k.Hold != 0 && (k.Until == 0 || logtime.Add(e.time, k.Hold) <= k.Until):
+		return nil // the key does not last longer
+	case k.Action == KeyPut && e.inTheWay(k.Path, false /* grants */): // a waiter is next
+		return e.refuse(ReasonHeld)
+	}
+	return e.unreliable(s)
+}
+
+// roomForKeys refuses new keys that would exceed a limit or a quota, like one request for all of them.
+func (e *Engine) roomForKeys(u *user, c *ChangeKeys) Result {
+	w, memory := &e.newcomer, memoryOfReceipt
+	*w = waiter{requested: w.requested[:0], places: w.places}
+	for i := range c.Keys {
+		if k := &c.Keys[i]; k.Action == KeyPut {
+			memory += memoryOfLease + memoryOfPlace + len(k.Data)
+			if k.Token == 0 || e.recordOfKey(k.Path).user != u {
+				w.requested = append(w.requested, LockRequest{Path: k.Path, Mode: Exclusive})
+			}
+		}
+	}
+	if refusal := e.exceeded(u.rights, limitMemory, e.limits.Memory(), e.memory+memory, u.Memory+memory); refusal != nil {
+		return refusal
+	}
+	if len(w.requested) == 0 {
+		return nil
+	}
+	w.places = e.places(w.places[:0], w.requested)
+	return e.roomFor(&session{user: u}, w, false /* waits */)
+}
+
+// keys returns the present states of a command's keys.
+func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
+	answer := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
+	for i := range c.Keys {
+		state, s := e.keyAt(c.Keys[i].Path)
+		state.Made = s != nil && s.lease.request == c.fingerprint()
+		answer.Keys[i] = state
+	}
+	return answer
+}
+
+// keyAt returns the state of a key, and its record if it exists.
+func (e *Engine) keyAt(path string) (KeyState, *session) {
+	if l, found := e.findLock(path); found && l.holders.len() == 1 {
+		for g := range l.holders.all() {
+			if s, lives := e.sessions.Get(g.session); lives && s.isKey() {
+				return KeyState{Token: g.token, Until: g.terms().until, Data: s.lease.data}, s
+			}
+		}
+	}
+	return KeyState{Blocked: e.inTheWay(path, true /* grants */)}, nil
+}
+
+func (e *Engine) recordOfKey(path string) *session {
+	_, s := e.keyAt(path)
+	return s
+}
+
+// inTheWay reports whether a waiter conflicts with a key, whatever its place in the queue is. So no step of a command can hand
+// a lock to a waiter that a later step needs. With grants, these and lock delays count, too.
+func (e *Engine) inTheWay(path string, grants bool) bool {
+	var room [plainPlaces]place
+	for _, p := range e.places(room[:0], []LockRequest{{Path: path, Mode: Exclusive}}) {
+		l, found := e.findLock(p.path)
+		if found && (grants && !mode.CompatibleWithAll(p.mode, l.granted.Set()) ||
+			l.line != nil && !mode.CompatibleWithAll(p.mode, l.line.waiters.Modes())) {
+			return true
+		}
+	}
+	return false
+}
