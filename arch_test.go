@@ -64,6 +64,12 @@ var rules = []rule{
 	{"sim", []string{
 		"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe",
 	}, "the simulator needs no command"},
+	{"gateway/redis/lua", []string{}, "a script reaches nothing but its host"},
+	{
+		"gateway/redis",
+		[]string{"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks"},
+		"a gateway translates for Handle, and reaches neither the log nor a socket",
+	},
 	{
 		"gateway",
 		[]string{"nodes/serve", "nodes/group/watch", "engine", "engine/logtime", "api/...", "transport", "transport/certs", "transport/password"},

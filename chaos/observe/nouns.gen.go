@@ -217,6 +217,13 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Path:  b.ReleaseLease.GetPath(),
 			Token: b.ReleaseLease.GetToken(),
 		}
+	case *lockstepv1.ClientFrame_ChangeKeys:
+		return history.Command{
+			Kind:  history.CommandChangeKeys,
+			Label: b.ChangeKeys.GetLabel(),
+			Keys:  history.ListOf(each(b.ChangeKeys.GetKeys(), keyChangeOf)...),
+			Again: b.ChangeKeys.GetAgain(),
+		}
 	case *lockstepv1.ClientFrame_BindSession:
 		return history.Command{
 			Kind:        history.CommandBindSession,
@@ -371,6 +378,14 @@ func resultOf(f *lockstepv1.NodeFrame) history.Result {
 			Ahead:         b.Leased.GetAhead(),
 			Position:      positionOf(b.Leased.GetPosition()),
 		}
+	case *lockstepv1.NodeFrame_Keys:
+		return history.Result{
+			Kind:     history.ResultKeys,
+			Changed:  b.Keys.GetChanged(),
+			Keys:     history.ListOf(each(b.Keys.GetKeys(), keyStateOf)...),
+			Time:     time.Duration(b.Keys.GetTimeNs()),
+			Position: positionOf(b.Keys.GetPosition()),
+		}
 	case *lockstepv1.NodeFrame_Problem:
 		return history.Result{
 			Kind:       history.ResultProblem,
@@ -439,6 +454,29 @@ func lockRequestOf(m *lockstepv1.LockRequest) history.LockRequest {
 		Mode:    history.Mode(m.GetMode()),
 		Permits: m.GetPermits(),
 		Of:      m.GetOf(),
+	}
+}
+
+func keyChangeOf(m *lockstepv1.KeyChange) history.KeyChange {
+	return history.KeyChange{
+		Path:    m.GetPath(),
+		Token:   m.GetToken(),
+		Until:   time.Duration(m.GetUntilNs()),
+		Blocked: m.GetBlocked(),
+		Action:  history.KeyAction(m.GetAction()),
+		Data:    string(m.GetData()),
+		Hold:    time.Duration(m.GetHoldNs()),
+		Forced:  m.GetForced(),
+	}
+}
+
+func keyStateOf(m *lockstepv1.KeyState) history.KeyState {
+	return history.KeyState{
+		Token:   m.GetToken(),
+		Until:   time.Duration(m.GetUntilNs()),
+		Blocked: m.GetBlocked(),
+		Data:    string(m.GetData()),
+		Made:    m.GetMade(),
 	}
 }
 

@@ -1,0 +1,142 @@
+package redis
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// roundsTogether is how often several commands of a pipeline try to share a request. After that, one busy key would delay all.
+const roundsTogether = 3
+
+// pipeline replies to commands on keys. As many as possible share a transaction, and so a log entry.
+func (c *conn) pipeline(calls []call) {
+	for most := len(calls); len(calls) > 0 && c.goesOn(); {
+		n, err := c.transact(calls[:min(most, len(calls))])
+		switch {
+		case err == nil:
+			c.send(c.txn.replies)
+		case n > 1 && !errors.Is(err, errInDoubt) && !errors.Is(err, errTokenLost):
+			most, n = n/2, 0 // nothing has happened, and the error may be that of one command
+		default:
+			c.send(slices.Repeat([]reply{failure(err)}, n))
+		}
+		c.txn.reset()
+		calls = calls[n:]
+	}
+}
+
+// send writes replies. The principal pays for large ones until the client has read them.
+func (c *conn) send(replies []reply) {
+	if size := sizeOf(replies); size <= usualBytes {
+		c.out.replies(replies)
+	} else if c.hold(size) {
+		c.out.replies(replies)
+		c.hold(-size)
+		c.pay(c.out.work())
+	}
+}
+
+// transact executes the first n calls at one instant. Without an error, c.txn has their replies. txn.reset must follow.
+//
+// The calls run on a guess of their keys. The cluster makes the changes if the guess is right, and otherwise answers with a
+// linearizable read, on which the calls run again. So no reply and no change ever rests on a wrong guess.
+func (c *conn) transact(calls []call) (n int, err error) {
+	t := &c.txn
+	t.run(calls)
+	if !t.changes() && slices.ContainsFunc(t.keys, func(k key) bool { return k.was.token != 0 }) {
+		t.hopeful = true // the leader must be asked anyway, and the holder may have gone
+		t.run(calls)
+		t.hopeful = false
+	}
+	deadline := c.server.clocks.Mono.Now().Add(patience)
+	for round := 0; t.changes() || t.guessed(); round++ {
+		n = len(t.replies)
+		if round > 0 && (n > 1 && round >= roundsTogether || c.server.clocks.Mono.Until(deadline) < repeatAfter) {
+			return n, errContended
+		}
+		changes := t.changes() && (!t.timed || !t.guessed()) // no condition can say that a remaining time was guessed right
+		answer, err := c.ask(t.request(changes), changes, deadline)
+		if err != nil {
+			return n, err
+		}
+		if t.learn(answer.GetKeys()); answer.GetKeys().GetChanged() {
+			return n, t.fence(calls[:n], answer.GetKeys())
+		}
+		t.run(calls)
+	}
+	if t.fenced { // the key has ended within the transaction
+		return len(t.replies), errTokenLost
+	}
+	return len(t.replies), nil
+}
+
+// request returns the request for the last run, and sorts its keys alike.
+func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
+	c := t.conn
+	binary.BigEndian.PutUint64(c.secret[:], binary.BigEndian.Uint64(c.secret[:])+1)
+	t.sort()
+	m := &lockstepv1.ChangeKeys{Secret: c.secret[:], Keys: make([]*lockstepv1.KeyChange, len(t.keys)), Label: c.label}
+	for i := range t.keys {
+		k := &t.keys[i]
+		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
+		if m.Keys[i] = change; changes {
+			change.Action, change.Data, change.HoldNs, change.Forced = k.action, []byte(k.data), int64(k.hold), k.forced
+		}
+	}
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: m}}
+}
+
+func (t *txn) sort() {
+	slices.SortFunc(t.keys, func(a, b key) int { return strings.Compare(a.path, b.path) })
+}
+
+// learn notes the states on which the next run begins. After a change, those are the states that the change has confirmed.
+func (t *txn) learn(answer *lockstepv1.Keys) {
+	t.known = t.known[:0]
+	for i, m := range answer.GetKeys() {
+		k := key{path: t.keys[i].path, was: stateOf(m), sure: true}
+		t.conn.server.guesses.note(t.conn.principal(), k.path, k.was)
+		if answer.GetChanged() {
+			k.was = t.keys[i].was
+		} else {
+			t.now = answer.GetTimeNs()
+		}
+		t.known = append(t.known, k)
+	}
+}
+
+// fence runs calls that have asked for the token of a new key once more, now that the cluster has drawn it.
+func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
+	if !t.fenced {
+		return nil
+	}
+	done := slices.Clone(t.keys)
+	t.tokens = map[string]uint64{}
+	for i, m := range answer.GetKeys() {
+		if done[i].sure = true; m.GetMade() {
+			t.tokens[done[i].path] = m.GetToken()
+		}
+	}
+	t.run(calls)
+	if t.sort(); t.fenced || len(t.replies) != len(calls) || !slices.Equal(t.keys, done) {
+		return errTokenLost
+	}
+	return nil
+}
+
+// reset prepares the next transaction. An idle connection keeps nothing large.
+func (t *txn) reset() {
+	*t = txn{conn: t.conn, known: emptied(t.known), keys: emptied(t.keys), before: emptied(t.before), replies: emptied(t.replies)}
+}
+
+func emptied[T any](room []T) []T {
+	if cap(room) > 8 {
+		return nil
+	}
+	clear(room[:cap(room)])
+	return room[:0]
+}

@@ -1,0 +1,161 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// These commands concern the connection or the server, and no key.
+
+// version decides what clients send. From 8.4 on they may use DELEX and SET IFEQ.
+const version = "8.4.0"
+
+// maxName bounds the bytes of a client's name, and maxShown those in a label.
+const maxName, maxShown = 1024, 128
+
+// hello is HELLO [protocol [AUTH user password] [SETNAME name]].
+func (c *conn) hello(args []string) {
+	if err := c.negotiate(args[1:]); err != nil {
+		c.out.reply(failure(err))
+		return
+	}
+	c.out.pairs(
+		bulk("server"), bulk("redis"), bulk("version"), bulk(version), bulk("proto"), integer(2+truth(c.out.resp3).Int),
+		bulk("id"), integer(c.id), bulk("mode"), bulk("standalone"), bulk("role"), bulk("master"), bulk("modules"), array(),
+	)
+}
+
+func (c *conn) negotiate(args []string) (err error) {
+	resp3 := c.out.resp3
+	if len(args) > 0 {
+		if resp3 = args[0] == "3"; !resp3 && args[0] != "2" {
+			return errors.New("NOPROTO unsupported protocol version")
+		}
+		args = args[1:]
+	}
+	for len(args) > 0 && err == nil {
+		switch {
+		case is(args[0], "auth") && len(args) >= 3:
+			err, args = c.authenticate(args[1], args[2]), args[3:]
+		case is(args[0], "setname") && len(args) >= 2:
+			err, args = c.rename(args[1]), args[2:]
+		default:
+			err = errSyntax
+		}
+	}
+	if err == nil && c.login == nil {
+		return c.unknown
+	}
+	if err == nil {
+		c.out.resp3 = resp3
+	}
+	return err
+}
+
+func (c *conn) client(args []string) (reply, error) {
+	switch {
+	case is(args[1], "setname") && len(args) == 3:
+		return ok, c.rename(args[2])
+	case is(args[1], "getname") && c.name == "":
+		return null, nil
+	case is(args[1], "getname"):
+		return bulk(c.name), nil
+	case is(args[1], "id"):
+		return integer(c.id), nil
+	case is(args[1], "setinfo"), is(args[1], "no-evict"), is(args[1], "no-touch"):
+		return ok, nil
+	}
+	return null, errUnknown("subcommand", args[1])
+}
+
+func (c *conn) rename(name string) error {
+	if len(name) > maxName || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return fmt.Errorf("ERR Client names cannot contain spaces or special characters, or have more than %d bytes", maxName)
+	}
+	c.setName(strings.Clone(name))
+	return nil
+}
+
+func (c *conn) setName(name string) {
+	c.name, c.label = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", hostOf(c.socket.RemoteAddr().String()), maxShown, name))
+}
+
+// choose is SELECT.
+func (c *conn) choose(args []string) (reply, error) { return ok, c.server.choose(&c.db, args[1]) }
+
+func (s *Server) choose(db *int, word string) error {
+	n, err := number(word)
+	if err != nil {
+		return err
+	}
+	if n < 0 || n >= int64(s.cfg.Databases) {
+		return fmt.Errorf("ERR DB index is out of range: the setting redis.databases allows 0 to %d", s.cfg.Databases-1)
+	}
+	*db = int(n)
+	return nil
+}
+
+func (c *conn) quit([]string) (reply, error) {
+	c.leaving = true
+	return ok, nil
+}
+
+// browser ends a connection that speaks HTTP. Any web page could otherwise send commands in the body of a request.
+func (c *conn) browser([]string) {
+	c.out.failed = errors.New("it has sent HTTP to the Redis port, perhaps for a hostile web page")
+	c.socket.Report(c.out.failed)
+}
+
+// describe is COMMAND. It describes no command, which clients of a single server accept.
+func (c *conn) describe(args []string) {
+	switch {
+	case len(args) > 1 && is(args[1], "count"):
+		c.out.reply(integer(0))
+	case len(args) > 1 && is(args[1], "docs"):
+		c.out.pairs()
+	default:
+		c.out.reply(array())
+	}
+}
+
+// sections is what INFO says. Each node takes writes, and Dapr refuses a server with replicas.
+var sections = [...]struct{ name, lines string }{
+	{"Server", "redis_version:" + version + "\r\nserver_name:lockstep\r\nredis_mode:standalone\r\n"},
+	{"Memory", "maxmemory_policy:noeviction\r\n"},
+	{"Persistence", "loading:0\r\n"},
+	{"Replication", "role:master\r\nconnected_slaves:0\r\n"},
+	{"Cluster", "cluster_enabled:0\r\n"},
+}
+
+func info(_ *txn, args []string) (reply, error) {
+	var shown []string
+	for _, s := range sections {
+		wanted := len(args) == 1
+		for _, word := range args[1:] {
+			wanted = wanted || is(word, s.name) || is(word, "all") || is(word, "default") || is(word, "everything")
+		}
+		if wanted {
+			shown = append(shown, "# "+s.name+"\r\n"+s.lines)
+		}
+	}
+	return bulk(strings.Join(shown, "\r\n")), nil
+}
+
+// ping is PING and ECHO.
+func ping(_ *txn, args []string) (reply, error) {
+	switch len(args) {
+	case 1:
+		return status("PONG"), nil
+	case 2:
+		return bulk(args[1]), nil
+	default:
+		return null, errArity(args[0])
+	}
+}
+
+// wait is WAIT. Clients send it so that a lock survives a fail-over. Every reply promises that already, so they get the number that they want.
+func wait(_ *txn, args []string) (reply, error) {
+	n, err := number(args[1])
+	return integer(max(n, 0)), err
+}

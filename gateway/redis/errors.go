@@ -1,0 +1,71 @@
+package redis
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/serve"
+)
+
+// The text of an error is its reply. Clients read the first words, so those are the same as in Redis.
+
+const onlyLocks = "Lockstep serves only locks, see docs/redis.md"
+
+var (
+	errMalformed = errors.New("Protocol error: invalid bulk length") //nolint:staticcheck // as Redis
+	errSyntax    = errors.New("ERR syntax error")
+	errInteger   = errors.New("ERR value is not an integer or out of range")
+	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password of `lockstep passwords issue`")
+	errNoScript  = errors.New("NOSCRIPT No matching script. Please use EVAL")
+	errLongValue = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
+	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
+	errManySteps = fmt.Errorf("ERR the scripts of this transaction take too many steps: %s", onlyLocks)
+	errContended = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
+	errTokenLost = errors.New("ERR the keys were changed, but the token is not known: a new key has ended already, " +
+		"or the script's changes depend on the token. Take the lock again")
+	// errInDoubt and errNoLeader begin the errors of requests whose time is over. More clients repeat a command after LOADING.
+	errInDoubt  = errors.New("TRYAGAIN the command may have taken effect, but no leader has confirmed it")
+	errNoLeader = errors.New("LOADING the command was not executed, try again")
+	// errStopping ends a connection, so that its client finds another node.
+	errStopping = errors.New("LOADING this node does not serve now: use another one")
+	errLate     = fmt.Errorf("no leader has answered within %v", patience)
+)
+
+func errArity(name string) error {
+	return fmt.Errorf("ERR wrong number of arguments for '%s' command", strings.ToLower(name))
+}
+
+func errUnknown(kind, name string) error {
+	return fmt.Errorf("ERR unknown %s '%.64s': %s", kind, strings.ToValidUTF8(name, "?"), onlyLocks)
+}
+
+func errBlocked(path string) error {
+	return fmt.Errorf("ERR the lock is held or waited for through another protocol: `lockstep explain %s` says by whom", path)
+}
+
+// errRefused translates a refusal.
+func errRefused(r *lockstepv1.Refusal) error {
+	switch reason := r.GetReason(); {
+	case reason == lockstepv1.Reason_REASON_FORBIDDEN && strings.HasPrefix(r.GetLimit(), "force "):
+		return errors.New("NOPERM the key belongs to another principal, and " + r.GetDetail())
+	case reason == lockstepv1.Reason_REASON_FORBIDDEN:
+		return errors.New("NOPERM " + r.GetDetail())
+	case reason == lockstepv1.Reason_REASON_HELD:
+		return errors.New("ERR the key cannot get another value, because a client of another protocol waits for its lock: delete the key")
+	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
+		return errors.New("ERR the key's time is over, or the cluster was restored: stop the work, and delete the key")
+	default:
+		return errors.New("ERR " + r.GetDetail())
+	}
+}
+
+// problemOf returns the problem in an error of the node, or nil.
+func problemOf(err error) *lockstepv1.Problem {
+	if p, is := errors.AsType[*serve.ProblemError](err); is {
+		return p.Problem
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package redis
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"strconv"
+	"unicode/utf8"
+
+	"lockstep/engine"
+)
+
+// shownOfLongKey is how many bytes of a path stay in front of a hash.
+const shownOfLongKey = 128
+
+// Path returns the lock of a key: /redis/DB/KEY. The key is one segment, so that no key covers another. Slashes, percent signs, spaces,
+// control characters and invalid UTF-8 are written as in a URL, and so are the keys "." and "..". The empty key is "%". If the path would
+// be too long, it ends in "%%" and the key's SHA-256.
+//
+// Path must never change: nodes of two versions would give one key to two holders.
+func Path(db int, key string) string {
+	const digits = "0123456789ABCDEF"
+	var room [shownOfLongKey]byte
+	path := append(strconv.AppendInt(append(room[:0], "/redis/"...), int64(db), 10), '/')
+	if key == "" {
+		return string(path) + "%"
+	}
+	shown, dots := 0, key == "." || key == ".."
+	for i := 0; i < len(key); {
+		if c := key[i]; c > ' ' && c <= '~' && c != '/' && c != '%' && !dots {
+			path, i = append(path, c), i+1
+		} else if r, size := utf8.DecodeRuneInString(key[i:]); size > 1 && r > '\u00a0' {
+			path, i = append(path, key[i:i+size]...), i+size
+		} else {
+			path, i = append(path, '%', digits[c>>4], digits[c&15]), i+1
+		}
+		if len(path) <= shownOfLongKey {
+			shown = len(path)
+		} else if len(path) > engine.MaxPathBytes {
+			sum := sha256.Sum256([]byte(key))
+			return string(path[:shown]) + "%%" + hex.EncodeToString(sum[:])
+		}
+	}
+	return string(path)
+}

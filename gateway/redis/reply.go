@@ -1,0 +1,112 @@
+package redis
+
+import (
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"lockstep/gateway/redis/lua"
+)
+
+// reply is what a command returns, to a client or to a script.
+type reply = lua.Reply
+
+var (
+	null = reply{}
+	ok   = status("OK")
+)
+
+func status(text string) reply   { return reply{Kind: lua.Status, Text: text} }
+func bulk(text string) reply     { return reply{Kind: lua.Bulk, Text: text} }
+func integer(n int64) reply      { return reply{Kind: lua.Integer, Int: n} }
+func array(items ...reply) reply { return reply{Kind: lua.Array, Items: items} }
+
+// failure returns the reply for an error whose text begins with the code that clients read.
+func failure(err error) reply { return reply{Kind: lua.Error, Text: err.Error()} }
+
+func truth(is bool) reply {
+	if is {
+		return integer(1)
+	}
+	return integer(0)
+}
+
+// sizeOf returns about how many bytes replies take.
+func sizeOf(replies []reply) (bytes int) {
+	for i := range replies {
+		bytes += 64 + len(replies[i].Text) + sizeOf(replies[i].Items)
+	}
+	return bytes
+}
+
+// writer encodes replies. It drops all that follow a failed write.
+type writer struct {
+	to      io.Writer
+	resp3   bool
+	buffer  []byte
+	written int
+	failed  error
+}
+
+func (w *writer) reply(r reply) {
+	switch r.Kind {
+	case lua.Null:
+		w.null("$-1\r\n")
+	case lua.Integer:
+		w.buffer = redcon.AppendInt(w.buffer, r.Int)
+	case lua.Bulk:
+		w.buffer = redcon.AppendBulkString(w.buffer, r.Text)
+	case lua.Status:
+		w.buffer = redcon.AppendString(w.buffer, r.Text)
+	case lua.Error:
+		w.buffer = redcon.AppendError(w.buffer, r.Text)
+	case lua.Array:
+		w.buffer = redcon.AppendArray(w.buffer, len(r.Items))
+		w.replies(r.Items)
+	}
+	if len(w.buffer) >= usualBytes {
+		w.flush()
+	}
+}
+
+func (w *writer) replies(all []reply) {
+	for i := range all {
+		w.reply(all[i])
+	}
+}
+
+// null writes a null, of which RESP2 has two.
+func (w *writer) null(encoding string) {
+	if w.resp3 {
+		encoding = "_\r\n"
+	}
+	w.buffer = append(w.buffer, encoding...)
+}
+
+// pairs writes names and values: as a map in RESP3, and as an array in RESP2.
+func (w *writer) pairs(items ...reply) {
+	if !w.resp3 {
+		w.reply(array(items...))
+		return
+	}
+	w.buffer = append(w.buffer, "%"+strconv.Itoa(len(items)/2)+"\r\n"...)
+	w.replies(items)
+}
+
+func (w *writer) flush() {
+	if len(w.buffer) > 0 && w.failed == nil {
+		_, w.failed = w.to.Write(w.buffer)
+	}
+	w.written += len(w.buffer)
+	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*usualBytes {
+		w.buffer = nil
+	}
+}
+
+// work returns what the replies since its last call have cost.
+func (w *writer) work() time.Duration {
+	defer func() { w.written = 0 }()
+	return workOfByte * time.Duration(w.written)
+}

@@ -1,0 +1,158 @@
+package redis
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"lockstep/engine"
+)
+
+// manySteps is the number of steps after which a transaction begins no further script.
+const manySteps = 100_000
+
+// txn runs commands on states of keys, and collects their changes. It has no effect on the cluster: commit.go has that.
+type txn struct {
+	conn *conn
+	// known holds the states in the leader's last answer, which were all true at the log time now.
+	known []key
+	now   int64
+	// hopeful makes it guess that all other keys are free.
+	hopeful bool
+	// wall is the time of day for all runs, or zero until a command needs it.
+	wall time.Time
+	// tokens has the tokens of the new keys by path, once the cluster has made them.
+	tokens map[string]uint64
+
+	// The other fields belong to one run. keys holds the keys that it has used, and before their states before the present command.
+	keys, before []key
+	replies      []reply
+	db, steps    int
+	inScript     bool
+	// tooLarge is set if the commands do not fit into one transaction.
+	tooLarge error
+	// timed is set if a command has read a remaining time, and fenced if one has read the token of a new key.
+	timed, fenced bool
+}
+
+// run executes calls from the beginning. It stops before one that does not fit into a transaction with those before it.
+func (t *txn) run(calls []call) {
+	t.keys, t.replies, t.db, t.steps, t.timed, t.fenced = t.keys[:0], t.replies[:0], t.conn.db, 0, false, false
+	for i, c := range calls {
+		t.before, t.tooLarge = append(t.before[:0], t.keys...), nil
+		r, err := c.onKeys(t, c.args)
+		if i > 0 && (t.tooLarge != nil || t.undoesAGrant()) {
+			t.keys = append(t.keys[:0], t.before...)
+			return
+		}
+		if t.tooLarge != nil {
+			err = t.tooLarge
+		}
+		if err != nil {
+			t.undo(t.before)
+		}
+		t.replies = append(t.replies, either(r, err))
+		for k := range t.keys {
+			t.keys[k].compared = false
+		}
+	}
+}
+
+// undoesAGrant reports whether the present command has ended a key that an earlier one has made. That key would never get its grant.
+func (t *txn) undoesAGrant() bool {
+	for i := range t.before {
+		if t.before[i].action == put && (t.keys[i].action != put || t.keys[i].made != t.before[i].made) {
+			return true
+		}
+	}
+	return false
+}
+
+// undo takes back the changes since the keys were as before. All keys stay conditions, because the error may depend on them.
+func (t *txn) undo(before []key) {
+	for i := copy(t.keys, before); i < len(t.keys); i++ {
+		k := &t.keys[i]
+		*k = key{path: k.path, was: k.was, sure: k.sure}
+	}
+}
+
+// nested executes a command of a script or of MULTI.
+func (t *txn) nested(c call) reply {
+	var room [2]key
+	before := append(room[:0], t.keys...)
+	r, err := c.onKeys(t, c.args)
+	if err != nil {
+		t.undo(before)
+	}
+	return either(r, err)
+}
+
+// key returns the key with a name in the present database. The pointer is valid until the next call.
+func (t *txn) key(name string) *key { return t.keyAt(Path(t.db, name)) }
+
+func (t *txn) keyAt(path string) *key {
+	t.conn.work += workOfStep * time.Duration(len(t.keys))
+	if k := find(t.keys, path); k != nil {
+		return k
+	}
+	if len(t.keys) == engine.MaxLocksAtOnce {
+		t.tooLarge = errManyKeys
+		return new(key)
+	}
+	next := key{path: path}
+	if known := find(t.known, path); known != nil {
+		next = *known
+	} else if !t.hopeful {
+		next.was = t.conn.server.guesses.of(t.conn.principal(), path)
+	}
+	t.keys = append(t.keys, next)
+	return &t.keys[len(t.keys)-1]
+}
+
+func find(keys []key, path string) *key {
+	for i := range keys {
+		if keys[i].path == path {
+			return &keys[i]
+		}
+	}
+	return nil
+}
+
+func (t *txn) changes() bool {
+	return slices.ContainsFunc(t.keys, func(k key) bool { return k.action != 0 })
+}
+
+func (t *txn) guessed() bool { return slices.ContainsFunc(t.keys, func(k key) bool { return !k.sure }) }
+
+// remaining returns how long an existing key lasts, or 0 if it has no end. A key exists until the log has its end.
+func (t *txn) remaining(k *key) time.Duration {
+	if k.action != 0 || k.was.until == 0 {
+		return k.hold
+	}
+	t.timed = true
+	return min(max(time.Duration(k.was.until-t.now), engine.MinHold), engine.MaxKeyHold)
+}
+
+func (t *txn) timeOfDay() time.Time {
+	if t.wall.IsZero() {
+		t.wall = t.conn.server.clocks.Wall()
+	}
+	return t.wall
+}
+
+// Call implements lua.Host.
+func (t *txn) Call(args []string) reply {
+	if len(args) == 0 {
+		return failure(errors.New("ERR redis.call needs the name of a command"))
+	}
+	switch c := callOf(args); {
+	case c.wrong != nil:
+		return failure(c.wrong)
+	case is(args[0], "select"):
+		return either(ok, t.conn.server.choose(&t.db, args[1]))
+	case c.onKeys == nil:
+		return failure(errNotInScript)
+	default:
+		return t.nested(c)
+	}
+}
