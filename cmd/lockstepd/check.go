@@ -40,6 +40,9 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 	}
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate of %s is valid until %s.\n",
 		loaded.Explain(), userName(os.Geteuid()), credentials.Principal, credentials.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
+	if warning := loaded.Redis.Warning(); warning != "" {
+		fmt.Fprintf(stdout, "Warning: %s.\n", warning)
+	}
 	return err
 }
 
@@ -60,9 +63,9 @@ func usable(s *settings.Settings) error {
 	if s.Backup.Directory != "" { // the node would start nevertheless, and write no backups
 		problems = append(problems, backupDirectory(s.Backup.Directory))
 	}
-	service, admin := *s, *s // one of them may be in use, and the other one forbidden
-	service.Admin.Listen, admin.Listen = "", "127.0.0.1:0"
-	for _, one := range []*settings.Settings{&service, &admin} {
+	const anyPort = "127.0.0.1:0"
+	// One of the ports may be in use, and another one forbidden.
+	for _, one := range []*settings.Settings{{Listen: s.Listen}, {Listen: anyPort, Admin: s.Admin}, {Listen: anyPort, Redis: s.Redis}} {
 		ports, err := listen(one)
 		if err == nil {
 			ports.Close()

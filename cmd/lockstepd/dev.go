@@ -5,8 +5,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
+	"net/netip"
 	"os"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -34,13 +37,20 @@ in use, the cluster chooses others and keeps them. A node that crashes is restar
 halted because its disk is full is not, and "lockstep status" says why it is down.
 
 The command also serves the HTTP API on 127.0.0.1 without TLS and without credentials, and writes
-that address to DIR/client/http. Every user of this machine is an operator there.`,
+that address to DIR/client/http. Every user of this machine is an operator there.
+
+With --redis, the first node serves lock clients of Redis at that address, with and without TLS, and
+the others at the next free ports. Clients need no password there, unless you add --redis-login.`,
 		Example: `  lockstepd dev
-  lockstepd dev --data /tmp/play --nodes 5`,
+  lockstepd dev --data /tmp/play --nodes 5
+  lockstepd dev --redis 127.0.0.1:6379`,
 		Args: nothing,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > launch.MaxNodes) {
 				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, launch.MaxNodes)
+			}
+			if cfg.RedisLogin && !cfg.Redis.IsValid() {
+				return usagef("dev: --redis-login needs a Redis port: add --redis 127.0.0.1:6379")
 			}
 			cfg.Verbose = level.Value.String() == "debug"
 			return runDev(cmd.Context(), cfg, level.Value.String(), stdout)
@@ -50,6 +60,14 @@ that address to DIR/client/http. Every user of this machine is an operator there
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
 	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.UsualHTTPPort, "port of the HTTP API without TLS; 0: none")
+	cmd.Flags().Func("redis", "loopback `address` of the first node's Redis port; port 0: any (default none)", func(text string) error {
+		cfg.Redis, _ = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1)) // the zero address is not on loopback
+		if !cfg.Redis.Addr().IsLoopback() {
+			return errors.New("want a loopback address, such as 127.0.0.1:6379; other machines need redis.listen of `lockstepd serve`")
+		}
+		return nil
+	})
+	cmd.Flags().BoolVar(&cfg.RedisLogin, "redis-login", false, "Redis clients must show a password or a certificate")
 	cmd.Flags().AddFlag(level)
 	return cmd
 }
@@ -64,7 +82,7 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	}
 	ctx, hurry, release := stopping(parent)
 	defer release()
-	var asker asker
+	asker := asker{steer: cfg.Redis.IsValid()}
 	defer asker.close()
 	return dev.Run(ctx, hurry, cfg, dev.Deps{
 		Program: program,
@@ -79,6 +97,9 @@ type asker struct {
 	// mu is held during a question.
 	mu     sync.Mutex
 	client *client.Client
+	// steer is set until the asker has tried to make the first node the leader. Clients of Redis stay with the node that they are given,
+	// and a follower would have to relay their commands.
+	steer bool
 }
 
 func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
@@ -108,6 +129,11 @@ func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.He
 		})
 	}
 	wg.Wait()
+	if first := p.Members[0].Node; a.steer && h.Leader != "" && h.Leader != first && h.Answering == len(p.Members) {
+		a.steer = false
+		_, _ = a.client.Admin().TransferLeadership(ctx, first) // any leader will do
+		return dev.Health{Answering: h.Answering}
+	}
 	if h.Leader != "" {
 		a.closeLocked() // this is usually the last question, and an open client would keep waking the nodes
 	}

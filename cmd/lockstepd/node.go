@@ -72,7 +72,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	clocks := system.Clocks()
 	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
 	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Gate: gate, UDP: ports.sockets, TCP: ports}
-	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, logger)
+	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
 	network, err := choice.New(transports, with)
 	if err != nil {
 		return err
@@ -127,6 +127,9 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		schedule, stop := context.WithCancel(ctx)
 		defer stop()
 		go scheduleOf(s, node, measured, logger).Run(schedule)
+	}
+	if ports.redis != nil {
+		return redisPort{Redis: s.Redis, listener: ports.redis, gate: gate, limits: transports.TCP, full: with.Full}.run(ctx, node, logger)
 	}
 	return node.Run(ctx)
 }
@@ -209,6 +212,7 @@ type ports struct {
 	udp     net.PacketConn
 	tcp     net.Listener
 	admin   net.Listener
+	redis   net.Listener
 }
 
 func listen(s *settings.Settings) (*ports, error) {
@@ -226,6 +230,12 @@ func listen(s *settings.Settings) (*ports, error) {
 		if p.admin, err = net.Listen("tcp", s.Admin.Listen); err != nil {
 			p.Close()
 			return nil, portError("admin.listen", s.Admin.Listen, err)
+		}
+	}
+	if s.Redis.Listen != "" {
+		if p.redis, err = p.System.Listen(s.Redis.Listen); err != nil {
+			p.Close()
+			return nil, portError("redis.listen", s.Redis.Listen, err)
 		}
 	}
 	return p, nil
@@ -265,14 +275,10 @@ func (p *ports) Listen(address string) (net.Listener, error) {
 
 // Close closes the sockets that are still unused.
 func (p *ports) Close() {
-	if p.udp != nil {
-		p.udp.Close()
-	}
-	if p.tcp != nil {
-		p.tcp.Close()
-	}
-	if p.admin != nil {
-		p.admin.Close()
+	for _, socket := range []io.Closer{p.udp, p.tcp, p.admin, p.redis} {
+		if socket != nil {
+			socket.Close()
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,6 +40,10 @@ type Config struct {
 	Ports launch.Ports
 	// HTTPPort is the port of the HTTP API without TLS, or 0 for none.
 	HTTPPort uint16
+	// Redis is the address of the first node's Redis port, as for launch.Layout.PickRedis. If it is zero, the nodes have none.
+	Redis netip.AddrPort
+	// RedisLogin makes clients of that port show a password or a certificate.
+	RedisLogin bool
 	// Color prints the names of the nodes in color.
 	Color bool
 	// Verbose also shows what the nodes log while they stop cleanly.
@@ -90,6 +95,11 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	if err := layout.SetHTTP(c.api); err != nil {
 		return err
 	}
+	if cfg.Redis.IsValid() {
+		if err := c.openRedis(cfg); err != nil {
+			return err
+		}
+	}
 	return c.run(ctx, hurry)
 }
 
@@ -103,6 +113,8 @@ type cluster struct {
 	given    atomic.Int32
 	// api is the URL of the HTTP API without TLS, or "".
 	api string
+	// anonymous is the principal of Redis clients without credentials, or "".
+	anonymous string
 }
 
 func newCluster(layout launch.Layout, plan *launch.Plan, cfg Config, deps Deps) *cluster {
@@ -229,11 +241,14 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nThe cluster is healthy after %.1f s. Its nodes:\n", took.Seconds())
 	for _, m := range c.plan.Members {
-		role := ""
-		if m.Node == h.Leader {
-			role = "  leader"
+		more := ""
+		if m.Redis != "" {
+			more = "  redis://" + m.Redis
 		}
-		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.Admin, role)
+		if m.Node == h.Leader {
+			more += "  leader"
+		}
+		fmt.Fprintf(&b, "  %s  %s  admin http://%s%s\n", m.Node, m.Address, m.Admin, more)
 	}
 	lockstep := filepath.Join(filepath.Dir(c.deps.Program), "lockstep")
 	if wd, err := os.Getwd(); err == nil {
@@ -252,5 +267,5 @@ func (c *cluster) banner(h Health, took time.Duration) string {
 	if c.api != "" {
 		fmt.Fprintf(&b, "  curl %s/lockstep.v1.LeaseService/Acquire -d '{\"path\": \"/demo\"}'\n", c.api)
 	}
-	return b.String() + "Ctrl-C stops the cluster.\n"
+	return b.String() + c.tryRedis(lockstep, where) + "Ctrl-C stops the cluster.\n"
 }

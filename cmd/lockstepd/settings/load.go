@@ -113,7 +113,7 @@ func (l *Loaded) entry(prefix string, name, value *yaml.Node) error {
 			parts = append(parts, value.Content[i].Value+"="+value.Content[i+1].Value)
 		}
 		written = strings.Join(parts, ",")
-	case (key == "operators" || key == "admin.principals" || key == "admin.hosts") && value.Kind == yaml.SequenceNode:
+	case key != "members" && strings.HasSuffix(option.Value.Type(), ",...") && value.Kind == yaml.SequenceNode:
 		var parts []string
 		for _, item := range value.Content {
 			if item.Value == "" {

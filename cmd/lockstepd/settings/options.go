@@ -28,6 +28,13 @@ func options(s *Settings) *pflag.FlagSet {
 	f.StringVar(&s.TLS.Key, "tls-key", s.TLS.Key, "PEM file of this node's private key")
 	f.Var((*principals)(&s.HTTP.Origins), "http-origins",
 		"web pages that may use the HTTP API from a browser, such as https://tools.example.com; empty: none")
+	f.StringVar(&s.Redis.Listen, "redis-listen", s.Redis.Listen,
+		"TCP address for lock clients of Redis; uses TLS with the node's certificate; empty: disabled")
+	f.VarPF((*boolean)(&s.Redis.Plain), "redis-plain", "", "also accept clients without TLS on the Redis port").NoOptDefVal = "true"
+	f.StringVar(&s.Redis.Anonymous, "redis-anonymous", s.Redis.Anonymous,
+		"principal of Redis clients without password or certificate; needs a loopback address or redis.from; empty: they must log in")
+	f.Var((*networks)(&s.Redis.From), "redis-from", "networks that may connect to the Redis port, such as 10.0.0.0/8; empty: all")
+	f.Var((*count)(&s.Redis.Databases), "redis-databases", "number of databases among which Redis clients can choose with SELECT")
 	f.StringVar(&s.Admin.Listen, "admin-listen", s.Admin.Listen,
 		"TCP address of the admin HTTP server for probes and metrics; uses TLS unless it is a loopback address; empty: disabled")
 	f.StringVar(&s.Admin.Certificate, "admin-certificate", s.Admin.Certificate,

@@ -25,6 +25,7 @@ type Settings struct {
 	Operators []string
 	TLS       TLS
 	HTTP      struct{ Origins []string }
+	Redis     Redis
 	Admin     Admin
 	Log       struct {
 		Level  slog.Level
@@ -91,7 +92,7 @@ const (
 func Default() Settings {
 	node, files := nodes.DefaultConfig(), disk.DefaultConfig()
 	s := Settings{Cluster: "lockstep", Listen: "127.0.0.1:7411", Admin: Admin{Listen: "127.0.0.1:7421"}, Raft: node.Config}
-	s.Transport = transport.Auto
+	s.Transport, s.Redis.Databases = transport.Auto, 16
 	s.Log.Level, s.Log.Format = slog.LevelInfo, FormatText
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)

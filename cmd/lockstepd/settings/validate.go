@@ -71,6 +71,7 @@ func (l *Loaded) Validate() error {
 	c.addresses()
 	c.files()
 	c.raft()
+	c.redis()
 	for _, text := range l.HTTP.Origins {
 		c.check("http.origins", origin.MatchString(text), "%q is not an origin: write https://HOST or https://HOST:PORT, in lowercase", text)
 	}

@@ -1,0 +1,36 @@
+//go:build unix
+
+package dev
+
+import (
+	"fmt"
+	"net"
+
+	"lockstep/internal/launch"
+)
+
+// openRedis gives each node a Redis port. It uses flags and not the nodes' files, so that the next start has none unless it asks.
+func (c *cluster) openRedis(cfg Config) error {
+	if err := c.layout.PickRedis(c.plan, cfg.Redis); err != nil {
+		return err
+	}
+	if !cfg.RedisLogin {
+		c.anonymous = launch.Principal
+	}
+	for i, node := range c.children {
+		node.args = append(node.args, launch.RedisFlags(c.plan.Members[i].Redis, c.anonymous)...)
+	}
+	return nil
+}
+
+// tryRedis returns the banner's lines for the Redis port, if there is one. where has the flags that lead lockstep to this cluster.
+func (c *cluster) tryRedis(lockstep, where string) (lines string) {
+	if len(c.plan.Members) == 0 || c.plan.Members[0].Redis == "" {
+		return ""
+	}
+	if c.anonymous == "" {
+		lines = fmt.Sprintf("  export REDISCLI_AUTH=$(%s passwords issue worker%s)\n", lockstep, where)
+	}
+	host, port, _ := net.SplitHostPort(c.plan.Members[0].Redis)
+	return lines + fmt.Sprintf("  redis-cli -h %s -p %s SET demo secret NX PX 30000\n", host, port)
+}

@@ -1,0 +1,60 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+
+	"lockstep/cmd/lockstepd/settings"
+	"lockstep/gateway/redis"
+	"lockstep/nodes"
+	"lockstep/transport/clocks/system"
+	"lockstep/transport/secure"
+	"lockstep/transport/tcp"
+)
+
+// redisPort has what a node needs to serve clients of Redis.
+type redisPort struct {
+	settings.Redis
+	listener net.Listener
+	gate     *secure.Gate
+	// limits and full are those of the node's other TCP port.
+	limits tcp.Config
+	full   func()
+}
+
+// run runs the node, and serves the port meanwhile. When ctx ends, the commands that have begun get their answers before the node stops.
+func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logger) error {
+	clocks := system.Clocks()
+	server := redis.New(redis.Config{Anonymous: p.Anonymous, Databases: int(p.Databases)}, node, clocks, logger)
+	go tcp.ServePort(p.listener, tcp.PortConfig{
+		Plain: p.Plain, Anonymous: p.Anonymous != "", From: p.From, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
+	}, tcp.PortDeps{
+		Gate: p.gate, Clock: clocks.Mono, Host: func(v *secure.Visitor) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
+	})
+	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous)
+	if warning := p.Warning(); warning != "" {
+		logger.Warn(warning)
+	}
+	running, stopNode := context.WithCancel(context.WithoutCancel(ctx))
+	stop := sync.OnceFunc(func() {
+		p.listener.Close()
+		server.Close()
+		stopNode()
+	})
+	defer stop()
+	defer context.AfterFunc(ctx, stop)()
+	return node.Run(running)
+}
+
+func redisRefusal(why error) string {
+	remedy := "an operator can add it to redis.from"
+	if errors.Is(why, tcp.ErrPlain) {
+		remedy = "use rediss:// or redis-cli --tls, or let an operator set redis.plain"
+	}
+	return "-ERR " + why.Error() + ": " + remedy + " (docs/redis.md of Lockstep)\r\n"
+}

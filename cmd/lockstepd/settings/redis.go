@@ -1,0 +1,77 @@
+package settings
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"lockstep/transport/certs"
+)
+
+// MaxDatabases bounds the databases of the Redis port.
+const MaxDatabases = 1 << 16
+
+// Redis configures the port for clients of Redis.
+type Redis struct {
+	// Listen is empty if the node has no such port.
+	Listen    string
+	Plain     bool
+	Anonymous string
+	From      []netip.Prefix
+	Databases uint64
+}
+
+// Warning returns what an operator must know about valid settings, or "".
+func (r Redis) Warning() string {
+	if r.Listen == "" || !r.Plain || loopback(r.Listen) {
+		return ""
+	}
+	return "redis.plain lets passwords and the values of keys cross the network unencrypted: switch it off when all clients use TLS"
+}
+
+func (c *checker) redis() {
+	l, r := c.loaded, c.loaded.Redis
+	if r.Listen == "" {
+		return
+	}
+	c.address("redis.listen", r.Listen)
+	c.check("redis.listen", !samePort(r.Listen, l.Listen), "has the port of listen: choose another one, such as 6379")
+	c.check("redis.listen", !samePort(r.Listen, l.Admin.Listen), "has the port of admin.listen: choose another one, such as 6379")
+	c.check("redis.databases", r.Databases >= 1 && r.Databases <= MaxDatabases, "%d is not within 1 to %d", r.Databases, MaxDatabases)
+	if r.Anonymous == "" {
+		return
+	}
+	c.verdict("redis.anonymous", certs.CheckPrincipal(r.Anonymous))
+	// Whoever writes "anonymous: false" must not get an open port.
+	c.check("redis.anonymous", !switchWord.MatchString(r.Anonymous),
+		"is not a switch: name a principal, such as redis, or leave it out so that clients must log in")
+	c.check("redis.anonymous", loopback(r.Listen) || len(r.From) > 0,
+		"everybody who reaches %s would be %q: list the networks that may connect in redis.from, "+
+			"or leave it out and use `lockstep passwords issue`", r.Listen, r.Anonymous)
+}
+
+var switchWord = regexp.MustCompile(`^(?i:true|false|yes|no|on|off|none|0|1)$`)
+
+// networks lists networks and single addresses.
+type networks []netip.Prefix
+
+func (v *networks) Set(s string) error {
+	var read networks
+	for part := range strings.FieldsSeq(strings.ReplaceAll(s, ",", " ")) {
+		network, err := netip.ParsePrefix(part)
+		if address, not := netip.ParseAddr(part); not == nil {
+			network, err = address.Prefix(address.BitLen())
+		}
+		if err != nil {
+			return fmt.Errorf("%q is not a network: write it like 10.0.0.0/8 or 10.0.0.7", part)
+		}
+		read = append(read, network)
+	}
+	*v = read
+	return nil
+}
+func (v *networks) String() string {
+	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]netip.Prefix(*v)), "[]"), " ", ",")
+}
+func (v *networks) Type() string { return "network,..." }
