@@ -27,7 +27,7 @@ func invalid(c *history.Command) bool {
 		return invalidTTL(c) || len(c.Principal) > maxPrincipalBytes || len(c.Label) > maxLabelBytes || len(c.Outers.Items()) > maxOuters
 	case history.CommandLengthen:
 		return c.Term == 0 || c.Session == 0 || invalidTTL(c)
-	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease:
+	case history.CommandAcquireLease, history.CommandExtendLease, history.CommandReleaseLease, history.CommandChangeKeys:
 		return invalidLease(c)
 	case history.CommandTakeOver:
 		return c.Session == 0 || c.Nonce == 0 || len(c.Principal) > maxPrincipalBytes

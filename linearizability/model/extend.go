@@ -1,6 +1,10 @@
 package model
 
-import "lockstep/linearizability/history"
+import (
+	"time"
+
+	"lockstep/linearizability/history"
+)
 
 func invalidExtend(c *history.Command) bool {
 	return namesNoGrant(c) || !within(c.Hold, minHold, maxHold)
@@ -15,10 +19,15 @@ func (s *Service) extend(x *session, c *history.Command) history.Result {
 	case g.revocation != 0:
 		return s.refuse(history.ReasonRevoked)
 	case g.until != 0 && s.remaining(g.until) < c.Hold:
-		g.until = s.now + c.Hold
-		x.grantsChanged = s.change(history.Change{
-			Kind: history.ChangeExtended, Path: c.Path, Session: x.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: g.until,
-		})
+		s.moveEnd(g, s.now+c.Hold)
 	}
 	return s.granted(g)
+}
+
+func (s *Service) moveEnd(g *grant, until time.Duration) {
+	g.until = until
+	s.deadline(until)
+	g.session.grantsChanged = s.change(history.Change{
+		Kind: history.ChangeExtended, Path: g.lock.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Token: g.token, Until: until,
+	})
 }

@@ -2,7 +2,6 @@ package model
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -39,6 +38,8 @@ func invalidLease(c *history.Command) bool {
 	switch {
 	case strings.Trim(c.SecretHash, "0") == "" || len(c.Principal) > maxPrincipalBytes:
 		return true
+	case c.Kind == history.CommandChangeKeys:
+		return invalidKeys(c)
 	case c.Kind == history.CommandAcquireLease:
 		return invalidAcquire(acquireOf(c)) || invalidValue(c) || len(c.Label) > maxLabelBytes || c.Data != "" && c.Mode != history.Exclusive
 	}
@@ -59,12 +60,7 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 		if limit := s.overMemory(c.Principal, memoryOfLease); limit != "" {
 			return s.exhausted(limit)
 		}
-		s.lastSession++
-		x = &session{
-			id: s.lastSession, incarnation: 1, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
-			label: c.Label, ttl: c.Hold, opened: s.position(), lease: &lease{asked: asked},
-		}
-		s.sessions[x.id], s.leases = x, append(s.leases, x)
+		x = s.beginLease(c, asked)
 		r = s.ask(x, c)
 	case x.lease.asked != asked:
 		return s.refuse(history.ReasonSecretReused)
@@ -82,6 +78,16 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 	return r
 }
 
+func (s *Service) beginLease(c *history.Command, asked history.Command) *session {
+	s.lastSession++
+	x := &session{
+		id: s.lastSession, incarnation: 1, state: history.SessionAlive, secretHash: c.SecretHash, principal: c.Principal,
+		label: c.Label, ttl: c.Hold, opened: s.position(), lease: &lease{asked: asked},
+	}
+	s.sessions[x.id], s.leases = x, append(s.leases, x)
+	return x
+}
+
 // ask grants, queues or refuses the request of a new lease.
 func (s *Service) ask(x *session, c *history.Command) history.Result {
 	if missing := s.missingRight(x, acquireOf(c)); missing != "" {
@@ -97,7 +103,7 @@ func (s *Service) ask(x *session, c *history.Command) history.Result {
 func (s *Service) barsValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
 	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
-		return s.refuseFor(history.ReasonForbidden, fmt.Sprintf("%v at %s", history.Write, c.Path))
+		return s.lacks(history.Write, c.Path)
 	case c.Checked && c.Version != l.value.Version:
 		return s.refuse(history.ReasonVersion)
 	case c.Data != "":

@@ -130,5 +130,7 @@ func (s *Service) endEmptyLeases() {
 func (s *Service) endLease(x *session, refusal history.Result) {
 	delete(s.sessions, x.id)
 	s.leases = remove(s.leases, x)
-	s.keepReceipt(x.secretHash, x.principal, refusal)
+	if !x.isKey() {
+		s.keepReceipt(x.secretHash, x.principal, refusal)
+	}
 }

@@ -17,6 +17,9 @@ const (
 	minWait  = time.Millisecond
 	maxWait  = 30 * 24 * time.Hour
 
+	maxKeyHold     = 100 * 365 * 24 * time.Hour
+	maxKeySegments = 8
+
 	maxPathBytes      = 512
 	maxPathSegments   = 32
 	maxPrincipalBytes = 256

@@ -147,6 +147,8 @@ func (s *Service) execute(c *history.Command) history.Result {
 		return s.extendLease(c)
 	case history.CommandReleaseLease:
 		return s.releaseLease(c)
+	case history.CommandChangeKeys:
+		return s.changeKeys(c)
 	default:
 		return s.request(c)
 	}

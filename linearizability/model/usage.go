@@ -38,6 +38,9 @@ func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 			u.Leases++
 			u.Memory += memoryOfLease
 		}
+		if x.isKey() {
+			u.Memory += len(x.lease.asked.Data)
+		}
 		u.Waiters += len(x.waits)
 		u.Memory += 128 * len(x.outcomes)
 		for _, w := range x.waits {

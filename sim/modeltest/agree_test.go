@@ -74,8 +74,9 @@ func historyLimits(l engine.Limits) history.Limits {
 	}
 }
 
-// mix says what else a log has: one request in acls changes rights, and one command in leases concerns a lease. 0 means none.
-type mix struct{ acls, leases int }
+// mix says what else a log has: one request in acls changes rights, one command in leases concerns a lease, and one in keys
+// concerns keys. 0 means none.
+type mix struct{ acls, leases, keys int }
 
 // agree applies a random log.
 func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
@@ -94,6 +95,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		same = historyLimits(limits)
 		e, m = engine.New(engine.Config{Limits: limits, Epoch: 1}), model.New(same)
 	}
+	w.keys, w.key = with.keys, m.Key
 	for index := uint64(1); index < 400; index++ {
 		entry := w.entry(index)
 		if index == 1 && seed%2 == 0 { // most of the others reach the level later
@@ -141,6 +143,9 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		}
 		w.note(entry.Commands, out.Results)
 		w.heard(out.Events)
+		if with.keys > 0 {
+			foresightAgrees(t, where("foresight", 0), w.changeKeys(pick(w, w.people...)), e, m)
+		}
 		if rng.IntN(40) == 0 {
 			e = restored(t, e, limits)
 		}

@@ -11,6 +11,7 @@ import (
 	"lockstep/engine"
 	"lockstep/engine/mode"
 	"lockstep/engine/rights"
+	"lockstep/linearizability/history"
 )
 
 // world generates random logs. Clients behave correctly, retry, send invalid commands and
@@ -44,6 +45,10 @@ type world struct {
 	// leases is n if one command in n concerns a lease, and 0 for none.
 	leases  int
 	callers []*caller
+	// keys is n if one command in n concerns keys, and 0 for none. key returns the state of one.
+	keys    int
+	key     func(path string) history.KeyState
+	changes []*engine.ChangeKeys
 }
 
 type held struct {
@@ -120,6 +125,8 @@ func (w *world) entry(index uint64) engine.Entry {
 func (w *world) command() engine.Command {
 	p := pick(w, w.people...)
 	switch n := w.rng.IntN(100); {
+	case w.keys > 0 && w.chance(w.keys):
+		return w.changeKeys(p)
 	case w.leases > 0 && w.chance(w.leases):
 		return w.lease(p)
 	case w.wild > 0 && w.chance(w.wild):

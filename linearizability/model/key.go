@@ -1,0 +1,155 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"lockstep/linearizability/history"
+)
+
+// A key is a lease without a secret. What it has asked for is a ChangeKeys with the key's path and value.
+
+func (x *session) isKey() bool {
+	return x.lease != nil && x.lease.asked.Kind == history.CommandChangeKeys
+}
+
+func invalidKeys(c *history.Command) bool {
+	keys := c.Keys.Items()
+	for i, k := range keys {
+		switch {
+		case !validPath(k.Path) || len(segments(k.Path)) > maxKeySegments:
+			return true
+		case i > 0 && (k.Path <= keys[i-1].Path || strings.Count(k.Path, "/") != strings.Count(keys[i-1].Path, "/")):
+			return true
+		case len(k.Data) > maxValueBytes || k.Hold != 0 && !within(k.Hold, minHold, maxKeyHold):
+			return true
+		case k.Action != 0 && (k.Blocked || k.Token == 0 && k.Action != history.KeyPut):
+			return true
+		}
+	}
+	return len(keys) == 0 || len(keys) > maxLocksAtOnce || len(c.Label) > maxLabelBytes
+}
+
+// Key returns the state of the key at a path.
+func (s *Service) Key(path string) history.KeyState {
+	if g := s.keyGrant(path); g != nil {
+		return history.KeyState{Token: g.token, Until: g.until, Data: g.session.lease.asked.Data}
+	}
+	taken := !s.admits(s.requestFor("", path), func(_ *grant, ahead *waiter) bool { return ahead == nil })
+	return history.KeyState{Blocked: taken || s.awaited(path)}
+}
+
+// keyGrant returns the grant of the key at a path, or nil.
+func (s *Service) keyGrant(path string) *grant {
+	return first(cmp.Or(s.locks[path], &lock{}).holders, func(g *grant) bool { return g.session.isKey() })
+}
+
+// requestFor returns the request of a new owner for exclusive locks.
+func (s *Service) requestFor(principal string, paths ...string) *waiter {
+	w := &waiter{session: &session{principal: principal}, incarnation: 1, owner: 1}
+	for _, path := range paths {
+		w.requested = append(w.requested, history.LockRequest{Path: path, Mode: history.Exclusive})
+	}
+	w.places = s.places(w.requested...)
+	return w
+}
+
+// awaited reports whether any waiting request conflicts with a key.
+func (s *Service) awaited(path string) bool {
+	return slices.ContainsFunc(s.requestFor("", path).places, func(p place) bool {
+		return slices.ContainsFunc(s.waiting(), func(w *waiter) bool {
+			return w.at(p.path) != 0 && !history.Compatible(p.mode, w.at(p.path))
+		})
+	})
+}
+
+// keys answers a command with the present states.
+func (s *Service) keys(c *history.Command, changed bool) history.Result {
+	var states []history.KeyState
+	for _, k := range c.Keys.Items() {
+		state, g := s.Key(k.Path), s.keyGrant(k.Path)
+		state.Made = g != nil && g.session.lease.asked.SecretHash == c.SecretHash
+		states = append(states, state)
+	}
+	return history.Result{Kind: history.ResultKeys, Changed: changed, Keys: history.ListOf(states...), Time: s.now, Position: s.position()}
+}
+
+// ReadKeys returns the answer to a valid ChangeKeys that would change nothing now. Otherwise the result is zero.
+// ReadKeys does not look at receipts.
+func (s *Service) ReadKeys(c *history.Command) history.Result {
+	if r := s.unreadable(c); r.Reason != 0 {
+		return r
+	}
+	changes := those(c.Keys.Items(), func(k history.KeyChange) bool { return k.Action != 0 })
+	if len(changes) == 0 || slices.ContainsFunc(c.Keys.Items(), s.unexpected) {
+		return s.keys(c, false /* changed */)
+	}
+	for _, k := range changes {
+		if r := s.barsKey(c.Principal, k); r.Reason != 0 {
+			return r
+		}
+	}
+	return s.limitKeys(c.Principal, those(changes, func(k history.KeyChange) bool { return k.Action == history.KeyPut }))
+}
+
+func (s *Service) unexpected(k history.KeyChange) bool {
+	state := s.Key(k.Path)
+	return state.Token != k.Token || state.Until != k.Until || state.Blocked != k.Blocked
+}
+
+// unreadable refuses a principal that may not read all keys. Otherwise the result is zero.
+func (s *Service) unreadable(c *history.Command) history.Result {
+	for _, k := range c.Keys.Items() {
+		switch {
+		case s.acl.May(c.Principal, history.Read, k.Path):
+		case k.Action == history.KeyPut:
+			return s.lacks(history.Acquire, k.Path)
+		default:
+			return s.lacks(history.Read, k.Path)
+		}
+	}
+	return history.Result{}
+}
+
+func (s *Service) lacks(right history.Rights, path string) history.Result {
+	return s.refuseFor(history.ReasonForbidden, fmt.Sprintf("%v at %s", right, path))
+}
+
+// barsKey refuses the change of a key that is as expected. Otherwise the result is zero.
+func (s *Service) barsKey(principal string, k history.KeyChange) history.Result {
+	g := s.keyGrant(k.Path)
+	switch {
+	case k.Action != history.KeyDelete && !s.acl.May(principal, history.Acquire, k.Path):
+		return s.lacks(history.Acquire, k.Path)
+	case g == nil:
+	case g.principal() != principal && !s.acl.May(principal, history.Force, k.Path):
+		return s.lacks(history.Force, k.Path)
+	case k.Action == history.KeyPut && s.awaited(k.Path):
+		return s.refuse(history.ReasonHeld)
+	case k.Action == history.KeyPut, k.Action == history.KeyHold && (k.Hold == 0 || g.until != 0 && s.endOf(k.Hold) > g.until):
+		return s.unreliable(g.session)
+	}
+	return history.Result{}
+}
+
+// limitKeys refuses new keys for which there is no room. What the same command ends makes none, except that the principal
+// keeps a lock whose key it replaces. Otherwise the result is zero.
+func (s *Service) limitKeys(principal string, puts []history.KeyChange) history.Result {
+	var more []string
+	memory := memoryOfReceipt
+	for _, k := range puts {
+		memory += memoryOfLease + 256 + len(k.Data)
+		if g := s.keyGrant(k.Path); g == nil || g.principal() != principal {
+			more = append(more, k.Path)
+		}
+	}
+	switch limit := s.overMemory(principal, memory); {
+	case len(puts) > 0 && limit != "":
+		return s.exhausted(limit)
+	case len(more) > 0:
+		return s.limit(s.requestFor(principal, more...), false /* waits */)
+	}
+	return history.Result{}
+}

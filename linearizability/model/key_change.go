@@ -1,0 +1,61 @@
+package model
+
+import (
+	"cmp"
+
+	"lockstep/linearizability/history"
+)
+
+// changeKeys makes all changes of a command or none. Its receipt says which.
+func (s *Service) changeKeys(c *history.Command) history.Result {
+	if r := s.receiptOf(c.SecretHash); r != nil {
+		return cmp.Or(s.unreadable(c), s.keys(c, r.reason == history.ReasonSecretReused))
+	}
+	full := s.overMemory(c.Principal, memoryOfReceipt)
+	if r := s.ReadKeys(c); r.Kind != 0 {
+		if full != "" {
+			return s.exhausted(full)
+		}
+		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonCancelled))
+		return r
+	}
+	remembered := full == "" // only new ends can do without a receipt
+	for _, k := range c.Keys.Items() {
+		switch k.Action {
+		case history.KeyHold:
+			s.holdKey(k)
+		case history.KeyPut, history.KeyDelete:
+			s.replaceKey(c, k)
+			remembered = true
+		}
+	}
+	if remembered {
+		s.keepReceipt(c.SecretHash, c.Principal, s.refuse(history.ReasonSecretReused))
+	}
+	return s.keys(c, true /* changed */)
+}
+
+// replaceKey ends the present key, and begins the next if the change has one.
+func (s *Service) replaceKey(c *history.Command, k history.KeyChange) {
+	switch g := s.keyGrant(k.Path); {
+	case g == nil:
+	case k.Forced || g.principal() != c.Principal:
+		s.endGrant(g, history.EndBroken)
+	default:
+		s.endGrant(g, history.EndReleased)
+	}
+	if k.Action == history.KeyPut {
+		w := s.requestFor(c.Principal, k.Path)
+		w.session = s.beginLease(&history.Command{Principal: c.Principal, Label: c.Label, Hold: k.Hold},
+			history.Command{Kind: c.Kind, SecretHash: c.SecretHash, Path: k.Path, Data: k.Data})
+		s.lastAge++
+		w.age, w.hold = s.lastAge, k.Hold
+		s.give(w)
+	}
+}
+
+func (s *Service) holdKey(k history.KeyChange) {
+	g := s.keyGrant(k.Path)
+	g.session.ttl = k.Hold
+	s.moveEnd(g, s.endOf(k.Hold))
+}

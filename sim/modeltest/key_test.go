@@ -1,0 +1,94 @@
+package modeltest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/model"
+	"lockstep/sim/neutral"
+)
+
+// changeKeys changes some keys of one depth, or repeats such a command. It mostly expects the state after the last entry.
+func (w *world) changeKeys(p *person) *engine.ChangeKeys {
+	if len(w.changes) > 0 && w.chance(6) {
+		return pick(w, w.changes[max(0, len(w.changes)-pick(w, 2, 40)):]...)
+	}
+	c := &engine.ChangeKeys{SecretHash: secret(fmt.Sprint("k", len(w.changes))), Principal: w.principalOf(p), Label: pick(w, "", "l")}
+	one := pick(w, w.paths...)
+	for _, path := range slices.Sorted(slices.Values(append([]string{"/k", "/k/1", "/k/2", "/k/1/1"}, w.paths...))) {
+		if path == one && !w.chance(8) || strings.Count(path, "/") == strings.Count(one, "/") && w.chance(4) {
+			c.Keys = append(c.Keys, w.keyChange(path))
+		}
+	}
+	if len(c.Keys) > 0 && w.wild > 0 && w.chance(w.wild) {
+		w.spoilKeys(c, &c.Keys[w.rng.IntN(len(c.Keys))])
+	}
+	w.changes = append(w.changes, c)
+	return c
+}
+
+func (w *world) keyChange(path string) engine.KeyChange {
+	state := w.key(path)
+	k := engine.KeyChange{
+		Path: path, Token: engine.Token(state.Token), Until: engine.LogTime(state.Until), Blocked: state.Blocked, Forced: w.chance(4),
+		Data: strings.Repeat("v", pick(w, 0, 1, 5, 900)), Hold: pick(w, 0, time.Millisecond, time.Second, 4*time.Second, 12*time.Second),
+	}
+	switch {
+	case k.Blocked || w.chance(8):
+	case k.Token == 0:
+		k.Action = engine.KeyPut
+	default:
+		k.Action = pick(w, engine.KeyPut, engine.KeyHold, engine.KeyHold, engine.KeyDelete)
+	}
+	return k
+}
+
+// spoilKeys makes a command invalid, or its guess wrong.
+func (w *world) spoilKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
+	pick(w,
+		func() { c.SecretHash = [32]byte{} },
+		func() { c.Principal = strings.Repeat("x", pick(w, 256, 257)) },
+		func() { c.Label = strings.Repeat("x", pick(w, 256, 257)) },
+		func() { c.Keys = append(c.Keys, *k) },
+		func() { k.Path = strings.ToValidUTF8(w.oddPath(), "//") },
+		func() { k.Path = strings.Repeat("/k", pick(w, 8, 9)) },
+		func() { k.Hold = pick(w, -1, 1, engine.MaxKeyHold, engine.MaxKeyHold+1) },
+		func() { k.Data = strings.Repeat("x", pick(w, 4096, 4097)) },
+		func() { k.Action = engine.KeyAction(w.rng.IntN(4)) },
+		func() { k.Blocked = !k.Blocked },
+		func() { k.Token++ },
+		func() { k.Until-- },
+	)()
+}
+
+// foresightAgrees compares the answers that need no log entry.
+func foresightAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
+	t.Helper()
+	if engine.Check(c, engine.DefaultLimits()) != nil {
+		return
+	}
+	var want history.Result
+	if answer, needsLog := e.Foresee(c); !needsLog {
+		want = neutral.To[history.Result](answer)
+	}
+	want.Detail = ""
+	require.Equal(t, want, m.ReadKeys(new(neutral.To[history.Command](engine.Command(c)))), where)
+}
+
+// TestProp_ModelKnowsTheSameKeys applies logs in which keys, leases and sessions want the same locks.
+func TestProp_ModelKnowsTheSameKeys(t *testing.T) {
+	happened := make(map[string]int)
+	for seed := range uint64(56) {
+		agree(t, 30_000+seed, mix{acls: []int{0, 0, 0, 4, 4, 20, 20}[seed%7], leases: 12, keys: 2}, happened)
+	}
+	for _, what := range []string{"keys", "invalid", "held", "lease-ended", "revoked", "forbidden", "quota", "resource-exhausted"} {
+		require.Positive(t, happened["change-keys "+what], "never happened: %s", what)
+	}
+}
