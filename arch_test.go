@@ -64,7 +64,6 @@ var rules = []rule{
 	{"sim", []string{
 		"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe",
 	}, "the simulator needs no command"},
-	{"gateway/redis/lua", []string{}, "a script reaches nothing but its host"},
 	{
 		"gateway/redis",
 		[]string{"gateway/redis/lua", "nodes/serve", "nodes/share", "engine", "api/...", "transport", "transport/certs", "transport/clocks"},

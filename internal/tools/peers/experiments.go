@@ -15,6 +15,7 @@ const (
 	rowIdleClients = "idle-clients"
 	rowConnect     = "connect"
 	rowOverload    = "overload"
+	rowPort        = "redis-port"
 )
 
 const (
@@ -32,7 +33,7 @@ type experiment struct {
 	conduct  func(*bench, context.Context) error
 }
 
-// Redis takes part in one experiment only, because it has neither queues nor sessions.
+// Redis takes part in two experiments only, because it has neither queues nor sessions.
 var experiments = []experiment{
 	{rowPairs, []string{lockstepName, etcdName, redisName}, (*bench).pairs},
 	{rowHandOffs, []string{lockstepName, etcdName}, (*bench).handOffs},
@@ -40,6 +41,7 @@ var experiments = []experiment{
 	{rowIdleClients, []string{lockstepName, etcdName}, (*bench).idleClients},
 	{rowConnect, []string{lockstepName, etcdName}, (*bench).connect},
 	{rowOverload, []string{lockstepName}, (*bench).overloaded},
+	{rowPort, []string{leaderName, followerName, redisName}, (*bench).ports},
 }
 
 func cells(row string, clients int, columns ...column) (all []cell) {

@@ -63,6 +63,7 @@ func markdown(all results, o options) string {
 	r.ofRedis()
 	r.besideEtcd()
 	r.ofTheBest()
+	r.ofPorts()
 	if r.has(rowPairs) {
 		r.table("pairs a second", rowPairs, o.clients, compared, pairs)
 		r.table("acquire p50; p99, ms", rowPairs, o.clients, compared, p50, p99)
@@ -71,7 +72,7 @@ func markdown(all results, o options) string {
 	if r.has(rowOverload) {
 		r.table("overload: pairs a second; acquire p99, ms", rowOverload, o.overload, compared[:2], pairs, p99)
 	}
-	for _, name := range []string{lockstepName, redisName, etcdName} {
+	for _, name := range []string{lockstepName, leaderName, followerName, redisName, etcdName} {
 		if f, l := r.total(name, failed), r.total(name, lost); name == lockstepName || f+l > 0 {
 			fmt.Fprintf(r, "\nIn all these measurements, %s failed %.0f requests and lost %.0f sessions.\n", name, f, l)
 		}

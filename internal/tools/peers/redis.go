@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os/exec"
+	"time"
 
 	"github.com/bsm/redislock"
 	"github.com/redis/go-redis/v9"
@@ -17,11 +18,15 @@ const redisProgram = "redis-server"
 type redisServer struct {
 	processes
 	address string
+	habit   habit
 }
+
+// adopt sets the habit of the next clients.
+func (s *redisServer) adopt(h habit) { s.habit = h }
 
 func findRedis() error {
 	if _, err := exec.LookPath(redisProgram); err != nil {
-		return errors.New(redisProgram + " is not in PATH: install it (on Debian: apt install redis-server), or leave pairs out of --rows")
+		return errors.New(redisProgram + " is not in PATH: install it (on Debian: apt install redis-server), or leave pairs and redis-port out of --rows")
 	}
 	return nil
 }
@@ -50,27 +55,37 @@ func (s *redisServer) dial(ctx context.Context) (connection, error) {
 	if err := c.Ping(ctx).Err(); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return redisConnection{c}, nil
+	return redisConnection{c, s.habit}, nil
 }
 
-type redisConnection struct{ *redis.Client }
+type redisConnection struct {
+	*redis.Client
+	habit
+}
 
 func (c redisConnection) open(_ context.Context, path string) (locker, error) {
-	return &redisLocker{client: redislock.New(c.Client), key: path}, nil
+	return &redisLocker{client: redislock.New(c.Client), key: path, habit: c.habit}, nil
 }
 
 type redisLocker struct {
+	habit
 	client *redislock.Client
 	key    string
 	held   *redislock.Lock
 }
 
 func (l *redisLocker) acquire(ctx context.Context) (err error) {
-	l.held, err = l.client.Obtain(ctx, l.key, ttl, nil)
-	return err
+	for ; ; time.Sleep(l.pause) {
+		if l.held, err = l.client.Obtain(ctx, l.key, ttl, nil); !errors.Is(err, redislock.ErrNotObtained) {
+			return err
+		}
+	}
 }
 
-func (l *redisLocker) release(ctx context.Context) error { return l.held.Release(ctx) }
+func (l *redisLocker) release(ctx context.Context) error {
+	time.Sleep(l.work)
+	return l.held.Release(ctx)
+}
 
 // end does nothing, because Redis has no sessions.
 func (*redisLocker) end(context.Context) error { return nil }

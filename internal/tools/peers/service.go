@@ -10,6 +10,8 @@ const (
 	lockstepName = "Lockstep"
 	etcdName     = "etcd"
 	redisName    = "Redis"
+	leaderName   = "the leader's Redis port"
+	followerName = "a follower's Redis port"
 )
 
 // ttl is how long a lock outlives its holder, on every service. It is Lockstep's default.
@@ -42,7 +44,7 @@ type locker interface {
 
 // starters start the services. Each keeps its files below dir.
 var starters = map[string]func(dir string, o options) (service, error){
-	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis,
+	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderName: startPort(0), followerName: startPort(1),
 }
 
 // column is a service and the way in which clients connect to it.
@@ -58,6 +60,8 @@ var (
 	etcdShared     = column{etcdName, true}
 	etcdEach       = column{etcdName, false}
 	redisEach      = column{redisName, false}
+	leaderPort     = column{leaderName, false}
+	followerPort   = column{followerName, false}
 )
 
 func (c column) String() string { return c.Service + ", " + c.way() }

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// redisPort is the Redis port of one node in a cluster of three. Its clients are the same as those of Redis.
+type redisPort struct {
+	redisServer
+	data string
+	node int
+}
+
+// startPort returns the starter for the port of a node. Node 0 leads.
+func startPort(node int) func(string, options) (service, error) {
+	return func(dir string, o options) (service, error) {
+		name := fmt.Sprint("port", node)
+		p := &redisPort{data: filepath.Join(dir, name), node: node}
+		return p, p.start(dir, name, o.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
+	}
+}
+
+func (p *redisPort) ready(ctx context.Context) error {
+	var cluster struct{ Members []struct{ Redis string } }
+	text, err := os.ReadFile(filepath.Join(p.data, "dev.json"))
+	if err = errors.Join(err, json.Unmarshal(text, &cluster)); err != nil {
+		return err
+	}
+	p.address = cluster.Members[p.node].Redis
+	return p.redisServer.ready(ctx)
+}
+
+// habit is how clients of Redis use a lock.
+type habit struct {
+	// pause follows an attempt that fails, and work one that succeeds.
+	pause, work time.Duration
+}
+
+// portLoad is one load on Redis and on the ports.
+type portLoad struct {
+	what           string
+	clients, locks int
+	habit
+}
+
+var portLoads = []portLoad{
+	{"64 clients with a lock each", 64, 64, habit{}},
+	{"16 poll without a pause", waiters, 1, habit{}},
+	{"16 poll every 1 ms", waiters, 1, habit{pause: time.Millisecond}},
+	{"16 poll every 10 ms", waiters, 1, habit{pause: 10 * time.Millisecond}},
+	{"16 poll every 10 ms and work for 1 ms", waiters, 1, habit{pause: 10 * time.Millisecond, work: time.Millisecond}},
+}
+
+func (b *bench) ports(ctx context.Context) error {
+	sleep(ctx, 3*time.Second) // the first node takes the leadership
+	for _, l := range portLoads {
+		err := b.inTurns(ctx, cells(l.what, l.clients, leaderPort, redisEach, followerPort), func(ctx context.Context, c cell, _ int) (sample, error) {
+			of := b.shape(c)
+			of.locks = l.locks
+			b.services[c.Service].(interface{ adopt(habit) }).adopt(l.habit)
+			return b.load(ctx, c, of, b.warmup)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *report) ofPorts() {
+	for _, c := range []column{leaderPort, followerPort} {
+		for _, l := range portLoads {
+			if r.has(l.what) {
+				r.ratio(c.Service+": "+l.what+", of Redis", cell{l.what, l.clients, c}, cell{l.what, l.clients, redisEach})
+			}
+		}
+	}
+}
