@@ -41,7 +41,7 @@ var experiments = []experiment{
 	{rowIdleClients, []string{lockstepName, etcdName}, (*bench).idleClients},
 	{rowConnect, []string{lockstepName, etcdName}, (*bench).connect},
 	{rowOverload, []string{lockstepName}, (*bench).overloaded},
-	{rowPort, []string{leaderName, followerName, redisName}, (*bench).ports},
+	{rowPort, []string{leaderName, redisName}, (*bench).ports},
 }
 
 func cells(row string, clients int, columns ...column) (all []cell) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -17,13 +16,10 @@ type redisPort struct {
 	node int
 }
 
-// startPort returns the starter for the port of a node. Node 0 leads.
-func startPort(node int) func(string, options) (service, error) {
-	return func(dir string, o options) (service, error) {
-		name := fmt.Sprint("port", node)
-		p := &redisPort{data: filepath.Join(dir, name), node: node}
-		return p, p.start(dir, name, o.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
-	}
+// startPort returns the port of the first node, which leads.
+func startPort(dir string, o options) (service, error) {
+	p := &redisPort{data: filepath.Join(dir, "lockstep")}
+	return p, p.start(dir, "lockstep", o.lockstepd, "dev", "--data", p.data, "--redis", "127.0.0.1:0")
 }
 
 func (p *redisPort) ready(ctx context.Context) error {
@@ -59,8 +55,11 @@ var portLoads = []portLoad{
 
 func (b *bench) ports(ctx context.Context) error {
 	sleep(ctx, 3*time.Second) // the first node takes the leadership
+	follower := *b.services[leaderName].(*redisPort)
+	follower.node, b.services[followerName] = 1, &follower
 	for _, l := range portLoads {
-		err := b.inTurns(ctx, cells(l.what, l.clients, leaderPort, redisEach, followerPort), func(ctx context.Context, c cell, _ int) (sample, error) {
+		all := cells(l.what, l.clients, leaderPort, redisEach, followerPort)
+		err := b.inTurns(ctx, all, func(ctx context.Context, c cell, _ int) (sample, error) {
 			of := b.shape(c)
 			of.locks = l.locks
 			b.services[c.Service].(interface{ adopt(habit) }).adopt(l.habit)

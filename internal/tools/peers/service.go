@@ -44,7 +44,7 @@ type locker interface {
 
 // starters start the services. Each keeps its files below dir.
 var starters = map[string]func(dir string, o options) (service, error){
-	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderName: startPort(0), followerName: startPort(1),
+	lockstepName: startLockstep, etcdName: startEtcd, redisName: startRedis, leaderName: startPort,
 }
 
 // column is a service and the way in which clients connect to it.
