@@ -58,8 +58,13 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		if round > 0 && (n > 1 && round >= roundsTogether || c.server.clocks.Mono.Until(deadline) < repeatAfter) {
 			return n, errContended
 		}
+		var answer *lockstepv1.NodeFrame
 		changes := t.changes() && (!t.timed || !t.guessed()) // no condition can say that a remaining time was guessed right
-		answer, err := c.ask(t.request(changes), changes, deadline)
+		if changes && t.attempts() {
+			answer, err = c.attempt(t.request(changes), len(calls) == 1, deadline)
+		} else {
+			answer, err = c.ask(t.request(changes), changes, deadline)
+		}
 		if err != nil {
 			return n, err
 		}
@@ -99,7 +104,7 @@ func (t *txn) learn(answer *lockstepv1.Keys) {
 	t.known = t.known[:0]
 	for i, m := range answer.GetKeys() {
 		k := key{path: t.keys[i].path, was: stateOf(m), sure: true}
-		t.conn.server.guesses.note(t.conn.principal(), k.path, k.was)
+		t.conn.server.guesses.note(t.conn.principal(), k.path, k.was, t.keys[i].was.token)
 		if answer.GetChanged() {
 			k.was = t.keys[i].was
 		} else {

@@ -39,6 +39,7 @@ type conn struct {
 	words [8][]byte
 	calls []call
 	out   writer
+	ahead lookout
 	// leaving is set when the connection takes no further command.
 	leaving bool
 
@@ -51,6 +52,7 @@ type conn struct {
 	db          int
 	multi       multi
 	txn         txn
+	polling     polling
 
 	// secret is that of the last request.
 	secret [16]byte
@@ -61,7 +63,7 @@ type conn struct {
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
-	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, usualBytes), out: writer{to: socket}}
+	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, usualBytes), out: writer{to: socket}, ahead: lookout{from: socket}}
 	c.txn.conn = c
 	c.setName("")
 	_, _ = rand.Read(c.secret[:]) // it never fails
@@ -94,14 +96,14 @@ func (c *conn) leave(why error) {
 func (c *conn) close() {
 	c.out.flush()
 	if c.leaving && len(c.in) > 0 && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(farewell)) == nil {
-		_, _ = io.CopyN(io.Discard, c.socket, 32*maxCommand)
+		_, _ = io.CopyN(io.Discard, &c.ahead, 32*maxCommand)
 	}
 	c.logOut()
 	_ = c.socket.Close()
 }
 
 func (c *conn) read() bool {
-	n, _ := c.socket.Read(c.in[len(c.in):cap(c.in)]) // an error comes again
+	n, _ := c.ahead.Read(c.in[len(c.in):cap(c.in)]) // an error comes again
 	c.in, c.gaveUp = c.in[:len(c.in)+n], nil
 	c.work += workOfRead + workOfByte*time.Duration(len(c.in)) // the beginning of a command is parsed again
 	return n > 0

@@ -31,15 +31,16 @@ func (g *guesses) of(principal, path string) state {
 	return state{}
 }
 
-func (g *guesses) note(principal, path string, s state) {
-	if s.token == 0 || len(s.data) > maxGuessed {
-		s = state{}
-	}
+// note remembers the answer to a request that has expected a token. The answers to a release and to its successor come in any order.
+func (g *guesses) note(principal, path string, s state, expected uint64) {
+	slot := g.slot(principal, path)
+	last := slot.Load()
+	same := last != nil && last.principal == principal && last.path == path
 	switch {
-	case s == g.of(principal, path):
-	case s.token == 0:
-		g.slot(principal, path).Store(nil)
-	default:
-		g.slot(principal, path).Store(&guess{principal, path, s})
+	case same && (last.state == s || last.token > max(s.token, expected)):
+	case s.token != 0 && len(s.data) <= maxGuessed:
+		slot.Store(&guess{principal, path, s})
+	case same:
+		slot.CompareAndSwap(last, nil)
 	}
 }

@@ -97,7 +97,7 @@ var omitted = []string{
 	// What only one node knows, which does not follow from the log.
 	"Problem.leader", "SessionInfo.heard_ns", "SessionInfo.requests_per_second", "SessionInfo.address", "Event.clock_ns",
 	// What the model does not compute.
-	"BindSession.without_events",
+	"BindSession.without_events", "ChangeKeys.polls",
 	"Revoke.reason", "Event.revoker", "Lock.state", "Lock.now_ns", "SessionInfo.opened_ns", "SessionInfo.left", "Deadlock.time_ns",
 	// What only serves to show leases to people.
 	"Grant.lease", "Event.lease", "SessionInfo.remaining_ns", "ListSessions.only", "ListSessions.without_leases",

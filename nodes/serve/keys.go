@@ -2,10 +2,10 @@ package serve
 
 import (
 	"fmt"
-	"sync"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/engine/rights"
 )
 
 // Redis clients poll, so most of their attempts fail. The leader proposes only those that its state lets succeed, and of several for
@@ -26,18 +26,14 @@ func checkKeys(f *lockstepv1.ClientFrame) string {
 	return ""
 }
 
-// changing holds the last change of each key that this node has proposed and that has no outcome yet.
-type changing struct {
-	mu sync.Mutex
-	of map[string]*keyChange
-}
-
 // keyChange is a request with its ChangeKeys.
 type keyChange struct {
 	*request
 	keys *engine.ChangeKeys
-	// done is closed at the outcome. It is nil while nobody waits for that. changing.mu guards it.
+	// done is closed at the outcome. It is nil while nobody waits for that. keyLines.mu guards it.
 	done chan struct{}
+	// called ends its stand in a line, and says whether it is proposed.
+	called chan bool
 }
 
 func changeKeys(q *request) {
@@ -50,6 +46,9 @@ func changeKeys(q *request) {
 	}
 	q.beside(func() {
 		defer q.survive()
+		if known && c.mayStand() && q.server.lines.stand(c) {
+			return
+		}
 		if known || q.understood(engine.KindChangeKeys) {
 			c.afterQuorumCheck()
 		}
@@ -76,61 +75,41 @@ func (c *keyChange) afterQuorumCheck() {
 // attempt returns the answer that this node's state has, or a channel that is closed when another change of the keys has its
 // outcome. If it returns neither, it has proposed the command.
 func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
-	all := &c.server.changing
+	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
 		var needsLog bool
 		if answer, needsLog = e.Foresee(c.keys); needsLog {
-			busy = all.begin(c)
+			successors, busy = c.server.lines.begin(c)
 		}
 	})
 	if answer == nil && busy == nil {
-		_ = c.proposeFor(c) // the caller has got the error
+		proposeAll(c)
+		proposeAll(successors...)
 	}
 	return answer, busy
 }
 
-// begin notes a change and returns nil, unless one of its keys is being changed.
-func (all *changing) begin(c *keyChange) (busy <-chan struct{}) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for i := range c.keys.Keys {
-		if other := all.of[c.keys.Keys[i].Path]; other != nil {
-			if other.done == nil {
-				other.done = make(chan struct{})
-			}
-			return other.done
-		}
+func proposeAll(changes ...*keyChange) {
+	for _, c := range changes {
+		_ = c.proposeFor(c) // its caller has got the error
 	}
-	for i := range c.keys.Keys {
-		if k := &c.keys.Keys[i]; k.Action != 0 && !c.keys.Again { // nobody has checked the rights of a repetition
-			all.of[k.Path] = c
-		}
-	}
-	return nil
 }
 
-func (all *changing) end(c *keyChange) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for i := range c.keys.Keys {
-		if path := c.keys.Keys[i].Path; all.of[path] == c {
-			delete(all.of, path)
-		}
-	}
-	if c.done != nil {
-		close(c.done)
-	}
+// mayStand reports whether the request is the attempt of a poller at a key that it may have.
+func (c *keyChange) mayStand() bool {
+	k := &c.keys.Keys[0]
+	return c.polls && len(c.keys.Keys) == 1 && k.Action == engine.KeyPut && k.Token == 0 && c.conn.rights(c.server).May(rights.Acquire, k.Path)
 }
 
 // Decided implements propose.Completion.
 func (c *keyChange) Decided(result engine.Result) {
-	c.server.changing.end(c)
+	proposeAll(c.server.lines.end(c, result)...)
 	c.answerKeys(result)
 }
 
 // Failed implements propose.Completion.
 func (c *keyChange) Failed(err error) {
-	c.server.changing.end(c)
+	c.server.lines.end(c, nil)
 	c.request.Failed(err)
 }
 

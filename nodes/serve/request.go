@@ -42,6 +42,8 @@ type request struct {
 	view *view
 	// expected is set if the answer may be sent in the order of the request's session; see expect.
 	expected bool
+	// polls is that of a ChangeKeys, which the log does not have.
+	polls bool
 }
 
 // submit follows the row of f, for Handle. It keeps f unless f is a command, and never payload, which is the encoding of f. It returns

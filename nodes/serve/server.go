@@ -119,7 +119,7 @@ type Server struct {
 	conns     conns
 	pushes    pushes
 	awaits    awaits
-	changing  changing
+	lines     keyLines
 	scripts   *share.Cache[[]byte]
 	fresh     freshness
 	started   int64
@@ -173,7 +173,7 @@ func New(deps Deps) *Server {
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
-	s.changing, s.scripts = changing{of: map[string]*keyChange{}}, NewScripts[[]byte]()
+	s.lines, s.scripts = keyLines{clock: s.clocks.Mono, of: map[string]*keyLine{}}, NewScripts[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)

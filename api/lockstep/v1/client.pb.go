@@ -3883,7 +3883,9 @@ type ChangeKeys struct {
 	// 1 to 64 keys in the order of their paths. All paths have the same number of segments, at most 8.
 	Keys []*KeyChange `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`
 	// The request was sent before, and its outcome is unknown. It then takes a log entry, after which no copy has an effect.
-	Again         bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
+	Again bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
+	// The caller polls for one free key. While that changes hands quickly, the leader may let the request wait for up to 50 ms.
+	Polls         bool `protobuf:"varint,5,opt,name=polls,proto3" json:"polls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3942,6 +3944,13 @@ func (x *ChangeKeys) GetKeys() []*KeyChange {
 func (x *ChangeKeys) GetAgain() bool {
 	if x != nil {
 		return x.Again
+	}
+	return false
+}
+
+func (x *ChangeKeys) GetPolls() bool {
+	if x != nil {
+		return x.Polls
 	}
 	return false
 }
@@ -11627,13 +11636,14 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\"$\n" +
 	"\n" +
 	"AwaitLease\x12\x16\n" +
-	"\x06secret\x18\x01 \x01(\fR\x06secret\"|\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\"\x92\x01\n" +
 	"\n" +
 	"ChangeKeys\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12*\n" +
 	"\x04keys\x18\x03 \x03(\v2\x16.lockstep.v1.KeyChangeR\x04keys\x12\x14\n" +
-	"\x05again\x18\x04 \x01(\bR\x05again\"\xdf\x01\n" +
+	"\x05again\x18\x04 \x01(\bR\x05again\x12\x14\n" +
+	"\x05polls\x18\x05 \x01(\bR\x05polls\"\xdf\x01\n" +
 	"\tKeyChange\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x19\n" +
