@@ -111,14 +111,18 @@ type found struct {
 	lock *lock
 }
 
-// lookups has the results for the last two paths, the latest first. Most commands look up their path, and the one above it,
+// lookups has the results for the last three paths, the latest first. Most commands look up their path, and those above it,
 // several times.
-type lookups [2]found
+type lookups [3]found
 
 // note records what the tree of locks has for a path now.
 func (f *lookups) note(path string, l *lock) {
-	if path != f[0].path {
+	switch path {
+	case f[0].path:
+	case f[1].path:
 		f[1] = f[0]
+	default:
+		f[1], f[2] = f[0], f[1]
 	}
 	f[0] = found{path, l}
 }
@@ -130,6 +134,8 @@ func (e *Engine) findLock(path string) (*lock, bool) {
 	case last[0].path:
 	case last[1].path:
 		last[0], last[1] = last[1], last[0]
+	case last[2].path:
+		last[0], last[1], last[2] = last[2], last[0], last[1]
 	default:
 		l, _ := e.locks.Get(path)
 		last.note(path, l)

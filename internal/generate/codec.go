@@ -10,14 +10,15 @@ import (
 )
 
 // frequent lists the messages that every acquire and release needs. api/lockstep/v1/frequent.go says why they get code of their
-// own. That code leaves a frame to the library if it has another message, a list or an optional number.
+// own. That code leaves a frame to the library if it has another message, a list except of keys, or an optional number.
 var frequent = []protoreflect.Name{
 	"ClientFrame", "RequestHeader", "Acquire", "Release", "NodeFrame", "Granted", "Queued", "Released", "Grant", "Position",
-	"AcquireLease", "ReleaseLease",
+	"AcquireLease", "ReleaseLease", "ChangeKeys", "KeyChange", "Keys", "KeyState",
 }
 
 func isFrequent(f protoreflect.FieldDescriptor) bool {
-	return !f.IsList() && !f.HasOptionalKeyword() && (f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
+	return (!f.IsList() || f.Name() == "keys") && !f.HasOptionalKeyword() &&
+		(f.Message() == nil || slices.Contains(frequent, f.Message().Name()))
 }
 
 // codec returns the code of package lockstepv1.
@@ -67,6 +68,8 @@ func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect
 		case f.ContainingOneof() != nil && !f.HasOptionalKeyword():
 		case !isFrequent(f):
 			s.line("e.gaveUp = e.gaveUp || %s != nil", value)
+		case f.IsList():
+			s.line("for _, element := range %s {\n"+nested+"\n}", value, tagOf(f), "element")
 		case f.Message() != nil:
 			s.line("if %s != nil {\n"+nested+"\n}", value, tagOf(f), value)
 		case f.Kind() == protoreflect.StringKind:
@@ -93,7 +96,7 @@ func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect
 
 // placeFor returns the lines of the struct places for a field.
 func placeFor(f protoreflect.FieldDescriptor) (lines string) {
-	if f.Message() != nil {
+	if f.Message() != nil && !f.IsList() {
 		lines = fmt.Sprintf("%s%s %s\n", f.Parent().Name(), apiName(f), f.Message().Name())
 	}
 	if f.ContainingOneof() != nil {
@@ -109,6 +112,9 @@ func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
 	case oneof != nil:
 		return fmt.Sprintf("rest, body := d.enter(x.Body != nil), &d.%[1]s_%[2]s\n"+
 			"x.Body, body.%[2]s = body, emptied(&d.%[1]s%[2]s)\nbody.%[2]s.decode(d)\nd.leave(rest)", f.Parent().Name(), name)
+	case f.IsList():
+		return fmt.Sprintf("rest, element := d.enter(len(x.%[1]s) == maxElements), new(%[2]s)\n"+
+			"x.%[1]s = append(x.%[1]s, element)\nelement.decode(d)\nd.leave(rest)", name, f.Message().Name())
 	case f.Message() != nil:
 		return fmt.Sprintf("rest := d.enter(x.%[2]s != nil)\nx.%[2]s = emptied(&d.%[1]s%[2]s)\nx.%[2]s.decode(d)\nd.leave(rest)",
 			f.Parent().Name(), name)

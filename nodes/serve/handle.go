@@ -94,7 +94,7 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 }
 
 // usualRequest is enough bytes for most requests.
-const usualRequest = 96
+const usualRequest = 160
 
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.

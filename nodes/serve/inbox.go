@@ -101,6 +101,9 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 
 // TryEnqueue implements outlet.
 func (in *inbox) TryEnqueue(payload []byte) error {
+	if f := lockstepv1.DecodeKeys(payload); f != nil {
+		return in.TryEnqueueMessage(f)
+	}
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.DecodeMessage(payload, f); err != nil {
 		return err

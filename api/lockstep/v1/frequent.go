@@ -44,7 +44,7 @@ func BorrowScratch() *Scratch { return scratches.Get().(*Scratch) }
 // Return ends the use of s.
 func (s *Scratch) Return() { scratches.Put(s) }
 
-// Request returns what proto.Unmarshal makes of an ordinary Acquire or Release, also of a lease. It returns nil for any other payload.
+// Request returns what proto.Unmarshal makes of an ordinary request that takes or frees locks. It returns nil for any other payload.
 func (s *Scratch) Request(payload []byte) *ClientFrame {
 	d := decoder{places: &s.places, rest: payload}
 	if emptied(&s.client).decode(&d); d.gaveUp || s.client.Body == nil {
@@ -53,7 +53,7 @@ func (s *Scratch) Request(payload []byte) *ClientFrame {
 	return &s.client
 }
 
-// Answer returns what proto.Unmarshal makes of an ordinary Granted, Queued or Released. It returns nil for any other payload.
+// Answer returns what proto.Unmarshal makes of an ordinary Granted, Queued, Released or Keys. It returns nil for any other payload.
 func (s *Scratch) Answer(payload []byte) *NodeFrame {
 	d := decoder{places: &s.places, rest: payload}
 	if emptied(&s.node).decode(&d); d.gaveUp || s.node.Body == nil {
@@ -61,6 +61,22 @@ func (s *Scratch) Answer(payload []byte) *NodeFrame {
 	}
 	return &s.node
 }
+
+// DecodeKeys returns what proto.Unmarshal makes of an ordinary Keys, in memory of its own. It returns nil for any other payload.
+func DecodeKeys(payload []byte) *NodeFrame {
+	s := BorrowScratch()
+	defer s.Return()
+	f := s.Answer(payload)
+	m := f.GetKeys()
+	if m.GetPosition() == nil || f.Session != 0 || f.Sequence != 0 {
+		return nil
+	}
+	at := &Position{Index: m.Position.Index, N: m.Position.N}
+	return &NodeFrame{Id: f.Id, Body: &NodeFrame_Keys{Keys: &Keys{Changed: m.Changed, Keys: m.Keys, TimeNs: m.TimeNs, Position: at}}}
+}
+
+// maxElements bounds the lists that a decoder takes. Their elements are not in the Scratch.
+const maxElements = 64
 
 func emptied[M any](message *M) *M {
 	var empty M

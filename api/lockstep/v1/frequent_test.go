@@ -12,10 +12,12 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// fill gives every field outside of lists another value. Of a frame's bodies it fills the one with that name.
+// fill gives every field another value, except lists that are not of keys. Of a frame's bodies it fills the one with that name.
 func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Message {
 	for i := range m.Descriptor().Fields().Len() {
 		switch f := m.Descriptor().Fields().Get(i); {
+		case f.IsList() && f.Name() == "keys" && text != "":
+			fill(m.Mutable(f).List().AppendMutable().Message(), "", text)
 		case f.IsList(), f.ContainingOneof() != nil && f.Name() != body:
 		case f.Message() != nil:
 			fill(m.Mutable(f).Message(), "", text)
@@ -30,13 +32,13 @@ func fill(m protoreflect.Message, body protoreflect.Name, text string) proto.Mes
 }
 
 func frames(text string) (all []proto.Message) {
-	for _, body := range []protoreflect.Name{"acquire", "release", "acquire_lease", "release_lease"} {
+	for _, body := range []protoreflect.Name{"acquire", "release", "acquire_lease", "release_lease", "change_keys"} {
 		all = append(all, fill(new(ClientFrame).ProtoReflect(), body, text))
 	}
-	for _, body := range []protoreflect.Name{"granted", "queued", "released"} {
+	for _, body := range []protoreflect.Name{"granted", "queued", "released", "keys"} {
 		all = append(all, fill(new(NodeFrame).ProtoReflect(), body, text))
 	}
-	return all
+	return append(all, &NodeFrame{Id: 1, Body: all[len(all)-1].(*NodeFrame).GetBody()})
 }
 
 var earlier = sync.OnceValue(func() []proto.Message { return frames("earlier") })
@@ -60,6 +62,10 @@ func decodeLike(m proto.Message, payload []byte) proto.Message {
 // compare fails if the generated code accepts a payload or its message, and the library has another result.
 func compare(t *testing.T, payload []byte) {
 	t.Helper()
+	if got, want := DecodeKeys(payload), new(NodeFrame); got != nil {
+		require.NoError(t, proto.Unmarshal(payload, want))
+		require.True(t, proto.Equal(want, got), "%x", payload)
+	}
 	for _, want := range []proto.Message{new(ClientFrame), new(NodeFrame)} {
 		err := proto.Unmarshal(payload, want)
 		if got := decodeLike(want, payload); got.ProtoReflect().IsValid() {

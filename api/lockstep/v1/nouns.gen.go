@@ -30,6 +30,10 @@ func (x *ClientFrame) encode(e *encoder) {
 		begin := e.begin(978)
 		body.ReleaseLease.encode(e)
 		e.end(begin)
+	case *ClientFrame_ChangeKeys:
+		begin := e.begin(994)
+		body.ChangeKeys.encode(e)
+		e.end(begin)
 	default:
 		e.gaveUp = true
 	}
@@ -59,6 +63,11 @@ func (x *ClientFrame) decode(d *decoder) {
 			rest, body := d.enter(x.Body != nil), &d.ClientFrame_ReleaseLease
 			x.Body, body.ReleaseLease = body, emptied(&d.ClientFrameReleaseLease)
 			body.ReleaseLease.decode(d)
+			d.leave(rest)
+		case 994:
+			rest, body := d.enter(x.Body != nil), &d.ClientFrame_ChangeKeys
+			x.Body, body.ChangeKeys = body, emptied(&d.ClientFrameChangeKeys)
+			body.ChangeKeys.decode(d)
 			d.leave(rest)
 		default:
 			d.giveUp()
@@ -220,6 +229,10 @@ func (x *NodeFrame) encode(e *encoder) {
 		begin := e.begin(82)
 		body.Released.encode(e)
 		e.end(begin)
+	case *NodeFrame_Keys:
+		begin := e.begin(994)
+		body.Keys.encode(e)
+		e.end(begin)
 	default:
 		e.gaveUp = true
 	}
@@ -249,6 +262,11 @@ func (x *NodeFrame) decode(d *decoder) {
 			x.Session = uint64(d.number())
 		case 160:
 			x.Sequence = uint64(d.number())
+		case 994:
+			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Keys
+			x.Body, body.Keys = body, emptied(&d.NodeFrameKeys)
+			body.Keys.decode(d)
+			d.leave(rest)
 		default:
 			d.giveUp()
 		}
@@ -525,6 +543,157 @@ func (x *ReleaseLease) decode(d *decoder) {
 	}
 }
 
+func (x *ChangeKeys) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.data(10, x.Secret)
+	e.text(18, x.Label)
+	for _, element := range x.Keys {
+		begin := e.begin(26)
+		element.encode(e)
+		e.end(begin)
+	}
+	e.number(32, protowire.EncodeBool(x.Again))
+	e.number(40, protowire.EncodeBool(x.Polls))
+}
+
+func (x *ChangeKeys) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			x.Secret = d.data()
+		case 18:
+			x.Label = d.text()
+		case 26:
+			rest, element := d.enter(len(x.Keys) == maxElements), new(KeyChange)
+			x.Keys = append(x.Keys, element)
+			element.decode(d)
+			d.leave(rest)
+		case 32:
+			x.Again = d.number() != 0
+		case 40:
+			x.Polls = d.number() != 0
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *KeyChange) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.text(10, x.Path)
+	e.number(16, uint64(x.Token))
+	e.number(24, uint64(x.UntilNs))
+	e.number(32, protowire.EncodeBool(x.Blocked))
+	e.number(40, uint64(x.Action))
+	e.data(50, x.Data)
+	e.number(56, uint64(x.HoldNs))
+	e.number(64, protowire.EncodeBool(x.Forced))
+}
+
+func (x *KeyChange) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 10:
+			x.Path = d.text()
+		case 16:
+			x.Token = uint64(d.number())
+		case 24:
+			x.UntilNs = int64(d.number())
+		case 32:
+			x.Blocked = d.number() != 0
+		case 40:
+			x.Action = KeyAction(d.number())
+		case 50:
+			x.Data = d.data()
+		case 56:
+			x.HoldNs = int64(d.number())
+		case 64:
+			x.Forced = d.number() != 0
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *Keys) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.number(8, protowire.EncodeBool(x.Changed))
+	for _, element := range x.Keys {
+		begin := e.begin(18)
+		element.encode(e)
+		e.end(begin)
+	}
+	e.number(24, uint64(x.TimeNs))
+	if x.Position != nil {
+		begin := e.begin(34)
+		x.Position.encode(e)
+		e.end(begin)
+	}
+}
+
+func (x *Keys) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 8:
+			x.Changed = d.number() != 0
+		case 18:
+			rest, element := d.enter(len(x.Keys) == maxElements), new(KeyState)
+			x.Keys = append(x.Keys, element)
+			element.decode(d)
+			d.leave(rest)
+		case 24:
+			x.TimeNs = int64(d.number())
+		case 34:
+			rest := d.enter(x.Position != nil)
+			x.Position = emptied(&d.KeysPosition)
+			x.Position.decode(d)
+			d.leave(rest)
+		default:
+			d.giveUp()
+		}
+	}
+}
+
+func (x *KeyState) encode(e *encoder) {
+	if x == nil || len(x.unknownFields) > 0 {
+		e.gaveUp = true
+		return
+	}
+	e.number(8, uint64(x.Token))
+	e.number(16, uint64(x.UntilNs))
+	e.number(24, protowire.EncodeBool(x.Blocked))
+	e.data(34, x.Data)
+	e.number(40, protowire.EncodeBool(x.Made))
+}
+
+func (x *KeyState) decode(d *decoder) {
+	for len(d.rest) > 0 {
+		switch d.number() {
+		case 8:
+			x.Token = uint64(d.number())
+		case 16:
+			x.UntilNs = int64(d.number())
+		case 24:
+			x.Blocked = d.number() != 0
+		case 34:
+			x.Data = d.data()
+		case 40:
+			x.Made = d.number() != 0
+		default:
+			d.giveUp()
+		}
+	}
+}
+
 // places has room for the message of each field.
 type places struct {
 	ClientFrameAcquire Acquire
@@ -535,6 +704,8 @@ type places struct {
 	ClientFrame_AcquireLease
 	ClientFrameReleaseLease ReleaseLease
 	ClientFrame_ReleaseLease
+	ClientFrameChangeKeys ChangeKeys
+	ClientFrame_ChangeKeys
 	RequestHeaderSeenThrough Position
 	AcquireHeader            RequestHeader
 	ReleaseHeader            RequestHeader
@@ -544,11 +715,14 @@ type places struct {
 	NodeFrame_Queued
 	NodeFrameReleased Released
 	NodeFrame_Released
+	NodeFrameKeys Keys
+	NodeFrame_Keys
 	GrantedGrant     Grant
 	GrantedPosition  Position
 	QueuedPosition   Position
 	ReleasedPosition Position
 	GrantSince       Position
+	KeysPosition     Position
 }
 
 // BodyName returns the name of the field that is the body, or "" if there is none.
