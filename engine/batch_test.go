@@ -61,6 +61,9 @@ func everyCommand() []Command {
 		&RaiseLevel{Term: 3, Level: LevelShares},
 		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
+		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Again: true, Keys: []KeyChange{
+			{Path: "/a", Token: 3, Until: 4, Action: KeyPut, Data: "v", Hold: time.Minute, Forced: true}, {Path: "/b", Blocked: true},
+		}},
 	}
 }
 
@@ -127,6 +130,7 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"160301",
 		"1580808080802007ac02c801808080802081010001012a0000000000f483808010ac02000000",
 		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
+		"1b06000000000000000000000000000000000000000000000000000000000000000170016c02022f6103080001017680e0ba84bf0301022f620000010000000001",
 	}
 	for i, c := range everyCommand() {
 		head, data := AppendBatch(nil, Batch{}), AppendBatch(nil, Batch{Commands: []Command{c}})
@@ -214,6 +218,8 @@ func FuzzPoison(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}), uint16(3))
 	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(leaseCommands(), leaseCommands()...)}), uint16(0))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: leaseCommands()}), uint16(1))
+	f.Add(AppendBatch(nil, Batch{Time: 1, Commands: append(keyCommands(2), keyCommands(2)...)}), uint16(0))
+	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: keyCommands(2)}), uint16(2))
 	f.Add(AppendBatch(nil, Batch{Time: MaxLogTime, Commands: []Command{
 		&Release{Request: Request{Session: 1, Incarnation: 1, Sequence: 2}, Owner: 1, Path: "/a", Token: 1},
 		&TakeOver{Session: 2, SecretHash: [32]byte{2}, Nonce: 1},

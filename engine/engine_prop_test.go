@@ -254,7 +254,16 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 			}
 			require.Empty(t, again.Events)
 			require.True(t, bytes.Equal(before, without(e)), "the state has changed")
-			if r, refused := first.Results[0].(*Refused); refused && entry.Commands[0].Kind() == KindAcquireLease {
+			r, refused := first.Results[0].(*Refused)
+			if keys, is := again.Results[0].(*Keys); is && refused && !keys.Changed {
+				continue // a receipt says only that nothing has changed
+			}
+			if c, is := entry.Commands[0].(*ChangeKeys); is {
+				if _, kept := e.receiptOf(c.SecretHash); !kept {
+					continue // memory is full
+				}
+			}
+			if refused && entry.Commands[0].Kind() == KindAcquireLease {
 				same := again.Results[0].(*Refused)
 				require.Equal(t, []any{r.Reason, r.Limit}, []any{same.Reason, same.Limit})
 				continue // a receipt keeps no more

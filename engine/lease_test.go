@@ -51,18 +51,31 @@ func withLeases() *Engine {
 
 // The file also pins the fingerprints of requests and the hashes of extensions, by which repetitions are recognised after an upgrade.
 func TestSnapshotWithLeasesIsPinned(t *testing.T) {
-	data, err := os.ReadFile("testdata/snapshot_leases")
+	pinned(t, "testdata/snapshot_leases", withLeases())
+}
+
+func pinned(t *testing.T, file string, want *Engine) {
+	t.Helper()
+	data, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Equal(t, data, snapshot(t, withLeases()))
+	require.Equal(t, data, snapshot(t, want))
 	require.Equal(t, data, reseal(data))
 	e, err := Restore(bytes.NewReader(data), Config{})
 	require.NoError(t, err)
-	require.Equal(t, withLeases().Digest(), e.Digest())
+	require.Equal(t, want.Digest(), e.Digest())
 }
 
 func TestDamagedLeasesAreRefusedOrSound(t *testing.T) {
 	searchesLong(t)
-	good := snapshot(t, withLeases())
+	refusedOrSound(t, withLeases(), func(*Engine) []Command {
+		return slices.Concat([]Command{&ReleaseLease{SecretHash: hashOf(0)}}, leaseCommands())
+	})
+}
+
+// refusedOrSound damages each byte of a snapshot, and applies commands to the states that are restored all the same.
+func refusedOrSound(t *testing.T, whole *Engine, commands func(*Engine) []Command) {
+	t.Helper()
+	good := snapshot(t, whole)
 	for i, b := range good {
 		for _, other := range []byte{b + 1, b - 1, 0} {
 			data := bytes.Clone(good)
@@ -71,7 +84,7 @@ func TestDamagedLeasesAreRefusedOrSound(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			for _, c := range slices.Concat([]Command{&ReleaseLease{SecretHash: hashOf(0)}}, leaseCommands()) {
+			for _, c := range commands(e) {
 				applyAfter(e, time.Second, c)
 				require.NoError(t, e.CheckInvariants(), "byte %d is %d", i, other)
 			}

@@ -19,6 +19,8 @@ type world struct {
 	next   map[SessionID]uint64
 	sent   []Command
 	leases []AcquireLease
+	// keys counts the commands for keys.
+	keys int
 }
 
 func newWorld(limits Limits) *world {
@@ -97,6 +99,9 @@ func (w *world) command(t *rapid.T) Command {
 	}
 	if pick(t, 7, "lease") == 3 {
 		return w.leaseOne(t)
+	}
+	if pick(t, 14, "keys") == 5 {
+		return w.keysOne(t)
 	}
 	if pick(t, 9, "other") == 0 {
 		return w.otherOne(t, term)

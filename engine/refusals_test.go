@@ -161,6 +161,12 @@ var refusals = []struct {
 	{"a shared lease with a value", "lease k /x shared value=v", nil, ReasonInvalid},
 	{"to wait with a lease, under wait-die", "rules a / deadlocks=wait-die; acquire a /x; lease k /x wait=1s", nil, ReasonDied},
 	{"too many waiting leases", "limit waits=2; acquire a /x; lease k /x wait=1s; lease l /x wait=1s", nil, ReasonResourceExhausted},
+	{
+		"to change the key of another principal",
+		"acl a a:/:admin *:/:acquire; keys k /x:put; keys l /x:delete principal=q", nil, ReasonForbidden,
+	},
+	{"to replace a key for which others wait", "keys k /x:put; acquire a /x wait=forever; keys l /x:put", nil, ReasonHeld},
+	{"to extend or replace a key that is being revoked", "keys k /x:put; revoke a /x token=1; keys l /x:put", nil, ReasonRevoked},
 	{"a decision of a leader that is none any more", "expire a term=7", nil, ReasonStaleTerm},
 }
 

@@ -165,6 +165,8 @@ func (s *scenario) command(w words) Command {
 		return s.revocationOrTTL(w)
 	case "lease", "extend-lease", "release-lease":
 		return s.lease(w)
+	case "keys":
+		return s.keys(w)
 	case "cancel":
 		return &Cancel{Request: s.header(w), Target: w.number("target", 0)}
 	case "rules":
@@ -383,6 +385,11 @@ func (s *scenario) read(w words) (string, bool) {
 			return "free\n", true
 		}
 		printLock(&b, info)
+	case "foresee":
+		if answer, needsLog := e.Foresee(s.keys(w)); !needsLog {
+			return fmt.Sprintln(answer), true
+		}
+		return "needs the log\n", true
 	case "locks":
 		for info := range e.View().Locks(w.text("at", ""), w.text("after", "")) {
 			printLock(&b, info)

@@ -60,6 +60,23 @@ func (s *scenario) lease(w words) Command {
 	}
 }
 
+// keys parses changes such as /a:put. The name is the secret. The options apply to all keys.
+func (s *scenario) keys(w words) *ChangeKeys {
+	c := &ChangeKeys{SecretHash: sha256.Sum256([]byte(w.name(1))), Principal: w.text("principal", "p"), Again: w.has("again")}
+	for _, name := range w.names[2:] {
+		if path, action, _ := strings.Cut(name, ":"); path[0] == '/' {
+			k := changeOf(s.engine, path, KeyAction(slices.Index(keyActionNames, action)), w.duration("hold", 0))
+			if w.has("free") {
+				k.Token, k.Until, k.Blocked = 0, 0, false
+			}
+			k.Token, k.Until = Token(w.number("token", uint64(k.Token))), LogTime(w.duration("until", time.Duration(k.Until)))
+			k.Data, k.Forced = w.text("value", ""), w.has("forced")
+			c.Keys = append(c.Keys, k)
+		}
+	}
+	return c
+}
+
 // acl parses rules such as team-a:/team-a:acquire,value.
 func (s *scenario) acl(w words) Command {
 	s.t.Helper()

@@ -342,6 +342,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshot(f, New(DefaultConfig(1))))
 	f.Add(snapshot(f, governed(f)))
 	f.Add(snapshot(f, withLeases()))
+	f.Add(snapshot(f, withKeys()))
 	f.Add(snapshot(f, raised(f, governed(f))))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkRestored(t, data)

@@ -166,6 +166,16 @@ var worstStates = map[string]func(c *loaded, n int){
 			c.do(next)
 		}
 	},
+	"keys end at once": func(c *loaded, n int) {
+		c.key = c.has(worstOld, 1, LockRequest{Path: "/old", Mode: Exclusive})
+		c.do(keysOf(0, putsBelow(c.hot, MaxLocksAtOnce)...))
+		for i := range n / 2 / MaxLocksAtOnce {
+			c.do(keysOf(i+1, putsBelow(fmt.Sprint(c.hot, "/more", i), MaxLocksAtOnce)...))
+		}
+		c.many(n/2, func(i int) Acquire {
+			return Acquire{Path: fmt.Sprintf("%s/%02d", c.hot, i%MaxLocksAtOnce), Mode: Shared, Wait: WaitForever}
+		})
+	},
 	"chains": func(c *loaded, n int) {
 		c.key = c.has(worstOld, 1, LockRequest{Path: c.hot, Mode: Exclusive})
 		c.chain(worstMany, "/chain", min(n/2, 40*chained))
@@ -227,6 +237,15 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"acquire a lease": func(c *loaded) Command { return leaseOf(-1, c.hot) },
 	"extend a lease":  func(*loaded) Command { return &ExtendLease{SecretHash: hashOf(0), Hold: MaxHold, Nonce: 1} },
 	"release a lease": func(*loaded) Command { return &ReleaseLease{SecretHash: hashOf(0)} },
+	"put or delete keys": func(c *loaded) Command {
+		keys := putsBelow(c.hot, MaxLocksAtOnce)
+		for i := range keys {
+			if k := changeOf(c.e, keys[i].Path, KeyDelete, 0); k.Token != 0 {
+				keys[i] = k
+			}
+		}
+		return keysOf(-1, keys...)
+	},
 	"convert up": func(c *loaded) Command {
 		return &Convert{Request: c.header(worstOld), Owner: 1, Path: c.key.Path, Token: c.key.Token, Mode: Exclusive, Wait: WaitForever}
 	},

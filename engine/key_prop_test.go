@@ -1,0 +1,77 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// keysOne changes some keys, and mostly expects what they are.
+func (w *world) keysOne(t *rapid.T) *ChangeKeys {
+	w.keys++
+	c := keysOf(w.keys)
+	c.Principal = oneOf(t, []string{"p", "p", "q", "r"}, "principal")
+	one := oneOf(t, propPaths, "path")
+	for _, path := range propPaths {
+		if path != one && (depth(path) != depth(one) || pick(t, 3, "and") < 2) {
+			continue
+		}
+		k := changeOf(w.known, path, oneOf(t, []KeyAction{KeyHold, KeyDelete, KeyPut, KeyHold, 0}, "action"), w.span(t))
+		k.Data, k.Forced = "val"[:pick(t, 4, "bytes")], pick(t, 3, "forced") == 2
+		switch pick(t, 10, "odd") {
+		case 8:
+			k.Hold = 0
+		case 9:
+			k.Token, k.Until, k.Blocked = 0, 0, false
+		}
+		if k.Blocked {
+			k.Action = 0
+		} else if k.Token == 0 {
+			k.Action = min(k.Action, KeyPut)
+		}
+		c.Keys = append(c.Keys, k)
+	}
+	return c
+}
+
+// Only the leader foresees, so its state must stay that of a replica. It answers what the log would, and proposes only what succeeds.
+func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		limits := smallLimits()
+		limits.Locks, limits.DuePerEntry, limits.FreedPerEntry = oneOf(t, []uint32{100, 4}, "locks"), 1000, 1000
+		w, leader := newWorld(limits), New(Config{Epoch: 1, Limits: limits})
+		for range 1 + pick(t, 40, "entries") {
+			entry := w.entry(t, 1+pick(t, 3, "commands"))
+			w.apply(entry)
+			leader.Apply(entry)
+			c := w.keysOne(t)
+			if pick(t, 10, "secret of a lease") == 9 { // no node writes such a log
+				c.SecretHash = hashOf(max(0, len(w.leases)-1))
+			}
+			_, repeated := leader.receiptOf(c.SecretHash)
+			answer, needsLog := leader.Foresee(c)
+			require.NoError(t, leader.CheckInvariants())
+			require.Len(t, leader.Usages(), len(w.known.Usages()))
+			require.Equal(t, w.known.Digest(), leader.Digest())
+
+			entry.Index, entry.Commands = entry.Index+1, []Command{c}
+			w.apply(entry)
+			out := leader.Apply(entry)
+			// Foresee knows of no work that an entry does first, and neither reads a receipt nor needs room for one.
+			_, kept := leader.receiptOf(c.SecretHash)
+			switch keys, _ := out.Results[0].(*Keys); {
+			case repeated || slices.ContainsFunc(out.Events, func(ev Event) bool { return ev.Command == 0 }):
+			case needsLog:
+				require.True(t, keys != nil && keys.Changed, "%v", out.Results[0])
+			case kept:
+				require.Equal(t, unplaced(t, Outcome{Results: []Result{answer}}), unplaced(t, out))
+			default:
+				require.Empty(t, out.Events)
+			}
+		}
+		require.True(t, bytes.Equal(snapshot(t, w.known), snapshot(t, leader)))
+	})
+}

@@ -1,0 +1,179 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine/rights"
+)
+
+// keysOf returns the nth command for keys. No lease of leaseOf has its secret.
+func keysOf(n int, keys ...KeyChange) *ChangeKeys {
+	c := &ChangeKeys{SecretHash: hashOf(n), Principal: "p", Keys: keys}
+	c.SecretHash[30] = 1
+	return c
+}
+
+// changeOf returns a change that expects the present state of a key.
+func changeOf(e *Engine, path string, action KeyAction, hold time.Duration) KeyChange {
+	state, _ := e.keyAt(path)
+	return KeyChange{Path: path, Token: state.Token, Until: state.Until, Blocked: state.Blocked, Action: action, Hold: hold}
+}
+
+// putsBelow returns changes that make n keys for a minute.
+func putsBelow(prefix string, n int) (keys []KeyChange) {
+	for i := range n {
+		keys = append(keys, KeyChange{Path: fmt.Sprintf("%s/%02d", prefix, i), Action: KeyPut, Data: "v", Hold: time.Minute})
+	}
+	return keys
+}
+
+// keyCommands leave a key with an end, one without end and value, and receipts of both kinds. first is the next token.
+func keyCommands(first Token) []Command {
+	return []Command{
+		keysOf(0, KeyChange{Path: "/k", Action: KeyPut, Data: "\x00\xff"}, KeyChange{Path: "/l", Action: KeyPut}),
+		keysOf(1, KeyChange{Path: "/k", Action: KeyPut}),
+		keysOf(2, KeyChange{Path: "/k", Token: first, Action: KeyHold, Hold: MaxKeyHold}, KeyChange{Path: "/l", Token: first + 1, Action: KeyPut}),
+	}
+}
+
+// withKeys returns an engine after keyCommands.
+func withKeys() *Engine {
+	e := New(DefaultConfig(1))
+	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1}, &RaiseLevel{Term: 1, Level: LevelKeys})
+	applyAfter(e, time.Second, keyCommands(1)...)
+	return e
+}
+
+func TestSnapshotWithKeysIsPinned(t *testing.T) { pinned(t, "testdata/snapshot_keys", withKeys()) }
+
+func TestDamagedKeysAreRefusedOrSound(t *testing.T) {
+	refusedOrSound(t, withKeys(), func(e *Engine) []Command {
+		return append(keyCommands(1), keysOf(3, changeOf(e, "/k", KeyHold, time.Minute), changeOf(e, "/l", KeyDelete, 0)))
+	})
+}
+
+func TestInvalidKeys(t *testing.T) {
+	tr := newTrial(t, nil)
+	for _, c := range []struct {
+		complaint string
+		keys      []KeyChange
+	}{
+		{"has 0 keys", nil},
+		{"has 65 keys", putsBelow("/k", MaxLocksAtOnce+1)},
+		{"path", []KeyChange{{}}},
+		{"ascending order", []KeyChange{{Path: "/b"}, {Path: "/a"}}},
+		{"ascending order", []KeyChange{{Path: "/a"}, {Path: "/a"}}},
+		{"same number of segments", []KeyChange{{Path: "/a"}, {Path: "/a/b"}}},
+		{"9 segments", []KeyChange{{Path: strings.Repeat("/a", 9)}}},
+		{"unknown", []KeyChange{{Path: "/a", Token: 1, Action: KeyDelete + 1}}},
+		{"not possible", []KeyChange{{Path: "/a", Action: KeyHold}}},
+		{"not possible", []KeyChange{{Path: "/a", Action: KeyDelete}}},
+		{"not possible", []KeyChange{{Path: "/a", Action: KeyPut, Blocked: true}}},
+		{"4097 bytes", []KeyChange{{Path: "/a", Action: KeyPut, Data: strings.Repeat("v", MaxValueBytes+1)}}},
+		{"hold", []KeyChange{{Path: "/a", Action: KeyPut, Hold: MinHold - 1}}},
+		{"hold", []KeyChange{{Path: "/a", Action: KeyPut, Hold: MaxKeyHold + 1}}},
+	} {
+		tr.invalid(c.complaint, tr.do(keysOf(0, c.keys...)))
+	}
+	largest := putsBelow(strings.Repeat("/a", 7), MaxLocksAtOnce)
+	largest[0].Data, largest[0].Hold = strings.Repeat("v", MaxValueBytes), MaxKeyHold
+	tr.changed(tr.at(time.Duration(MaxLogTime)-time.Hour, keysOf(0, largest...)))
+	_, err := Restore(bytes.NewReader(snapshot(t, tr.Engine)), Config{})
+	require.NoError(t, err)
+}
+
+func (tr *trial) changed(r Result) {
+	tr.Helper()
+	keys, is := r.(*Keys)
+	require.True(tr, is && keys.Changed, "%v", r)
+}
+
+// Each limit has room for one key less than the command wants. The command also deletes a key, which must stay.
+func TestKeysBeyondALimitChangeNothing(t *testing.T) {
+	rules := []rights.Rule{{Principal: "ops", Path: "/", Verbs: rights.Admin}, {Principal: "p", Path: "/", Verbs: rights.Acquire}}
+	for limit, c := range map[string]struct {
+		limits func(*Limits)
+		list   rights.List
+		// bytes is the size of each value, and fit the number of keys for which there is room.
+		bytes, fit int
+	}{
+		limitLocks:                   {limits: func(l *Limits) { l.Locks = 5 }, fit: 2},
+		limitHoldings:                {limits: func(l *Limits) { l.HoldingsPerSession = 2 }, fit: 2},
+		limitMemory:                  {limits: func(l *Limits) { l.Locks = 32 }, bytes: MaxValueBytes, fit: 3},
+		limitMemory + ofOnePrincipal: {limits: func(l *Limits) { l.Locks = 32 }, list: rights.List{Rules: rules}, bytes: MaxValueBytes, fit: 2},
+		limitLocks + ofOnePrincipal:  {limits: func(l *Limits) { l.Locks = 5 }, list: rights.List{Rules: rules}, fit: 1},
+		"3 locks in use in /k":       {list: rights.List{Quotas: []rights.Quota{{Namespace: "/k", Locks: 3}}}, fit: 2},
+
+		"3 locks held or waited for by this principal": {list: rights.List{Quotas: []rights.Quota{{Principal: "p", Locks: 3}}}, fit: 2},
+	} {
+		t.Run(limit, func(t *testing.T) {
+			tr := newTrial(t, c.limits)
+			tr.do(&RaiseLevel{Term: 1, Level: LastLevel})
+			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: c.list, Sure: true}))
+			tr.changed(tr.do(keysOf(0, putsBelow("/a", 1)...)))
+			keys := slices.Insert(putsBelow("/k", c.fit+1), 0, changeOf(tr.Engine, "/a/00", KeyDelete, 0))
+			for i := range keys {
+				keys[i].Data = strings.Repeat("v", c.bytes)
+			}
+			refusal := tr.do(keysOf(1, keys...))
+			require.IsType(t, &Refused{}, refusal)
+			assert.Equal(t, limit, refusal.(*Refused).Limit)
+			tr.changed(tr.do(keysOf(2, keys[:len(keys)-1]...))) // so all keys are as before
+		})
+	}
+}
+
+func TestFullMemoryRefusesOnlyNewKeys(t *testing.T) {
+	tr := newTrial(t, func(l *Limits) { l.Locks = 4 })
+	tr.changed(tr.do(keysOf(0, putsBelow("/k", 1)...)))
+	for n := range int(tr.limits.Memory() / memoryOfReceipt) {
+		tr.do(keysOf(100+n, KeyChange{Path: "/k/00"}))
+	}
+	tr.refused(limitMemory, tr.do(keysOf(1, putsBelow("/l", 1)...)))
+	tr.refused(limitMemory, tr.do(keysOf(2, putsBelow("/k", 1)...))) // "unchanged" would promise that no copy has an effect
+
+	hold := keysOf(3, changeOf(tr.Engine, "/k/00", KeyHold, time.Hour))
+	hold.Principal = "without anything"
+	tr.changed(tr.do(hold))
+	tr.at(time.Second, hold)
+	end := keysOf(4, changeOf(tr.Engine, "/k/00", KeyDelete, 0))
+	assert.EqualValues(t, time.Hour, end.Keys[0].Until, "a repetition without a receipt moves nothing")
+	tr.changed(tr.do(end))
+	tr.changed(tr.do(end))
+	assert.LessOrEqual(t, tr.memory, int(tr.limits.Memory()))
+	tr.changed(tr.at(ReceiptsKept, keysOf(1, putsBelow("/l", 1)...)))
+}
+
+func TestKeysOfTheOldEpochStayForTheirLastHold(t *testing.T) {
+	e := withKeys()
+	applyAfter(e, 0, keysOf(3, changeOf(e, "/k", KeyHold, time.Minute)))
+	applyAfter(e, 59*time.Second)
+	e = renewed(t, e, 2)
+	results := applyAfter(e, time.Minute-1,
+		keysOf(4, changeOf(e, "/k", KeyHold, time.Minute)), keysOf(5, changeOf(e, "/k", KeyPut, 0)),
+		keysOf(6, changeOf(e, "/k", 0, 0), changeOf(e, "/l", KeyDelete, 0)))
+	assert.Equal(t, `[refused (lease ended) broken refused (lease ended) broken changed ["\x00\xff" token=1 until=2m0s] [free]]`,
+		fmt.Sprint(results))
+	next := applyAfter(e, 1, keysOf(7, KeyChange{Path: "/k", Action: KeyPut}))[0]
+	assert.Equal(t, FirstToken(2), next.(*Keys).Keys[0].Token)
+	require.NoError(t, e.CheckInvariants())
+}
+
+// The record of a key has the zero hash in the place of a secret's.
+func TestNoCommandOfLeasesOrSessionsFindsAKey(t *testing.T) {
+	e, hash := withKeys(), keysOf(0).SecretHash
+	for _, r := range applyAfter(e, 0,
+		&ReleaseLease{Principal: "p"}, &ReleaseLease{SecretHash: hash, Principal: "p"}, &ExtendLease{SecretHash: hash, Principal: "p"},
+		&TakeOver{Session: 1, Principal: "p", Nonce: 1}, &ExpireSession{Term: 1, Session: 1},
+	) {
+		assert.IsType(t, &Refused{}, r)
+	}
+}
