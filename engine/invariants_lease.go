@@ -5,8 +5,8 @@ func leasesWellFormed(e *Engine, s *session) error {
 	if s.lease == nil {
 		return nil
 	}
-	if s.waiters+min(s.grants, 1) != 1 || s.waiters > 0 && (s.lease.claimBy == 0 || s.lease.lost != 0) {
-		return violated("%d grants, %d waiters, to be claimed by %d, lost %d", s.grants, s.waiters, s.lease.claimBy, s.lease.lost)
+	if s.waiters+min(s.grants, 1) != 1 || s.waiters > 0 && (s.lease.claimBy == 0 || s.lost != 0) {
+		return violated("%d grants, %d waiters, to be claimed by %d, lost %d", s.grants, s.waiters, s.lease.claimBy, s.lost)
 	}
 	if s.isKey() && s.lease.claimBy != 0 || !s.isKey() && s.ttl > MaxHold || len(s.lease.data) > MaxValueBytes {
 		return violated("key: %t, to be claimed by %d, hold %v, %d bytes of value", s.isKey(), s.lease.claimBy, s.ttl, len(s.lease.data))
@@ -16,7 +16,7 @@ func leasesWellFormed(e *Engine, s *session) error {
 			return violated("the claim by %d is not indexed", s.lease.claimBy)
 		}
 	}
-	if s.grants > 0 && s.lease.lost == 0 && !s.holdsAny(leaseOwner, s.lease.path) {
+	if s.grants > 0 && s.lost == 0 && !s.holdsAny(leaseOwner, s.lease.path) {
 		return violated("it has lost nothing, and does not hold %q", s.lease.path)
 	}
 	for _, w := range s.own.waits.All() {

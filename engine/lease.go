@@ -22,8 +22,6 @@ type lease struct {
 	path    string
 	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
 	claimBy LogTime
-	// lost is why the lease lost its wait or the first of its grants, or 0.
-	lost EndReason
 	// data is the value of a key.
 	data string
 }
@@ -115,8 +113,8 @@ func (e *Engine) overdue(s *session) bool {
 // unreliable refuses a request that would let a caller rely on a lease that is over or is being revoked, and otherwise returns nil.
 func (e *Engine) unreliable(s *session) Result {
 	switch {
-	case s.lease.lost != 0:
-		return e.refusalIn(receiptOfEnd(s.lease.lost))
+	case s.lost != 0:
+		return e.refusalIn(receiptOfEnd(s.lost))
 	case e.overdue(s):
 		return e.refusalIn(receiptOfEnd(EndHoldEnded))
 	}
@@ -190,7 +188,7 @@ func (e *Engine) empty(s *session, ofWait, ofGrants EndReason) {
 // noteLoss is called when a touched record has lost a grant or a wait. Its callers still use the record, so it goes later.
 func (e *Engine) noteLoss(s *session, reason EndReason) {
 	if s.lease != nil {
-		s.lease.lost = cmp.Or(s.lease.lost, reason)
+		s.lost = cmp.Or(s.lost, reason)
 		e.shrunk = append(e.shrunk, s.id)
 	}
 }
@@ -199,7 +197,7 @@ func (e *Engine) noteLoss(s *session, reason EndReason) {
 func (e *Engine) endEmptyLeases() {
 	for _, id := range e.shrunk {
 		if s, found := e.sessions.Get(id); found && s.grants+s.waiters == 0 {
-			e.endLease(s, receiptOfEnd(s.lease.lost))
+			e.endLease(s, receiptOfEnd(s.lost))
 		}
 	}
 	e.shrunk = e.shrunk[:0]

@@ -88,7 +88,7 @@ func (e *Engine) outdateLease(s *session) {
 	if s.grants == 0 {
 		e.leases--
 	}
-	s.lease.lost, s.lease.claimBy = cmp.Or(s.lease.lost, EndBroken), 0
+	s.lost, s.lease.claimBy = cmp.Or(s.lost, EndBroken), 0
 	for _, g := range e.grantsOf(s) {
 		if s.ttl != 0 {
 			g.amend(func(t *terms) { t.until = max(t.until, logtime.Add(e.time, s.ttl)) })

@@ -19,7 +19,9 @@ type session struct {
 	// ended is set if the client ended the session; only with SessionExpired.
 	ended bool
 	// left is set if the incarnation's process considers no grant valid any more.
-	left       bool
+	left bool
+	// lost is why a lease lost its wait or the first of its grants, or 0. Here it takes no room.
+	lost       EndReason
 	secretHash [32]byte
 	// client has the principal and the label. Events share it.
 	client *Client
