@@ -153,6 +153,9 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 		require.True(s.t, answer.GetLeased() != nil || answer.GetDone() != nil, "%v", answer)
 		return
 	}
+	if f.GetChangeKeys() != nil && answer.GetKeys() != nil || f.GetShareScript() != nil && answer.GetScript() != nil {
+		return // nor have those of the Redis port
+	}
 	response := bodyField(f).Message().FullName() + "Response"
 	fields := lockstepv1.File_lockstep_v1_client_proto.Messages().ByName(response.Name()).Fields()
 	require.NotNil(s.t, fields.ByNumber(bodyField(answer).Number()), "%s lacks the answer %v", response, answer)

@@ -16,6 +16,7 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/peers"
+	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
 
@@ -218,6 +219,12 @@ var attacks = map[protoreflect.Name]attack{
 	"await_lease": {func(*attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: leaked}}}
 	}, func(f *lockstepv1.NodeFrame) bool { return f.GetDone() != nil }},
+	"change_keys": {func(*attacker) *lockstepv1.ClientFrame {
+		return keysFrame(1, putKey("/mine/key", ""), &lockstepv1.KeyChange{Path: "/victim/key"})
+	}, forbidden},
+	"share_script": {func(*attacker) *lockstepv1.ClientFrame {
+		return scriptFrame(&lockstepv1.ShareScript{Sha1: serve.ScriptName([]byte(hush))})
+	}, func(f *lockstepv1.NodeFrame) bool { return f.GetScript() != nil }},
 	"list_left": {func(a *attacker) *lockstepv1.ClientFrame {
 		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: &lockstepv1.ListLeft{Prefix: "/victim"}}}
 	}, forbidden},
@@ -249,6 +256,8 @@ func TestStrangerGetsNothingFromAnyRequest(t *testing.T) {
 		require.NotNil(t, victim.ops.Must(waits).GetQueued())
 
 		require.NotNil(t, victim.ops.Must(leaseFrame("/victim/leased/"+hush, leaked)).GetLeased())
+		require.True(t, victim.ops.Must(keysFrame(1, putKey("/victim/key", hush))).GetKeys().GetChanged())
+		require.NotNil(t, victim.ops.Must(scriptFrame(&lockstepv1.ShareScript{Text: []byte(hush)})).GetScript())
 		a := &attacker{guest: newGuest(t, c, "stranger", c.Leader()), victim: victim.session, grant: grant}
 		a.acquire("/mine/1")
 		body := new(lockstepv1.ClientFrame).ProtoReflect().Descriptor().Oneofs().ByName("body").Fields()

@@ -1,6 +1,7 @@
 package nodestest
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -74,7 +75,22 @@ func (r *Random) Request() *lockstepv1.ClientFrame {
 		a.And = slices.CompactFunc(a.GetAnd(), func(x, y *lockstepv1.LockRequest) bool { return x.GetPath() == y.GetPath() })
 		a.And = slices.DeleteFunc(a.GetAnd(), func(x *lockstepv1.LockRequest) bool { return x.GetPath() <= a.GetPath() })
 	}
+	if m := f.GetChangeKeys(); m != nil && !r.odd {
+		m.Secret, m.Keys = fmt.Appendf(nil, "%16d", r.IntN(50)), []*lockstepv1.KeyChange{r.keyChange()}
+	}
 	return f
+}
+
+// keyChange returns a valid change, which random fields hardly ever are. Most guesses at a token are wrong.
+func (r *Random) keyChange() *lockstepv1.KeyChange {
+	k := &lockstepv1.KeyChange{
+		Path: pick(r, "/team/a", "/team/a/key", "/user/key", "/key"), Token: pick(r, 0, r.number("token", false /* odd */)),
+		Action: lockstepv1.KeyAction_KEY_ACTION_PUT, HoldNs: r.span("hold_ns", false /* odd */),
+	}
+	if k.GetToken() != 0 {
+		k.Action = lockstepv1.KeyAction(r.IntN(len(lockstepv1.KeyAction_name)))
+	}
+	return k
 }
 
 // ending names the requests after which a client needs another session. They are drawn rarely.

@@ -47,6 +47,10 @@ func whole() []*lockstepv1.ClientFrame {
 		{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: secret, Path: "/a"}}},
 		{Body: &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: secret}}},
+		{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: &lockstepv1.ChangeKeys{
+			Secret: secret, Label: "l", Keys: []*lockstepv1.KeyChange{{Path: "/a", Data: []byte("v")}},
+		}}},
+		{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: &lockstepv1.ShareScript{Text: []byte("t"), Sha1: "0"}}},
 		{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{Header: h, Password: &lockstepv1.Password{
 			Id: "0123456789ab", Principal: "p", Note: "n", Hash: []byte(strings.Repeat("h", 32)), Networks: []string{"10.0.0.0/8"},
 		}}}},
@@ -83,6 +87,9 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 		eachText(f.ProtoReflect(), func(field protoreflect.FieldDescriptor, old string, set func(string)) {
 			seen[field.FullName()] = true
 			bad := []string{strings.Repeat("/x", 4096)}
+			if field.FullName() == "lockstep.v1.ShareScript.text" {
+				bad[0] = strings.Repeat("x", MaxScript+1)
+			}
 			if name := field.Name(); name == "path" || name == "prefix" || name == "after" || name == "after_path" || name == "namespace" {
 				bad = append(bad, "x", "/a\x00", "/a//b", "/../a")
 			}

@@ -75,6 +75,8 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 		switch a := apply(command).(type) {
 		case *engine.Granted:
 			all[i].Notice(uint64(a.Grant.Token))
+		case *engine.Keys:
+			all[i].Notice(uint64(a.Keys[0].Token))
 		case *engine.Refused:
 			if all[i].Ended(lockstepv1.Reason(a.Reason)) {
 				open(i)

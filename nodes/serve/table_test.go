@@ -61,7 +61,8 @@ func TestServicesAndRowsAgree(t *testing.T) {
 	}
 	rows := map[protoreflect.FullName]int{}
 	for name := range table {
-		if !strings.HasSuffix(string(name), "_lease") { // LeaseService wraps them
+		// LeaseService and the Redis port wrap these.
+		if !strings.HasSuffix(string(name), "_lease") && name != "change_keys" && name != "share_script" {
 			rows[bodies.Fields().ByName(name).Message().FullName()]++
 		}
 	}

@@ -1,0 +1,183 @@
+package nodes_test
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+)
+
+func keysFrame(secret any, keys ...*lockstepv1.KeyChange) *lockstepv1.ClientFrame {
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeKeys{
+		ChangeKeys: &lockstepv1.ChangeKeys{Secret: fmt.Appendf(nil, "%16v", secret), Keys: keys},
+	}}
+}
+
+func repeated(f *lockstepv1.ClientFrame) *lockstepv1.ClientFrame {
+	f.GetChangeKeys().Again = true
+	return f
+}
+
+func putKey(path, value string) *lockstepv1.KeyChange {
+	return &lockstepv1.KeyChange{Path: path, Action: lockstepv1.KeyAction_KEY_ACTION_PUT, Data: []byte(value)}
+}
+
+func deleteKey(path string, token uint64) *lockstepv1.KeyChange {
+	return &lockstepv1.KeyChange{Path: path, Action: lockstepv1.KeyAction_KEY_ACTION_DELETE, Token: token}
+}
+
+// change returns the state of the first key after a request that must succeed.
+func (h handled) change(f *lockstepv1.ClientFrame) *lockstepv1.KeyState {
+	h.t.Helper()
+	answer := h.must(f)
+	require.True(h.t, answer.GetKeys().GetChanged(), "%v", answer)
+	return answer.GetKeys().GetKeys()[0]
+}
+
+// key returns the state of a key.
+func (h handled) key(path string) *lockstepv1.KeyState {
+	h.t.Helper()
+	return h.must(keysFrame("read", &lockstepv1.KeyChange{Path: path})).GetKeys().GetKeys()[0]
+}
+
+func awaitLastLevel(c *nodestest.Cluster) {
+	c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
+}
+
+// A leader that is cut off cannot know whether it has been deposed. No request here would change its state, or can.
+func TestLeaderWithoutQuorumSaysNothingOfKeys(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		awaitLastLevel(c)
+		old := c.Leader()
+		token := admit(t, c, old, "p").change(keysFrame("first", putKey("/k", "old"))).GetToken()
+		c.Isolate(old)
+		var all sync.WaitGroup
+		for i, k := range []*lockstepv1.KeyChange{
+			{Path: "/k"}, {Path: "/k", Token: token}, putKey("/k", ""), deleteKey("/l", token), putKey("/m", ""), putKey("/m", ""),
+		} {
+			h := admit(t, c, old, "p")
+			all.Go(func() {
+				answer, err := serve.Handle(t.Context(), h.Caller, keysFrame(i, k))
+				assert.Error(t, err, "%v is answered with %v", k, answer)
+			})
+		}
+		all.Wait()
+		c.Await("another node leads", func() bool { return c.Leading() != "" && c.Leading() != old })
+		admit(t, c, c.Leader(), "p").change(keysFrame("next", deleteKey("/k", token)))
+
+		// What has failed keeps no key busy when the node leads again.
+		c.Net().HealAll()
+		c.Await(old+" leads again", func() bool {
+			_ = c.Node(old).Campaign()
+			sleep(c, time.Second)
+			return c.Leading() == old
+		})
+		soon, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		answer, err := serve.Handle(soon, admit(t, c, old, "p").Caller, keysFrame("last", putKey("/k", ""), putKey("/m", "")))
+		require.NoError(t, err)
+		assert.True(t, answer.GetKeys().GetChanged())
+	})
+}
+
+func TestOneOfManyAttemptsAtAKeyReachesTheLog(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		awaitLastLevel(c)
+		var all sync.WaitGroup
+		var answers [16]*lockstepv1.Keys
+		for i := range answers {
+			h := admit(t, c, node, fmt.Sprint("p", i))
+			all.Go(func() { answers[i] = h.must(keysFrame(i, putKey("/k", h.Principal()))).GetKeys() })
+		}
+		all.Wait()
+		var charged []engine.Usage
+		c.Node(c.Leader()).Replica().Read(func(e *engine.Engine) { charged = e.Usages() })
+		require.Len(t, charged, 1, "each command in the log leaves a receipt")
+		for i, answer := range answers {
+			assert.Equal(t, charged[0].Principal == fmt.Sprint("p", i), answer.GetChanged())
+			assert.Equal(t, charged[0].Principal, string(answer.GetKeys()[0].GetData()))
+		}
+	})
+}
+
+func TestKeysWaitForTheLastUpgrade(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		know := func(kind engine.CommandKind) {
+			c.Node("n2").KnowOnly(kind) // one of them is no leader
+			c.Node("n3").KnowOnly(kind)
+		}
+		know(engine.KindChangeKeys - 1)
+		h := admit(t, c, c.Leader(), "p")
+		assert.Equal(t, lockstepv1.Code_CODE_VERSION, h.code(keysFrame(1, putKey("/k", ""))))
+		assert.Equal(t, lockstepv1.Code_CODE_VERSION, h.code(repeated(keysFrame(1, putKey("/k", "")))))
+		assert.NotNil(t, h.must(repeated(keysFrame(2, &lockstepv1.KeyChange{Path: "/k"}))).GetKeys())
+		c.Node(c.Leader()).Replica().Read(func(e *engine.Engine) { assert.Empty(t, e.Usages(), "such an entry would stop a member") })
+		know(engine.LastKind)
+		h.change(keysFrame(1, putKey("/k", "")))
+	})
+}
+
+func TestChangeOfKeysTakesEffectOnceUnderAnyLeader(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		h := admit(t, c, node, "p")
+		first := h.change(keysFrame("won", putKey("/k", "v")))
+		assert.False(t, h.must(repeated(keysFrame("lost", putKey("/k", "w")))).GetKeys().GetChanged())
+		c.Crash(c.Leader())
+		h = admit(t, c, c.Leader(), "p")
+		assert.Equal(t, first.String(), h.change(repeated(keysFrame("won", putKey("/k", "v")))).String())
+		h.change(keysFrame("end", deleteKey("/k", first.GetToken())))
+		h.must(keysFrame("won", putKey("/k", "v")))
+		h.must(keysFrame("lost", putKey("/k", "w")))
+		assert.Zero(t, h.key("/k").GetToken(), "late copies make no key")
+	})
+}
+
+// The secret of a change need not be secret.
+func TestNobodyTouchesTheReceiptsOfAnotherPrincipal(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		const known = "a secret that all know"
+		other := admit(t, c, node, "p")
+		other.change(keysFrame(known, putKey("/a", "")))
+		other.change(keysFrame("q"+known, putKey("/b", "")))
+		for _, secret := range []string{known, serve.OwnSecret + "\x00pq\x00" + known} {
+			assert.NotNil(t, other.must(leaseFrame("/a", []byte(secret))).GetRefusal())
+		}
+		assert.True(t, admit(t, c, node, "pq").change(keysFrame(known, putKey("/k", ""))).GetMade())
+		assert.False(t, other.must(keysFrame(known, putKey("/k", ""))).GetKeys().GetKeys()[0].GetMade())
+	})
+}
+
+func TestLargestChangeOfKeysGetsThrough(t *testing.T) {
+	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		var keys []*lockstepv1.KeyChange
+		for i := range engine.MaxLocksAtOnce {
+			keys = append(keys, putKey(fmt.Sprintf("/%0*d", engine.MaxPathBytes-1, i), string(make([]byte, engine.MaxValueBytes))))
+		}
+		h := admit(t, c, node, "p")
+		assert.Len(t, h.change(keysFrame(1, keys...)).GetData(), engine.MaxValueBytes)
+		for _, wrong := range [][]*lockstepv1.KeyChange{nil, {nil}, {{Path: "/k", Action: 257}}, append(keys, putKey("/k", ""))} {
+			assert.Equal(t, lockstepv1.Reason_REASON_INVALID, h.must(keysFrame(2, wrong...)).GetRefusal().GetReason())
+		}
+	})
+}
+
+func TestHastyPrincipalStillDeletesItsKey(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		limit(t, newGuest(t, c, "ops", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 10})
+		h := admit(t, c, c.Leader(), "hasty")
+		token := h.change(keysFrame("first", putKey("/k", ""))).GetToken()
+		for n := 0; h.code(keysFrame(n, putKey("/k", ""))) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
+			require.Less(t, n, 10, "attempts count, although they take no entry")
+		}
+		h.change(keysFrame("last", deleteKey("/k", token)))
+	})
+}
