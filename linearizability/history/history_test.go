@@ -87,6 +87,12 @@ func fill(t testing.TB, v reflect.Value, n *uint64) {
 		case List[RevokedCertificate]:
 			v.SetString(string(filled[RevokedCertificate](t, n)))
 			return
+		case List[KeyChange]:
+			v.SetString(string(filled[KeyChange](t, n)))
+			return
+		case List[KeyState]:
+			v.SetString(string(filled[KeyState](t, n)))
+			return
 		case List[Told]:
 			v.SetString(string(filled[Told](t, n)))
 			return
