@@ -128,6 +128,7 @@ func TestKeysWaitForTheLastUpgrade(t *testing.T) {
 
 func TestChangeOfKeysTakesEffectOnceUnderAnyLeader(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
+		awaitLastLevel(c)
 		h := admit(t, c, node, "p")
 		first := h.change(keysFrame("won", putKey("/k", "v")))
 		assert.False(t, h.must(repeated(keysFrame("lost", putKey("/k", "w")))).GetKeys().GetChanged())
@@ -175,6 +176,7 @@ func TestHastyPrincipalStillDeletesItsKey(t *testing.T) {
 		limit(t, newGuest(t, c, "ops", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 10})
 		h := admit(t, c, c.Leader(), "hasty")
 		token := h.change(keysFrame("first", putKey("/k", ""))).GetToken()
+		assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(keysFrame(make([]byte, 300))), "it has no command to weigh")
 		for n := 0; h.code(keysFrame(n, putKey("/k", ""))) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
 			require.Less(t, n, 10, "attempts count, although they take no entry")
 		}

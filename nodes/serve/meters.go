@@ -108,7 +108,7 @@ func (q *request) hasty() *lockstepv1.Problem {
 	case givesBack:
 		least, weight = 1-float64(quota), 1 // what it gives back was charged before
 	case byKeys:
-		if c := q.command.(*engine.ChangeKeys); c.Changes() && !c.Puts() {
+		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.Changes() && !c.Puts() {
 			least = 1 - float64(quota)
 		}
 	case ordinary, large, bySession, search:
