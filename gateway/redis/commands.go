@@ -14,6 +14,8 @@ type command struct {
 	onKeys func(t *txn, args []string) (reply, error)
 	// onConn runs once, and writes its reply.
 	onConn func(c *conn, args []string)
+	// writes is set if onKeys itself may change keys.
+	writes bool
 	// open is set if the command needs no login, and atOnce if MULTI does not queue it.
 	open, atOnce bool
 }
@@ -31,26 +33,26 @@ func init() { // scripts call commands, so the table cannot be an initial value
 		"type":           {arity: 2, onKeys: typeOf},
 		"lockstep.token": {arity: -2, onKeys: token},
 
-		"set":     {arity: -3, onKeys: set},
-		"setex":   {arity: 4, onKeys: setWith("ex")},
-		"psetex":  {arity: 4, onKeys: setWith("px")},
-		"getset":  {arity: 3, onKeys: getSet},
-		"mset":    {arity: -3, onKeys: setMany},
-		"setnx":   {arity: 3, onKeys: setFree},
-		"msetnx":  {arity: -3, onKeys: setFree},
-		"del":     {arity: -2, onKeys: del},
-		"unlink":  {arity: -2, onKeys: del},
-		"getdel":  {arity: 2, onKeys: getDel},
-		"delex":   {arity: -2, onKeys: delIf},
-		"delifeq": {arity: 3, onKeys: delIfEqual},
+		"set":     {arity: -3, onKeys: set, writes: true},
+		"setex":   {arity: 4, onKeys: setWith("ex"), writes: true},
+		"psetex":  {arity: 4, onKeys: setWith("px"), writes: true},
+		"getset":  {arity: 3, onKeys: getSet, writes: true},
+		"mset":    {arity: -3, onKeys: setMany, writes: true},
+		"setnx":   {arity: 3, onKeys: setFree, writes: true},
+		"msetnx":  {arity: -3, onKeys: setFree, writes: true},
+		"del":     {arity: -2, onKeys: del, writes: true},
+		"unlink":  {arity: -2, onKeys: del, writes: true},
+		"getdel":  {arity: 2, onKeys: getDel, writes: true},
+		"delex":   {arity: -2, onKeys: delIf, writes: true},
+		"delifeq": {arity: 3, onKeys: delIfEqual, writes: true},
 
 		"ttl":       {arity: 2, onKeys: timeToLive(time.Second)},
 		"pttl":      {arity: 2, onKeys: timeToLive(time.Millisecond)},
-		"expire":    {arity: -3, onKeys: expire("ex")},
-		"pexpire":   {arity: -3, onKeys: expire("px")},
-		"expireat":  {arity: -3, onKeys: expire("exat")},
-		"pexpireat": {arity: -3, onKeys: expire("pxat")},
-		"persist":   {arity: 2, onKeys: persist},
+		"expire":    {arity: -3, onKeys: expire("ex"), writes: true},
+		"pexpire":   {arity: -3, onKeys: expire("px"), writes: true},
+		"expireat":  {arity: -3, onKeys: expire("exat"), writes: true},
+		"pexpireat": {arity: -3, onKeys: expire("pxat"), writes: true},
+		"persist":   {arity: 2, onKeys: persist, writes: true},
 		"time":      {arity: 1, onKeys: timeOfDay},
 
 		"eval":    {arity: -3, onKeys: eval((*conn).compile)},

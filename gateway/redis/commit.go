@@ -25,6 +25,7 @@ func (c *conn) pipeline(calls []call) {
 			c.send(slices.Repeat([]reply{failure(err)}, n))
 		}
 		c.txn.reset()
+		c.settle()
 		calls = calls[n:]
 	}
 }
@@ -36,7 +37,6 @@ func (c *conn) send(replies []reply) {
 	} else if c.hold(size) {
 		c.out.replies(replies)
 		c.hold(-size)
-		c.pay(c.out.work())
 	}
 }
 
@@ -135,7 +135,10 @@ func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
 
 // reset prepares the next transaction. An idle connection keeps nothing large.
 func (t *txn) reset() {
-	*t = txn{conn: t.conn, known: emptied(t.known), keys: emptied(t.keys), before: emptied(t.before), replies: emptied(t.replies)}
+	*t = txn{
+		conn: t.conn, known: emptied(t.known), keys: emptied(t.keys), before: emptied(t.before), saved: emptied(t.saved),
+		replies: emptied(t.replies),
+	}
 }
 
 func emptied[T any](room []T) []T {

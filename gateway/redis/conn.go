@@ -5,28 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
-
-	"github.com/tidwall/redcon"
 )
 
 const (
 	// usualBytes is the size of the buffers for which no principal pays. It bounds a command before the login, and maxCommand after it.
 	usualBytes = 8 << 10
 	maxCommand = 512 << 10
-	// maxArguments bounds the words of a command, and maxBatch the commands of one transaction.
-	maxArguments = 1024
-	maxBatch     = 256
+	// copies is how often the bytes of a buffer count: its words are copied, and each has a header.
+	copies = 3
+	// maxBatch bounds the commands of one transaction.
+	maxBatch = 256
+	// together is how long the rest of a long pipeline may take to be read.
+	together = 100 * time.Millisecond
 	// farewell is how long a connection stays after its last reply. Closing it with unread bytes would destroy that reply.
 	farewell = 250 * time.Millisecond
-)
-
-// About how long the node works for a connection. It counts towards the principal's share when it reaches workAtOnce. A request to
-// the leader counts towards the principal's quota instead, and so pays for workOfRequest.
-const (
-	workOfRead, workOfCommand, workOfByte, workOfStep = 2 * time.Microsecond, 500 * time.Nanosecond, 5 * time.Nanosecond, 30 * time.Nanosecond
-	workOfRequest, workAtOnce                         = 100 * time.Microsecond, time.Millisecond
 )
 
 // conn is the connection of one client. One goroutine serves it.
@@ -47,6 +40,8 @@ type conn struct {
 	login   *login
 	strange int
 	unknown error
+	// refused counts the wrong passwords.
+	refused int
 	// name is what the client calls itself, and label how listings describe it.
 	name, label string
 	db          int
@@ -57,9 +52,11 @@ type conn struct {
 	// secret is that of the last request.
 	secret [16]byte
 	// gaveUp is the reply to the commands that have arrived together with one that found no leader. They have waited as long.
-	gaveUp error
-	// work is not charged yet.
-	work time.Duration
+	// behind is set if the last read may have left some of them, and gaveUpAt is the time of the first read after the reply.
+	gaveUp   error
+	behind   bool
+	gaveUpAt time.Time
+	debt
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
@@ -76,7 +73,7 @@ func (c *conn) serve() {
 		rest := c.executeAll(c.in)
 		c.keep(rest)
 		c.out.flush()
-		c.pay(c.out.work())
+		c.settle()
 	}
 }
 
@@ -95,7 +92,7 @@ func (c *conn) leave(why error) {
 
 func (c *conn) close() {
 	c.out.flush()
-	if c.leaving && len(c.in) > 0 && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(farewell)) == nil {
+	if c.leaving && (len(c.in) > 0 || c.login == nil) && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(farewell)) == nil {
 		_, _ = io.CopyN(io.Discard, &c.ahead, 32*maxCommand)
 	}
 	c.logOut()
@@ -103,8 +100,14 @@ func (c *conn) close() {
 }
 
 func (c *conn) read() bool {
+	if c.gaveUp != nil && c.gaveUpAt.IsZero() {
+		c.gaveUpAt = c.server.clocks.Mono.Now()
+	}
 	n, _ := c.ahead.Read(c.in[len(c.in):cap(c.in)]) // an error comes again
-	c.in, c.gaveUp = c.in[:len(c.in)+n], nil
+	if c.gaveUp != nil && (!c.behind && len(c.in) == 0 || c.server.clocks.Mono.Since(c.gaveUpAt) > together) {
+		c.gaveUp, c.gaveUpAt = nil, time.Time{}
+	}
+	c.in, c.behind = c.in[:len(c.in)+n], len(c.in)+n == cap(c.in)
 	c.work += workOfRead + workOfByte*time.Duration(len(c.in)) // the beginning of a command is parsed again
 	return n > 0
 }
@@ -123,7 +126,7 @@ func (c *conn) keep(rest []byte) {
 	default:
 		size *= 4
 	}
-	if size != cap(c.in) && c.hold(size-cap(c.in)) {
+	if size != cap(c.in) && c.hold(copies*(size-cap(c.in))) {
 		c.in = make([]byte, 0, size)
 	}
 	c.in = append(c.in[:0], rest...)
@@ -134,7 +137,7 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 	for more := true; more && c.goesOn(); {
 		calls := c.calls[:0]
 		var wrong error
-		for more && len(calls) < maxBatch {
+		for most := c.work + littleWork; more && len(calls) < maxBatch && c.work < most; {
 			var args []string
 			if args, in, more, wrong = c.parse(in); len(args) > 0 {
 				calls = append(calls, callOf(args))
@@ -142,54 +145,14 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 		}
 		for todo := calls; len(todo) > 0 && c.goesOn(); {
 			todo = todo[c.execute(todo):]
+			c.settle()
 		}
+		c.settle() // for empty lines
 		if c.calls = emptied(calls); wrong != nil && c.goesOn() {
-			c.leave(fmt.Errorf("ERR %w", wrong))
+			c.leave(wrong)
 		}
 	}
 	return in
-}
-
-// parse returns the first command, if that is complete.
-func (c *conn) parse(in []byte) (args []string, rest []byte, complete bool, err error) {
-	if len(in) == 0 {
-		return nil, in, false, nil
-	}
-	complete, words, rest, err := nextCommand(in, c.words[:])
-	defer clear(c.words[:])
-	if len(words) > maxArguments {
-		err = fmt.Errorf("Protocol error: a command has more than %d arguments: %s", maxArguments, onlyLocks) //nolint:staticcheck // as Redis
-	}
-	if !complete || err != nil {
-		return nil, in, false, err
-	}
-	c.work += workOfCommand
-	var all strings.Builder // one allocation for all arguments
-	size := 0
-	for _, word := range words {
-		size += len(word)
-	}
-	all.Grow(size)
-	args = make([]string, len(words))
-	for i, word := range words {
-		all.Write(word)
-		args[i] = all.String()[all.Len()-len(word):]
-	}
-	return args, rest, true, nil
-}
-
-// nextCommand leaves out the protocol of Tile38, and survives lengths that are negative or overflow, at which redcon 1.6 panics.
-func nextCommand(in []byte, room [][]byte) (complete bool, words [][]byte, rest []byte, err error) {
-	defer func() {
-		if recover() != nil {
-			err = errMalformed
-		}
-	}()
-	if in[0] == '$' {
-		return false, nil, in, errMalformed
-	}
-	complete, words, _, rest, err = redcon.ReadNextCommand(in, room)
-	return complete, words, rest, err
 }
 
 // execute replies to at least one of the first calls, and returns to how many.
@@ -219,16 +182,4 @@ func (c *conn) hold(bytes int) bool {
 		c.leave(err)
 	}
 	return err == nil
-}
-
-// pay adds to the work of the connection, and waits while the principal has had more than its share.
-func (c *conn) pay(work time.Duration) {
-	switch c.work += work; {
-	case c.work < workAtOnce:
-	case c.login == nil:
-		c.leaving = true
-	default:
-		c.login.own.Worked(c.server.running, c.work)
-		c.work = 0
-	}
 }

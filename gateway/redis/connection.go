@@ -34,10 +34,10 @@ func (c *conn) negotiate(args []string) (err error) {
 		}
 		args = args[1:]
 	}
-	for len(args) > 0 && err == nil {
+	for shown := false; len(args) > 0 && err == nil; {
 		switch {
-		case is(args[0], "auth") && len(args) >= 3:
-			err, args = c.authenticate(args[1], args[2]), args[3:]
+		case is(args[0], "auth") && len(args) >= 3 && !shown:
+			err, args, shown = c.authenticate(args[1], args[2]), args[3:], true
 		case is(args[0], "setname") && len(args) >= 2:
 			err, args = c.rename(args[1]), args[2:]
 		default:

@@ -15,14 +15,19 @@ import (
 const onlyLocks = "Lockstep serves only locks, see docs/redis.md"
 
 var (
-	errMalformed = errors.New("Protocol error: invalid bulk length") //nolint:staticcheck // as Redis
+	errMalformed   = errors.New("ERR Protocol error: invalid length")
+	errLongInline  = errors.New("ERR Protocol error: too big inline request: send it as an array, as libraries do")
+	errNotInScript = errors.New("ERR This Redis command is not allowed from script")
+	errBusy        = errors.New("TRYAGAIN your principal's scripts have used up its share of this node, and the command was not executed")
+	errAfterToken  = errors.New("ERR nothing may write or fail after LOCKSTEP.TOKEN of a key that is not granted yet: ask for the token last")
+
 	errSyntax    = errors.New("ERR syntax error")
 	errInteger   = errors.New("ERR value is not an integer or out of range")
 	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password of `lockstep passwords issue`")
 	errNoScript  = errors.New("NOSCRIPT No matching script. Please use EVAL")
 	errLongValue = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
 	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
-	errManySteps = fmt.Errorf("ERR the scripts of this transaction take too many steps: %s", onlyLocks)
+	errManySteps = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
 	errContended = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
 	errTokenLost = errors.New("ERR the keys were changed, but the token is not known: a new key has ended already, " +
 		"or the script's changes depend on the token. Take the lock again")

@@ -57,19 +57,25 @@ func typeOf(t *txn, args []string) (reply, error) {
 	return status("none"), nil
 }
 
+// placeholder stands for a token that the cluster has not drawn yet. Like that one, it is larger than all earlier tokens.
+const placeholder = 1 << 53
+
 // token is LOCKSTEP.TOKEN key [value]. Without the value, a client that has lost the lock gets the token of its successor.
 func token(t *txn, args []string) (reply, error) {
 	if len(args) > 3 {
 		return null, errArity(args[0])
 	}
-	switch k := t.key(args[1]); {
+	k := t.key(args[1])
+	switch {
 	case !k.exists() || k.was.blocked || len(args) == 3 && !k.has(args[2]):
 		return null, nil
 	case k.action != put:
 		return integer(int64(k.was.token)), nil
-	case t.tokens[k.path] != 0:
-		return integer(int64(t.tokens[k.path])), nil
+	}
+	k.fenced, t.sealed = true, true
+	if drawn := t.tokens[k.path]; drawn != 0 {
+		return integer(int64(drawn)), nil
 	}
 	t.fenced = true // no client sees this reply: see txn.fence
-	return integer(1), nil
+	return integer(placeholder), nil
 }

@@ -36,6 +36,8 @@ type key struct {
 	// compared is set if the present command has read the value. made counts how often the transaction has made the key.
 	compared bool
 	made     int
+	// fenced is set if the present command has read the token of the new key. The key must then get its grant.
+	fenced bool
 }
 
 const (
@@ -101,6 +103,8 @@ func (k *key) delete() error {
 	switch {
 	case k.was.blocked:
 		return errBlocked(k.path)
+	case k.fenced:
+		return errAfterToken
 	case k.was.token == 0:
 		k.action = 0
 	case k.action == put || k.action == remove:

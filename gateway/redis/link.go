@@ -124,7 +124,6 @@ func (r *road) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*
 // ask returns the answer to a request, or the error for the client. Until the deadline, it repeats the request through changes of
 // the leader, and waits for the principal's quota. changes says whether the request is a ChangeKeys with actions.
 func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	c.work = max(c.work-workOfRequest*time.Duration(max(1, len(f.GetChangeKeys().GetKeys()))), -workAtOnce)
 	for doubt := false; c.gaveUp == nil; {
 		answer, err := c.login.road.send(c.server, f, deadline)
 		switch refusal := answer.GetRefusal(); {
@@ -133,6 +132,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 		case refusal != nil:
 			return nil, errRefused(refusal)
 		case err == nil:
+			c.credit(len(answer.GetKeys().GetKeys()))
 			return answer, nil
 		}
 		p := problemOf(err)

@@ -13,8 +13,8 @@ import (
 	"lockstep/transport/certs"
 )
 
-// maxStrange bounds the commands of a connection before its login.
-const maxStrange = 64
+// maxStrange bounds the commands of a connection before its login, and maxRefused its wrong passwords.
+const maxStrange, maxRefused = 64, 10
 
 // login is what a connection has as one principal.
 type login struct {
@@ -57,11 +57,17 @@ func (c *conn) greet() {
 // toleratesStranger replies to a command that needs a login, or returns true.
 func (c *conn) toleratesStranger(first call) bool {
 	if c.strange++; c.strange > maxStrange {
-		c.leave(c.unknown)
+		c.dismiss()
 	} else if !first.open {
 		c.out.reply(failure(c.unknown))
 	}
 	return first.open && !c.leaving
+}
+
+// dismiss ends a connection that has sent too much without a login. Reports bound how often its host can come again.
+func (c *conn) dismiss() {
+	c.socket.Report(errors.New("it has sent much to the Redis port, and has not logged in"))
+	c.leave(c.unknown)
 }
 
 // auth is AUTH [user] password.
@@ -81,7 +87,7 @@ func (c *conn) authenticate(user, password string) error {
 		user = ""
 	}
 	s := c.server
-	c.pay(workOfRequest)
+	c.work += workOfLogin
 	for began := s.clocks.Mono.Now(); ; {
 		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
 		if err == nil {
@@ -100,6 +106,9 @@ func (c *conn) notAdmitted(refused string, err error) error {
 	p := problemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
+		if c.refused++; c.refused >= maxRefused {
+			c.leaving = true
+		}
 		return fmt.Errorf("%s %s", refused, p.GetDetail())
 	}
 	c.leaving = true // the next commands would get NOAUTH, which no client repeats

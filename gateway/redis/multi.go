@@ -8,6 +8,9 @@ import (
 	"lockstep/gateway/redis/lua"
 )
 
+// manySteps is the number of steps after which EXEC gives up.
+const manySteps = 100_000
+
 // multi is what a connection has collected for EXEC. Libraries from before Redis 8.4 compare and delete with WATCH.
 type multi struct {
 	// open is set after MULTI, and spoiled after a command that could not be queued.
@@ -87,7 +90,12 @@ func (m *multi) run(t *txn, _ []string) (reply, error) {
 	}
 	replies := make([]reply, len(m.queued))
 	for i, c := range m.queued {
-		replies[i] = t.nested(c)
+		if t.steps > manySteps {
+			return null, errManySteps
+		}
+		if replies[i] = t.nested(c); t.tooLarge != nil {
+			return null, t.tooLarge
+		}
 	}
 	return array(replies...), nil
 }

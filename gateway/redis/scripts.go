@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
@@ -12,87 +11,43 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// workOfSource is about how long a byte of a script takes to compile.
-const workOfSource = 100 * time.Nanosecond
-
-var errNotInScript = errors.New("ERR This Redis command is not allowed from script")
-
-type script struct {
-	*lua.Script
-	// heavy is set once a run has taken long. The next ones then wait for the principal's share before they begin.
-	heavy atomic.Bool
-}
-
-// eval returns EVAL or EVALSHA.
-func eval(find func(*conn, string) (*script, error)) func(*txn, []string) (reply, error) {
-	return func(t *txn, args []string) (reply, error) {
-		keys, err := number(args[2])
-		switch {
-		case t.inScript:
-			return null, errNotInScript
-		case err != nil:
-			return null, err
-		case keys < 0:
-			return null, errors.New("ERR Number of keys can't be negative")
-		case keys > int64(len(args)-3):
-			return null, errors.New("ERR Number of keys can't be greater than number of args")
-		case t.steps > manySteps:
-			t.tooLarge = errManySteps
-			return null, errManySteps
-		}
-		s, err := find(t.conn, args[1])
-		if err != nil {
-			return null, err
-		}
-		return t.interpret(s, args[3:3+keys], args[3+keys:])
-	}
-}
-
-func (t *txn) interpret(s *script, keys, args []string) (reply, error) {
-	c, db := t.conn, t.db
-	if s.heavy.Load() {
-		c.login.own.Worked(c.server.running, 0)
-	}
-	t.inScript = true
-	before := c.work
-	r, steps, err := s.Run(t, keys, args)
-	t.inScript, t.db, t.steps = false, db, t.steps+steps
-	if c.work += workOfStep * time.Duration(steps); c.work-before > workAtOnce {
-		s.heavy.Store(true)
-	}
-	c.pay(0)
-	return r, err
-}
+// shortSource is the length up to which a script is compiled without a turn.
+const shortSource = 1024
 
 // compile returns the script with a text. Other nodes can then find it by its name.
-func (c *conn) compile(text string) (*script, error) {
-	if s, found := c.server.scripts.Get(c.principal(), serve.ScriptName([]byte(text))); found {
-		return s, nil
-	}
-	return c.load(text)
-}
+func (c *conn) compile(text string) (*lua.Script, error) { return c.load(text, false /* again */) }
 
-func (c *conn) load(text string) (*script, error) {
-	s, err := c.keepScript([]byte(text))
-	if err == nil {
+// load gives the leader a text that is new to this node. With again, it gives it any text: the leader may be another one by now.
+func (c *conn) load(text string, again bool) (s *lua.Script, err error) {
+	s, found := c.server.scripts.Get(c.principal(), serve.ScriptName([]byte(text)))
+	if !found {
+		s, err = c.keepScript([]byte(text))
+	}
+	if err == nil && (again || !found) {
 		_, _ = c.shareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // without it, another node answers NOSCRIPT, which clients expect
 	}
 	return s, err
 }
 
-func (c *conn) keepScript(text []byte) (*script, error) {
-	c.pay(workOfSource * time.Duration(min(len(text), lua.MaxSource)))
-	compiled, err := lua.Compile(string(text))
+func (c *conn) keepScript(text []byte) (s *lua.Script, err error) {
+	compile := func() {
+		c.work += workOfSource * time.Duration(min(len(text), lua.MaxSource))
+		s, err = lua.Compile(string(text))
+	}
+	if len(text) <= shortSource && c.work < littleWork {
+		aside(compile)
+	} else if busy := c.inTurn(compile); busy != nil {
+		return nil, busy
+	}
 	if err != nil {
 		return nil, fmt.Errorf("ERR Error compiling script: %w", err)
 	}
-	s := &script{Script: compiled}
 	c.server.scripts.Put(c.principal(), serve.ScriptName(text), s, len(text))
 	return s, nil
 }
 
 // findScript returns the script with a name, which another node may have got.
-func (c *conn) findScript(name string) (*script, error) {
+func (c *conn) findScript(name string) (*lua.Script, error) {
 	name = strings.ToLower(name)
 	if s, found := c.server.scripts.Get(c.principal(), name); found {
 		return s, nil
@@ -120,7 +75,7 @@ func (c *conn) shareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
 func (c *conn) script(args []string) (reply, error) {
 	switch {
 	case is(args[1], "load") && len(args) == 3:
-		_, err := c.load(args[2])
+		_, err := c.load(args[2], true /* again */)
 		return bulk(serve.ScriptName([]byte(args[2]))), err
 	case is(args[1], "exists") && len(args) > 2:
 		var known []reply

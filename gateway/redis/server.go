@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"lockstep/gateway/redis/lua"
 	"lockstep/nodes/serve"
 	"lockstep/nodes/share"
 	"lockstep/transport"
@@ -48,7 +49,7 @@ type Server struct {
 	node    Node
 	clocks  clocks.Clocks
 	logger  *slog.Logger
-	scripts *share.Cache[*script]
+	scripts *share.Cache[*lua.Script]
 	guesses guesses
 	links   links
 	// started counts as the time at which the anonymous principal got its credentials, for revocations.
@@ -65,7 +66,7 @@ type Server struct {
 // New returns a Server. Close must follow.
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
-	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*script]()}
+	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
 	s.started, s.guesses.seed, s.links.of = clocks.Wall(), maphash.MakeSeed(), map[transport.Peer]*link{}
 	s.lasting, s.cut = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.lasting)

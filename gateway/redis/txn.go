@@ -1,15 +1,12 @@
 package redis
 
 import (
-	"errors"
 	"slices"
 	"time"
 
 	"lockstep/engine"
+	"lockstep/gateway/redis/lua"
 )
-
-// manySteps is the number of steps after which a transaction begins no further script.
-const manySteps = 100_000
 
 // txn runs commands on states of keys, and collects their changes. It has no effect on the cluster: commit.go has that.
 type txn struct {
@@ -28,7 +25,14 @@ type txn struct {
 	keys, before []key
 	replies      []reply
 	db, steps    int
-	inScript     bool
+	// saved is a stack of earlier states, and bytes the memory that scripts have used.
+	saved []key
+	bytes int
+	// script is the one that runs, or nil. sealed is set once it has read the token of a new key.
+	script *lua.Script
+	sealed bool
+	// full is set if no further command shall join the transaction.
+	full bool
 	// tooLarge is set if the commands do not fit into one transaction.
 	tooLarge error
 	// timed is set if a command has read a remaining time, and fenced if one has read the token of a new key.
@@ -38,11 +42,13 @@ type txn struct {
 // run executes calls from the beginning. It stops before one that does not fit into a transaction with those before it.
 func (t *txn) run(calls []call) {
 	t.keys, t.replies, t.db, t.steps, t.timed, t.fenced = t.keys[:0], t.replies[:0], t.conn.db, 0, false, false
+	t.bytes, t.full = 0, false
 	for i, c := range calls {
+		fenced := t.fenced
 		t.before, t.tooLarge = append(t.before[:0], t.keys...), nil
 		r, err := c.onKeys(t, c.args)
 		if i > 0 && (t.tooLarge != nil || t.undoesAGrant()) {
-			t.keys = append(t.keys[:0], t.before...)
+			t.keys, t.fenced = append(t.keys[:0], t.before...), fenced
 			return
 		}
 		if t.tooLarge != nil {
@@ -50,10 +56,14 @@ func (t *txn) run(calls []call) {
 		}
 		if err != nil {
 			t.undo(t.before)
+			t.fenced = fenced
 		}
 		t.replies = append(t.replies, either(r, err))
 		for k := range t.keys {
-			t.keys[k].compared = false
+			t.keys[k].compared, t.keys[k].fenced = false, false
+		}
+		if t.tokens == nil && (t.full || t.steps > stepsOfKey*max(1, len(t.keys))) { // the request would not pay for more
+			return
 		}
 	}
 }
@@ -78,20 +88,40 @@ func (t *txn) undo(before []key) {
 
 // nested executes a command of a script or of MULTI.
 func (t *txn) nested(c call) reply {
-	var room [2]key
-	before := append(room[:0], t.keys...)
-	r, err := c.onKeys(t, c.args)
-	if err != nil {
-		t.undo(before)
+	if !c.writes {
+		return either(c.onKeys(t, c.args))
 	}
+	mark := t.save()
+	r, err := c.onKeys(t, c.args)
+	t.restore(mark, err)
 	return either(r, err)
+}
+
+// save notes the states of the keys. restore must follow.
+func (t *txn) save() (mark int) {
+	t.spend(len(t.keys) / 4)
+	mark, t.saved = len(t.saved), append(t.saved, t.keys...)
+	return mark
+}
+
+// restore undoes the changes since save if there is an error.
+func (t *txn) restore(mark int, err error) {
+	if err != nil {
+		t.undo(t.saved[mark:])
+	}
+	t.saved = t.saved[:mark]
+}
+
+func (t *txn) spend(steps int) {
+	t.steps += steps
+	t.conn.work += workOfStep * time.Duration(steps)
 }
 
 // key returns the key with a name in the present database. The pointer is valid until the next call.
 func (t *txn) key(name string) *key { return t.keyAt(Path(t.db, name)) }
 
 func (t *txn) keyAt(path string) *key {
-	t.conn.work += workOfStep * time.Duration(len(t.keys))
+	t.spend(2 + len(path)/8 + len(t.keys)/4)
 	if k := find(t.keys, path); k != nil {
 		return k
 	}
@@ -138,21 +168,4 @@ func (t *txn) timeOfDay() time.Time {
 		t.wall = t.conn.server.clocks.Wall()
 	}
 	return t.wall
-}
-
-// Call implements lua.Host.
-func (t *txn) Call(args []string) reply {
-	if len(args) == 0 {
-		return failure(errors.New("ERR redis.call needs the name of a command"))
-	}
-	switch c := callOf(args); {
-	case c.wrong != nil:
-		return failure(c.wrong)
-	case is(args[0], "select"):
-		return either(ok, t.conn.server.choose(&t.db, args[1]))
-	case c.onKeys == nil:
-		return failure(errNotInScript)
-	default:
-		return t.nested(c)
-	}
 }

@@ -45,16 +45,25 @@ func (c *Caller) Sending(bytes int, send func()) error {
 	return nil
 }
 
-// Worked charges for work that leads to no request, and waits while the principal has had more than its share. Operators have a
-// share, too.
-func (c *Caller) Worked(ctx context.Context, took time.Duration) {
+// Work calls work, which leads to no request and returns what it has cost. Before that, it waits for earlier calls of the principal,
+// and while the principal has had more than its share. Operators have a share, too. Work returns false if ctx or the caller ends first.
+func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
 	account, clock := c.conn.account, c.server.clocks.Mono
-	if took > 0 {
+	select {
+	case account.Working <- struct{}{}:
+		defer func() { <-account.Working }()
+	case <-ctx.Done():
+		return false
+	}
+	if !c.server.sleep(ctx, account.Behind(clock.Now())) {
+		return false
+	}
+	if took := work(); took > 0 {
 		account.Worked(took, 0, clock.Now())
 	}
-	for wait := account.Behind(clock.Now()); wait > 0 && c.server.sleep(ctx, wait); {
-		wait = account.Behind(clock.Now())
-	}
+	return true
 }
 
 // IgnoreEvents says that nobody will call Next. It must be called before the first request.

@@ -128,6 +128,9 @@ func New(limits Limits, operator func(principal string) bool) *Table {
 
 // Account counts what one principal uses.
 type Account struct {
+	// Working has room for one element. A gateway puts it there while it does heavy work for the principal.
+	Working chan struct{}
+
 	table     *Table
 	principal string
 	own       [kinds]atomic.Int64
@@ -142,7 +145,7 @@ func (t *Table) Enter(principal string) *Account {
 	defer t.mu.Unlock()
 	a := t.of[principal]
 	if a == nil {
-		a = &Account{table: t, principal: principal, spent: t.spentBy(principal)}
+		a = &Account{Working: make(chan struct{}, 1), table: t, principal: principal, spent: t.spentBy(principal)}
 		t.of[principal] = a
 	}
 	a.entered++

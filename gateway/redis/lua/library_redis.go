@@ -37,8 +37,9 @@ func (m *machine) execute(args []value) Reply {
 		m.charge(1 + len(v.str)/slowBytesPerStep)
 		m.command = append(m.command, v.str)
 	}
-	m.charge(hostSteps)
-	return m.host.Call(m.command)
+	reply, steps := m.host.Call(m.command)
+	m.charge(hostSteps + steps)
+	return reply
 }
 
 func (m *machine) replyTable(field string, args []value) value {

@@ -1,6 +1,9 @@
 package lua
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // MaxSource is the length of the longest script, in bytes.
 const MaxSource = 32 << 10
@@ -23,6 +26,18 @@ const (
 	maxReplyDepth = 32
 	maxCaptures   = 32 // of one pattern, as in Lua
 )
+
+// A Class lowers the bounds of a run.
+type Class struct{ fewerSteps, lessDepth int }
+
+// Heavy has the full bounds. A Light run takes about 0.1 ms, and little of its goroutine's stack.
+var Heavy, Light = Class{}, Class{fewerSteps: maxSteps - 3000, lessDepth: maxDepth - 64}
+
+// ErrHeavy is the error of a Light run that has reached a bound.
+var ErrHeavy = errors.New("the script needs a heavy run")
+
+// Usage is what a run has cost.
+type Usage struct{ Steps, Bytes int }
 
 // The prices. A step stands for at most about 50 ns: BenchmarkHostile measures that.
 const (
@@ -49,7 +64,7 @@ func exceed(format string, bound int) {
 }
 
 func (m *machine) charge(steps int) {
-	if m.steps += steps; m.steps > maxSteps {
+	if m.steps += steps; m.steps > maxSteps-m.fewerSteps {
 		exceed("takes more than %d steps", maxSteps)
 	}
 }
@@ -64,7 +79,7 @@ func (m *machine) allocate(bytes int) {
 
 // descend pays for Go's stack. The caller restores m.depth.
 func (m *machine) descend(height int) {
-	if m.depth += height; m.depth > maxDepth {
+	if m.depth += height; m.depth > maxDepth-m.lessDepth {
 		exceed("nests calls, blocks and expressions more than %d deep", maxDepth)
 	}
 }

@@ -5,6 +5,7 @@ import "fmt"
 // A machine is the state of one run.
 type machine struct {
 	frame
+	Class
 	host       Host
 	keys, argv value
 	stack      []value   // arguments and results under way

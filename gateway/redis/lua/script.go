@@ -12,7 +12,8 @@ import (
 // A Host executes the commands of redis.call and redis.pcall.
 type Host interface {
 	// Call gets at least one string. It may keep the strings, but not the slice. Run passes its panics on.
-	Call(args []string) Reply
+	// The steps count towards the bound of the run.
+	Call(args []string) (reply Reply, steps int)
 }
 
 // A Script is compiled source. It never changes.
@@ -40,27 +41,29 @@ func (s *Script) NoWrites() bool { return s.noWrites }
 
 var machines = sync.Pool{New: func() any { return new(machine) }}
 
-// Run executes the script, and tells how many steps that took. Several goroutines may call it at once.
+// Run executes the script, and tells what that has cost. Several goroutines may call it at once.
 // The result depends only on keys, args and the replies of the host.
 //
 // An error means that the script was aborted. Its text is one line for the client, which begins with the code.
 // A script that returns an error table was not aborted: its reply is of the kind Error.
-func (s *Script) Run(host Host, keys, args []string) (reply Reply, steps int, err error) {
+func (s *Script) Run(host Host, class Class, keys, args []string) (reply Reply, used Usage, err error) {
 	m := machines.Get().(*machine)
-	m.host, m.line = host, 1
+	m.host, m.Class, m.line = host, class, 1
 	failure := try(func() {
 		m.keys, m.argv = m.stringList(keys), m.stringList(args)
 		s.main.run(m, nil /* upvalues */, nil /* args */)
 		reply = m.toReply(nth(m.stack, 0), 1 /* depth */)
 	})
-	if failure != nil {
+	if _, atBound := failure.(exceeded); atBound && class == Light {
+		err = ErrHeavy
+	} else if failure != nil {
 		//nolint:revive,staticcheck // Redis ends this text with a full stop.
 		err = fmt.Errorf("%s script: %s, on @user_script:%d.", oneLine(describe(failure)), s.digest, m.line)
 	}
-	steps = min(m.steps, maxSteps)
+	used = Usage{Steps: min(m.steps, maxSteps-class.fewerSteps), Bytes: min(m.memory, maxMemory)}
 	m.reset()
 	machines.Put(m)
-	return reply, steps, err
+	return reply, used, err
 }
 
 func (m *machine) stringList(items []string) value {

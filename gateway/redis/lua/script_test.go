@@ -17,7 +17,7 @@ var testKeys, testArgs = []string{"held", "free"}, []string{"token", "30000", "5
 
 type hostFunc func([]string) Reply
 
-func (f hostFunc) Call(args []string) Reply { return f(args) }
+func (f hostFunc) Call(args []string) (Reply, int) { return f(args), 0 }
 
 // oneKey answers like a Redis in which the key "held" has the value "token".
 func oneKey(args []string) Reply {
@@ -51,7 +51,10 @@ func compile(t testing.TB, source string) *Script {
 	return s
 }
 
-func run(s *Script) (Reply, int, error) { return s.Run(hostFunc(oneKey), testKeys, testArgs) }
+func run(s *Script) (Reply, int, error) {
+	reply, used, err := s.Run(hostFunc(oneKey), Heavy, testKeys, testArgs)
+	return reply, used.Steps, err
+}
 
 func outcome(s *Script) string {
 	reply, _, err := run(s)
@@ -142,7 +145,7 @@ func TestNoWritesIsAFlagOfTheFirstLine(t *testing.T) {
 
 func TestAPanicOfTheHostPassesThrough(t *testing.T) {
 	s := compile(t, "pcall(redis.call, 'ping')")
-	require.PanicsWithValue(t, "host", func() { s.Run(hostFunc(func([]string) Reply { panic("host") }), nil, nil) })
+	require.PanicsWithValue(t, "host", func() { s.Run(hostFunc(func([]string) Reply { panic("host") }), Heavy, nil, nil) })
 }
 
 func BenchmarkLockScripts(b *testing.B) {
