@@ -1,0 +1,163 @@
+package redis
+
+import (
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/prototext"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/nodes/group/replica"
+	"lockstep/nodes/nodestest"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+)
+
+// clock has the simulated time of testing/synctest.
+var clock = clockwork.NewRealClock()
+
+// bed is a cluster with a Server on each node.
+type bed struct {
+	*nodestest.Cluster
+	t       testing.TB
+	servers map[string]*Server
+	// changes counts the ChangeKeys that the nodes have applied, and bug is what a Server has logged.
+	changes atomic.Int64
+	bug     atomic.Value
+}
+
+func newBed(t testing.TB, cfg nodestest.Config) *bed {
+	t.Helper()
+	b := &bed{t: t, servers: map[string]*Server{}}
+	cfg.Applied = b
+	b.Cluster = nodestest.Start(t, cfg)
+	for _, name := range b.Names() {
+		b.serve(name, Config{})
+	}
+	b.Leader()
+	return b
+}
+
+// inBed runs a test in simulated time. In the end, the connections must have given back all that they took.
+func inBed(t *testing.T, f func(t *testing.T, b *bed)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t, nodestest.Config{})
+		defer clock.Sleep(time.Minute)
+		defer b.Stop()
+		defer b.close()
+		clock.Sleep(2 * time.Second)
+		f(t, b)
+	})
+}
+
+func (b *bed) close() {
+	b.Net().HealAll()
+	for _, s := range b.servers {
+		s.Close()
+		assert.Empty(b.t, s.links.of)
+	}
+	clock.Sleep(5 * time.Second)
+	assert.Nil(b.t, b.bug.Load())
+	for _, name := range b.Names() {
+		if node := b.Node(name); node != nil {
+			assert.Zero(b.t, node.Stats().Bugs)
+			for kind, usage := range node.Stats().Peers.Used {
+				assert.Zero(b.t, usage.Used, "%v at %s", kind, name)
+			}
+		}
+	}
+}
+
+func (b *bed) serve(node string, cfg Config) {
+	b.servers[node] = New(cfg, b.Node(node), b.Clocks(), slog.New(slog.NewTextHandler(b, nil)))
+}
+
+func (b *bed) Write(line []byte) (int, error) {
+	b.bug.Store(string(line))
+	return len(line), nil
+}
+
+func (b *bed) Restored(*engine.Engine) {}
+
+func (b *bed) Applied(_ *engine.Engine, a *replica.Applied) {
+	for _, command := range a.Entry.Commands {
+		if _, is := command.(*engine.ChangeKeys); is {
+			b.changes.Add(1)
+		}
+	}
+}
+
+// logged returns the number of ChangeKeys in the log since its last call.
+func (b *bed) logged() int {
+	clock.Sleep(time.Second)
+	return int(b.changes.Swap(0)) / len(b.servers)
+}
+
+// pipe is a connection whose peer has shown the certificate of a principal, or none.
+type pipe struct {
+	net.Conn
+	principal string
+}
+
+func (p pipe) Certified() (transport.Peer, error) {
+	if p.principal == "" {
+		return transport.Peer{}, certs.ErrNoCertificate
+	}
+	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
+}
+
+func (pipe) Vouch()       {}
+func (pipe) Report(error) {}
+
+func (b *bed) dial(principal, node string) *client {
+	near, far := net.Pipe()
+	b.servers[node].Serve(pipe{far, principal})
+	return newClient(near)
+}
+
+// request sends a frame of the native protocol as "root".
+func (b *bed) request(format string, args ...any) *lockstepv1.NodeFrame {
+	b.t.Helper()
+	caller, err := b.Node(b.Leader()).Admit(transport.Peer{Principal: "root"})
+	require.NoError(b.t, err)
+	defer caller.Close()
+	send := func(text string) *lockstepv1.NodeFrame {
+		f := new(lockstepv1.ClientFrame)
+		require.NoError(b.t, prototext.Unmarshal([]byte(text), f))
+		answer, err := serve.Handle(b.t.Context(), caller, f)
+		require.NoError(b.t, err)
+		require.Nil(b.t, answer.GetRefusal())
+		return answer
+	}
+	session := send(`open_session {ttl_ns: 10000000000 grace_ns: 1000000000 secret: "` + rand.Text() + `"}`).GetSessionOpened().GetSession()
+	header := fmt.Sprintf("header {session: %d incarnation: 1 sequence: 1}", session)
+	return send(strings.Replace(fmt.Sprintf(format, args...), "HEADER", header, 1))
+}
+
+// allow makes "root" the operator, lets "a" and "b" lock in database 0, and "reader" read there. acl and change are further fields.
+func (b *bed) allow(acl, change string) {
+	b.t.Helper()
+	b.request(`set_acl {HEADER version: %d %s acl {%s rules: [{principal: "root" path: "/" rights: 31},
+		{principal: "a" path: "/redis/0" rights: 3}, {principal: "b" path: "/redis/0" rights: 3},
+		{principal: "reader" path: "/redis/0" rights: 1}]}}`, b.request("get_acl {}").GetAcl().GetVersion(), change, acl)
+	clock.Sleep(time.Second)
+}
+
+func took(f func()) time.Duration {
+	began := clock.Now()
+	f()
+	return clock.Since(began)
+}

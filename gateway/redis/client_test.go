@@ -1,0 +1,105 @@
+package redis
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// closed stands for the replies that do not come.
+const closed = "closed"
+
+// release is the script that deletes a key if it has a value.
+const release = "`return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1]) or 0`"
+
+// client knows only the bytes of the protocol.
+type client struct {
+	net.Conn
+	in *bufio.Reader
+	// terse shortens errors to their first word.
+	terse bool
+}
+
+func newClient(conn net.Conn) *client { return &client{Conn: conn, in: bufio.NewReader(conn)} }
+
+var manyBytes = regexp.MustCompile(`^(\d+)\*(.)$`)
+
+// encode takes words that may be quoted as in Go. The word 3*x stands for xxx.
+func encode(commands ...string) string {
+	var out strings.Builder
+	for _, rest := range commands {
+		var words []string
+		for rest != "" {
+			word, _, _ := strings.Cut(rest, " ")
+			length := len(word)
+			if quoted, err := strconv.QuotedPrefix(rest); err == nil {
+				word, _ = strconv.Unquote(quoted)
+				length = len(quoted)
+			} else if parts := manyBytes.FindStringSubmatch(word); parts != nil {
+				n, _ := strconv.Atoi(parts[1])
+				word = strings.Repeat(parts[2], n)
+			}
+			words, rest = append(words, fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)), strings.TrimLeft(rest[length:], " ")
+		}
+		fmt.Fprintf(&out, "*%d\r\n%s", len(words), strings.Join(words, ""))
+	}
+	return out.String()
+}
+
+// send does not wait, because a pipe has no buffer.
+func (c *client) send(bytes string) { go io.WriteString(c, bytes) }
+
+// receive returns the next reply in one line.
+func (c *client) receive() string {
+	line, err := c.in.ReadString('\n')
+	if err != nil {
+		return closed
+	}
+	line = strings.TrimSuffix(line, "\r\n")
+	switch n, _ := strconv.Atoi(line[1:]); {
+	case line[0] == '$' && n >= 0:
+		text := make([]byte, n+2)
+		_, _ = io.ReadFull(c.in, text)
+		return strconv.Quote(strings.TrimSuffix(string(text), "\r\n"))
+	case line[0] == '*' && n >= 0:
+		return "[" + strings.Join(c.receiveAll(n), " ") + "]"
+	case line[0] == '-' && c.terse:
+		return strings.Fields(line)[0]
+	case line[0] == '%':
+		return "{" + strings.Join(c.receiveAll(2*n), " ") + "}"
+	}
+	return line
+}
+
+func (c *client) receiveAll(n int) (replies []string) {
+	for range n {
+		replies = append(replies, c.receive())
+	}
+	return replies
+}
+
+func (c *client) pipeline(commands ...string) []string {
+	c.send(encode(commands...))
+	return c.receiveAll(len(commands))
+}
+
+func (c *client) oneByOne(commands ...string) (replies []string) {
+	for _, command := range commands {
+		replies = append(replies, c.do(command))
+	}
+	return replies
+}
+
+func (c *client) do(command string) string { return c.pipeline(command)[0] }
+
+// numbered returns n texts, each with its number in the place of every #.
+func numbered(n int, text string) (all []string) {
+	for i := range n {
+		all = append(all, strings.ReplaceAll(text, "#", strconv.Itoa(i)))
+	}
+	return all
+}

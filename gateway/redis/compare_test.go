@@ -1,0 +1,121 @@
+package redis
+
+import (
+	"math/rand/v2"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/nodestest"
+)
+
+// forms has commands in which each <a|b> is a choice. K is a key, and V a value. No key ends by itself during a test.
+// No script fails after a write, because Redis would keep that write.
+var forms = []string{
+	"SET K V <NX|nx|XX||NX XX> <|EX 1000|px 2000000|KEEPTTL|PXAT 1|EX 0|PX x|EX 1 PX 1|EX> <||GET>", "SET K V NX EX 3000",
+	"<GET|GETDEL|STRLEN|TYPE|PERSIST|DEL> K", "<DEL|UNLINK|EXISTS|MGET> K K <K|>", "<SETNX|GETSET> K V", "<MSET|MSETNX> K V K <V|V|>",
+	"SETEX K <1000|0|-1|01|+1> V", "PSETEX K 4000000 V", "GETRANGE K <0|1|-1|-9|9|x> <0|2|-1|-2|-9|9>", "<PING|ECHO|GET|NOSUCH> <|V|V V>",
+	"EXPIRE K <1000|2000|0|-1|1.5|9223372036854775807> <|NX|XX|NX XX|GT LT>", "EXPIRE K <500 GT|9000 XX LT|0 LT>", "<P|>EXPIREAT K 1",
+	"EVAL " + release + " 1 K V", "EVAL `return {KEYS, ARGV}` <0|1|2|3|-1|x> K V",
+	"EVAL `local s = redis.call('ttl', KEYS[1]) return math.min(s, math.abs(math.ceil(s / 1000)) + 1)` 1 K",
+	"EVAL `return {redis.pcall('<get|del|persist|set>', KEYS[1]), redis.pcall('<set|setnx|getset>', KEYS[2], ARGV[1])}` 2 K K V",
+	"EVAL `return {redis.call('set', KEYS[1], ARGV[1]), redis.call('<getdel|get|ttl>', KEYS[2])}` 2 K K V",
+	"EVAL `return redis.call('<get|getdel>', redis.call('get', KEYS[1]) or 'c')` 1 K",
+	"EVAL `local v = redis.call('getdel', KEYS[1]) redis.call('select', <0|1>) return v and redis.call('setnx', KEYS[1], v)` 1 K",
+}
+
+// newForms needs Redis 8.4.
+var newForms = []string{"SET K V <IFEQ|IFNE> V <|EX 1000|KEEPTTL|NX> <|GET>", "DELEX K <|IFEQ V|IFEQ V|IFNE V|IFEQ|OTHER V>"}
+
+var choice, keyOrValue = regexp.MustCompile(`<.*?>`), regexp.MustCompile(`\b[KV]\b`)
+
+// draws makes random commands on three keys.
+type draws struct {
+	*rand.Rand
+	forms []string
+}
+
+func (d draws) fill(form string) string {
+	return keyOrValue.ReplaceAllStringFunc(choice.ReplaceAllStringFunc(form, d.choose), func(word string) string {
+		return d.choose(map[string]string{"K": "<a|b|c>", "V": `<a|b|value|"">`}[word])
+	})
+}
+
+func (d draws) choose(among string) string {
+	all := strings.Split(among[1:len(among)-1], "|")
+	return all[d.IntN(len(all))]
+}
+
+func (d draws) commands() (all []string) {
+	for range 1 + d.IntN(8) {
+		all = append(all, d.fill(d.forms[d.IntN(len(d.forms))]))
+	}
+	if d.IntN(4) == 0 {
+		// Redis also aborts after writes that leave a key as it was. None of these is such a write.
+		begin := []string{d.fill("WATCH K K"), d.fill("<PING|UNWATCH|DEL K|SETNX K V|PERSIST K|EXEC|DISCARD>"), "MULTI"}
+		all = append(append(begin, all...), d.fill("<EXEC|EXEC|EXEC|DISCARD>"))
+	}
+	return all
+}
+
+func TestRedisGivesTheSameReplies(t *testing.T) {
+	theirs := newClient(startRedis(t))
+	theirs.terse = true
+	d := draws{rand.New(rand.NewPCG(1, 1)), forms}
+	if theirs.do("DELEX a") == ":0" {
+		d.forms = slices.Concat(forms, newForms, newForms)
+	}
+	inBed(t, func(t *testing.T, b *bed) {
+		ours := []*client{b.dial("a", "n1"), b.dial("a", "n2"), b.dial("a", "n3")}
+		for range 500 {
+			c, hello := ours[d.IntN(len(ours))], d.fill("HELLO <2|3>")
+			c.terse = true
+			commands := append([]string{hello, d.fill("SELECT <0|0|1>")}, d.commands()...)
+			require.Equal(t, theirs.pipeline(commands...)[1:], c.pipeline(commands...)[1:], strings.Join(commands[1:], "\n"))
+		}
+	})
+}
+
+// Each node guesses what it has seen last, so most guesses for the pipelines are wrong. Some commands are refused.
+func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
+	d := draws{rand.New(rand.NewPCG(2, 2)), slices.Concat(forms, newForms, []string{
+		"SET K 4097*v", "EVAL `redis.call('set', KEYS[1], 'x') error(redis.call('<get|lockstep.token>', KEYS[2]) and 'e')` 2 K K",
+		"EVAL `redis.call('setnx', KEYS[1], 'a') return math.floor(redis.call('lockstep.token', KEYS[1]) / 1e15)` 1 K",
+		"EXISTS K " + strings.Join(numbered(62, "k#"), " "),
+	})}
+	inBed(t, func(t *testing.T, b *bed) {
+		slow := newBed(t, nodestest.Config{Nodes: 1})
+		defer slow.Stop()
+		defer slow.close()
+		for _, each := range []*bed{b, slow} {
+			each.allow(`quotas: [{principal: "a" requests: 1000000}, {principal: "b" requests: 1000000}]
+				rules: [{principal: "a" path: "/redis" rights: 11}, {principal: "b" path: "/redis" rights: 3}]`, "" /* change */)
+		}
+		for range 400 {
+			principal, commands := d.fill("<a|b>"), d.commands()
+			want := slow.dial(principal, "n1").oneByOne(commands...)
+			require.Equal(t, want, b.dial(principal, d.fill("n<1|2|3>")).pipeline(commands...), strings.Join(commands, "\n"))
+		}
+	})
+}
+
+func startRedis(t *testing.T) (conn net.Conn) {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "s")
+	server := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
+	require.NoError(t, server.Start(), "install Redis 7 or later (on Debian: apt install redis-server)")
+	t.Cleanup(func() { server.Wait() })
+	require.Eventually(t, func() bool {
+		conn, _ = net.Dial("unix", socket)
+		return conn != nil
+	}, time.Minute, 5*time.Millisecond, "redis-server does not listen")
+	t.Cleanup(func() { conn.Close() })
+	return conn
+}

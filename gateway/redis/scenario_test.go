@@ -1,0 +1,66 @@
+package redis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
+)
+
+// TestScenarios plays the files in testdata/scenarios. Their directives are:
+//
+//	send, pipeline [as=PRINCIPAL] [at=leader]   a command a line, over the principal's connection to a follower or the leader
+//	request                                     a frame of the native protocol
+//	allow                                       the rules of bed.allow, and more of the ACL
+//	logged                                      waits a second, and counts the new changes of keys in the log
+func TestScenarios(t *testing.T) {
+	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
+		inBed(t, func(t *testing.T, b *bed) {
+			s := scenario{b, map[string]*client{}}
+			datadriven.RunTest(t, path, s.play)
+		})
+	})
+}
+
+type scenario struct {
+	*bed
+	clients map[string]*client
+}
+
+func (s scenario) play(t *testing.T, d *datadriven.TestData) string {
+	switch d.Cmd {
+	case "request":
+		s.request("%s", d.Input)
+	case "allow":
+		s.allow(d.Input, "" /* change */)
+	case "logged":
+		return fmt.Sprint(s.logged())
+	case "pipeline":
+		return exchange(d.Input, s.client(t, d).pipeline)
+	default:
+		require.Equal(t, "send", d.Cmd)
+		return exchange(d.Input, s.client(t, d).oneByOne)
+	}
+	return ""
+}
+
+func (s scenario) client(t *testing.T, d *datadriven.TestData) *client {
+	principal, node := "a", s.Followers()[0]
+	if d.MaybeScanArgs(t, "as", &principal); d.HasArg("at") {
+		node = s.Leader()
+	}
+	if s.clients[principal+node] == nil {
+		s.clients[principal+node] = s.dial(principal, node)
+	}
+	return s.clients[principal+node]
+}
+
+func exchange(input string, send func(...string) []string) string {
+	lines := strings.Split(input, "\n")
+	for i, reply := range send(lines...) {
+		lines[i] = fmt.Sprintf("%-26.26s  %s", lines[i], reply)
+	}
+	return strings.Join(lines, "\n")
+}
