@@ -47,7 +47,7 @@ func (c *conn) send(replies []reply) {
 func (c *conn) transact(calls []call) (n int, err error) {
 	t := &c.txn
 	t.run(calls)
-	if !t.changes() && slices.ContainsFunc(t.keys, func(k key) bool { return k.was.token != 0 }) {
+	if !t.changes() && t.remembered() {
 		t.hopeful = true // the leader must be asked anyway, and the holder may have gone
 		t.run(calls)
 		t.hopeful = false
@@ -65,16 +65,14 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		} else {
 			answer, err = c.ask(t.request(changes), changes, deadline)
 		}
-		if err != nil {
+		if errors.Is(err, errNoRight) && t.remembered() { // a script may have made the path from a value that is gone or hidden now
+			t.hopeful = true
+		} else if err != nil {
 			return n, err
-		}
-		if t.learn(answer.GetKeys()); answer.GetKeys().GetChanged() {
+		} else if t.learn(answer.GetKeys()); answer.GetKeys().GetChanged() {
 			return n, t.fence(calls[:n], answer.GetKeys())
 		}
 		t.run(calls)
-	}
-	if t.fenced { // the key has ended within the transaction
-		return len(t.replies), errTokenLost
 	}
 	return len(t.replies), nil
 }

@@ -26,7 +26,7 @@ var forms = []string{
 	"EVAL " + release + " 1 K V", "EVAL `return {KEYS, ARGV}` <0|1|2|3|-1|x> K V",
 	"EVAL `local s = redis.call('ttl', KEYS[1]) return math.min(s, math.abs(math.ceil(s / 1000)) + 1)` 1 K",
 	"EVAL `return {redis.pcall('<get|del|persist|set>', KEYS[1]), redis.pcall('<set|setnx|getset>', KEYS[2], ARGV[1])}` 2 K K V",
-	"EVAL `return {redis.call('set', KEYS[1], ARGV[1]), redis.call('<getdel|get|ttl>', KEYS[2])}` 2 K K V",
+	"EVAL `return {redis.call('set', KEYS[1], ARGV[1]), redis.call('<getdel|get|persist>', KEYS[2])}` 2 K K V",
 	"EVAL `return redis.call('<get|getdel>', redis.call('get', KEYS[1]) or 'c')` 1 K",
 	"EVAL `local v = redis.call('getdel', KEYS[1]) redis.call('select', <0|1>) return v and redis.call('setnx', KEYS[1], v)` 1 K",
 }
@@ -88,6 +88,7 @@ func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
 	d := draws{rand.New(rand.NewPCG(2, 2)), slices.Concat(forms, newForms, []string{
 		"SET K 4097*v", "EVAL `redis.call('set', KEYS[1], 'x') error(redis.call('<get|lockstep.token>', KEYS[2]) and 'e')` 2 K K",
 		"EVAL `redis.call('setnx', KEYS[1], 'a') return math.floor(redis.call('lockstep.token', KEYS[1]) / 1e15)` 1 K",
+		"EVAL `return redis.call('lockstep.token', KEYS[1]) and redis.<p|>call('del', KEYS[2])` 2 K K",
 		"EXISTS K " + strings.Join(numbered(62, "k#"), " "),
 	})}
 	inBed(t, func(t *testing.T, b *bed) {

@@ -24,6 +24,7 @@ var (
 	errSyntax    = errors.New("ERR syntax error")
 	errInteger   = errors.New("ERR value is not an integer or out of range")
 	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password of `lockstep passwords issue`")
+	errNoRight   = errors.New("NOPERM")
 	errNoScript  = errors.New("NOSCRIPT No matching script. Please use EVAL")
 	errLongValue = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
 	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
@@ -57,7 +58,7 @@ func errRefused(r *lockstepv1.Refusal) error {
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN && strings.HasPrefix(r.GetLimit(), "force "):
 		return errors.New("NOPERM the key belongs to another principal, and " + r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_FORBIDDEN:
-		return errors.New("NOPERM " + r.GetDetail())
+		return fmt.Errorf("%w %s", errNoRight, r.GetDetail())
 	case reason == lockstepv1.Reason_REASON_HELD:
 		return errors.New("ERR the key cannot get another value, because a client of another protocol waits for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:

@@ -62,7 +62,7 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 		if t.fenced = fenced; errors.Is(err, lua.ErrHeavy) {
 			return null, err
 		} else if t.sealed {
-			err = errAfterToken // the script's own error may have the placeholder in it
+			err, t.early = errAfterToken, true // the script's own error may have the placeholder in it
 		}
 	}
 	t.bytes += used.Bytes // a short reply or value can be a part of a long string
@@ -94,6 +94,7 @@ func (t *txn) fromScript(c call) reply {
 	case c.writes && t.script.NoWrites():
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))
 	case c.writes && t.sealed:
+		t.early = true
 		return failure(errAfterToken)
 	}
 	return t.nested(c)

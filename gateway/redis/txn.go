@@ -31,6 +31,8 @@ type txn struct {
 	// script is the one that runs, or nil. sealed is set once it has read the token of a new key.
 	script *lua.Script
 	sealed bool
+	// early is set if the present command has got errAfterToken. It may succeed once those before it have their grants.
+	early bool
 	// full is set if no further command shall join the transaction.
 	full bool
 	// tooLarge is set if the commands do not fit into one transaction.
@@ -45,9 +47,9 @@ func (t *txn) run(calls []call) {
 	t.bytes, t.full = 0, false
 	for i, c := range calls {
 		fenced := t.fenced
-		t.before, t.tooLarge = append(t.before[:0], t.keys...), nil
+		t.before, t.tooLarge, t.early = append(t.before[:0], t.keys...), nil, false
 		r, err := c.onKeys(t, c.args)
-		if i > 0 && (t.tooLarge != nil || t.undoesAGrant()) {
+		if i > 0 && (t.tooLarge != nil || t.early || t.undoesAGrant()) {
 			t.keys, t.fenced = append(t.keys[:0], t.before...), fenced
 			return
 		}
@@ -153,6 +155,11 @@ func (t *txn) changes() bool {
 }
 
 func (t *txn) guessed() bool { return slices.ContainsFunc(t.keys, func(k key) bool { return !k.sure }) }
+
+// remembered reports whether the last run has guessed that a key exists.
+func (t *txn) remembered() bool {
+	return slices.ContainsFunc(t.keys, func(k key) bool { return !k.sure && k.was.token != 0 })
+}
 
 // remaining returns how long an existing key lasts, or 0 if it has no end. A key exists until the log has its end.
 func (t *txn) remaining(k *key) time.Duration {
