@@ -124,6 +124,7 @@ func (pipe) Report(error) {}
 
 func (b *bed) dial(principal, node string) *client {
 	near, far := net.Pipe()
+	_ = near.SetReadDeadline(clock.Now().Add(time.Minute))
 	b.servers[node].Serve(pipe{far, principal})
 	return newClient(near)
 }

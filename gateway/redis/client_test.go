@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -56,7 +57,9 @@ func (c *client) send(bytes string) { go io.WriteString(c, bytes) }
 // receive returns the next reply in one line.
 func (c *client) receive() string {
 	line, err := c.in.ReadString('\n')
-	if err != nil {
+	if os.IsTimeout(err) {
+		return "no reply"
+	} else if err != nil {
 		return closed
 	}
 	line = strings.TrimSuffix(line, "\r\n")

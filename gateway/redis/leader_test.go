@@ -1,0 +1,111 @@
+package redis
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestWithoutALeaderCommandsWaitForTwoSeconds(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		node := b.Followers()[0]
+		c := b.dial("a", node)
+		require.Equal(t, "+OK", c.do("SET held v"))
+		b.Isolate(node)
+		fails := func(code string, commands ...string) {
+			var replies []string
+			require.InDelta(t, 2, took(func() { replies = c.pipeline(commands...) }).Seconds(), 0.3, commands[0])
+			for _, reply := range replies {
+				require.Regexp(t, code, reply)
+			}
+		}
+		fails("^-TRYAGAIN .*may have taken effect", "SET sent v NX")
+		fails("^-LOADING", "GET held")
+		fails("^-LOADING", "EVAL "+release+" 1 held v")
+		fails("^-LOADING", "EVALSHA 40*a 0")
+		fails("^-LOADING", numbered(1000, "SET k# v NX")...)
+		require.Equal(t, "+PONG", c.do("PING"))
+		b.Net().HealAll()
+		clock.Sleep(10 * time.Second)
+		require.Equal(t, `["v" $-1 $-1]`, c.do("MGET held k0 k999"))
+	})
+}
+
+func TestLeaderThatIsCutOffAnswersNothingFromItsOwnState(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		c := b.dial("a", b.Leader())
+		require.Equal(t, "+OK", c.do("SET k v"))
+		b.Isolate(b.Leader())
+		require.Regexp(t, "^-(LOADING|TRYAGAIN)", c.do("SET k w NX"))
+	})
+}
+
+// slowDown lets each message between nodes take 10 ms.
+func (b *bed) slowDown() {
+	for _, from := range b.Names() {
+		for _, to := range b.Names() {
+			b.Net().SetLatency(from, to, 10*time.Millisecond)
+		}
+	}
+}
+
+func TestCommandInFlightTakesEffectOnceWhenTheLeaderDies(t *testing.T) {
+	const count = "EVAL `return redis.call('getset', 'n', (redis.call('get', 'n') or 0) + 1)` 0"
+	for _, after := range []time.Duration{5, 15, 25, 35} {
+		inBed(t, func(t *testing.T, b *bed) {
+			leader, node := b.Leader(), b.Followers()[0]
+			counter, taker, giver := b.dial("a", node), b.dial("a", node), b.dial("a", node)
+			counter.oneByOne(count, "SET held v")
+			b.slowDown()
+			counter.send(encode(count))
+			taker.send(encode("SET k v NX", "LOCKSTEP.TOKEN k v"))
+			giver.send(encode("DELEX held IFEQ v"))
+			clock.Sleep(after * time.Millisecond)
+			b.Crash(leader)
+			require.Equal(t, []string{`"1"`, "+OK", ":1"}, []string{counter.receive(), taker.receive(), giver.receive()}, after)
+			require.Equal(t, []string{taker.receive(), `"2"`}, counter.oneByOne("LOCKSTEP.TOKEN k", "GET n"))
+		})
+	}
+}
+
+func TestLateAnswerHasNoTokenOfTheNextHolder(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		leader, node := b.Leader(), b.Followers()[0]
+		c := b.dial("a", node)
+		c.do("GET k")
+		b.Net().PartitionOneWay(leader, node)
+		c.send(encode("SET k v NX", "LOCKSTEP.TOKEN k v"))
+		clock.Sleep(time.Millisecond)
+		require.Equal(t, []string{":1", "+OK"}, b.dial("a", leader).oneByOne("DEL k", "SET k v NX"))
+		b.Net().ResetConnections(leader, node)
+		b.Net().HealAll()
+		require.Contains(t, c.receiveAll(2)[1], "the token is not known")
+	})
+}
+
+func TestCloseLetsCommandsFinish(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		busy, idle, deaf := b.dial("a", "n1"), b.dial("", "n1"), b.dial("a", "n1")
+		b.slowDown()
+		busy.send(encode("SET k v NX"))
+		deaf.send(encode("ECHO 100000*x"))
+		clock.Sleep(time.Millisecond)
+		closing := make(chan time.Duration, 1)
+		go func() { closing <- took(b.servers["n1"].Close) }()
+		require.Less(t, took(func() {
+			require.Equal(t, []string{"+OK", closed, closed}, append(busy.receiveAll(2), idle.receive()))
+		}), time.Second)
+		require.Less(t, <-closing, 3*time.Second)
+		require.Equal(t, closed, b.dial("a", "n1").do("PING"))
+	})
+}
+
+func TestLargestChangePassesAFollower(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		c, key := b.dial("a", b.Followers()[0]), strings.Repeat("k", 500)+"#"
+		require.Equal(t, ":1", c.do("MSETNX "+strings.Join(numbered(64, key+" 4096*v"), " ")))
+		require.Equal(t, ":64", c.do("DEL "+strings.Join(numbered(64, key), " ")))
+	})
+}

@@ -1,0 +1,57 @@
+package redis
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/transport/password"
+)
+
+func (b *bed) issue(principal string) (text, id string) {
+	text, id = password.New()
+	b.allow("", fmt.Sprintf("password {id: %q principal: %q issued: 1 hash: %+q}", id, principal, password.Hash(text)))
+	return text, id
+}
+
+func TestPasswordWorksUntilItIsRevoked(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		text, id := b.issue("a")
+		for _, login := range []string{"AUTH ", "AUTH a ", "AUTH default ", "HELLO 3 AUTH a "} {
+			c := b.dial("", b.Followers()[0])
+			c.terse = true
+			require.Equal(t, []string{"-NOAUTH", "-NOAUTH", "-WRONGPASS", "-WRONGPASS", "-NOAUTH"},
+				c.pipeline("GET k", "HELLO 3", login+"wrong", "AUTH root "+text, "MULTI"))
+			require.Equal(t, []string{"+OK", "+OK", "-NOPERM"}, c.pipeline(login+text, "SET k v", "SELECT 1", "GET k")[1:])
+		}
+		idle := b.dial("b", "n1")
+		require.Equal(t, []string{"+OK", "+OK", ":1"}, idle.oneByOne("WATCH k", "AUTH "+text, "DEL k"))
+		b.allow("", fmt.Sprintf("password {id: %q revoke: true}", id))
+		require.Equal(t, closed, idle.receive())
+		require.Regexp(t, "^-WRONGPASS", b.dial("", "n1").do("AUTH "+text))
+	})
+}
+
+func TestAnonymousClientsHaveTheRightsOfTheirPrincipal(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.serve("n1", Config{Anonymous: "reader"})
+		b.allow("", "")
+		c := b.dial("", "n1")
+		c.terse = true
+		require.Equal(t, []string{"$-1", "-NOPERM"}, c.oneByOne("GET k", "SET k v"))
+		b.allow(fmt.Sprintf(`revoked {principal: "reader" before: %d}`, clock.Now().Unix()), "")
+		require.Equal(t, closed, c.receive())
+		require.Regexp(t, "^-NOAUTH", b.dial("", "n1").do("GET k"))
+	})
+}
+
+func TestStrangersAndGuessersAreSentAway(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		require.Equal(t, maxStrange+1, slices.Index(b.dial("", "n1").oneByOne(numbered(100, "PING")...), closed))
+		for _, principal := range []string{"", "a"} {
+			require.Equal(t, maxRefused, slices.Index(b.dial(principal, "n1").oneByOne(numbered(100, "AUTH #")...), closed))
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package redis
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/nodestest"
+)
+
+// endings has bytes that end a connection, and its last reply.
+var endings = []struct{ principal, bytes, reply string }{
+	{"a", "POST / HTTP/1.1\r\n", closed},
+	{"", "POST / HTTP/1.1\r\n", closed},
+	{"a", "MULTI\r\nPUT / HTTP/1.1\r\nhost: node\r\n", closed},
+	{"a", "$4 PING\r\n", "Protocol error"},
+	{"a", "*1\r\n$-2\r\n", "Protocol error"},
+	{"a", "*1\r\n$9223372036854775807\r\n", "Protocol error"},
+	{"a", "*-18446744073709000000\r\n", "invalid length"},
+	{"a", "*1\r\n:1\r\n", "^-ERR Protocol error: expected"},
+	{"a", "GET \"k\r\n", "unbalanced quotes"},
+	{"a", "*1025\r\n", "more than 1024 arguments"},
+	{"", strings.Repeat("a ", 4000) + "\n", "too big inline"},
+	{"", strings.Repeat("\n", 20_000), "NOAUTH"},
+	{"", encode("AUTH 9000*x"), "not logged in"},
+	{"a", encode("ECHO 600000*x"), "more than 524288 bytes"},
+}
+
+func TestWrongBytesEndTheConnection(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		for _, e := range endings {
+			c := b.dial(e.principal, "n1")
+			c.send(e.bytes + "SET k v\r\nPING\r\n")
+			require.Regexp(t, e.reply, c.receive(), "%.30q", e.bytes)
+			require.Equal(t, closed, c.receive(), "%.30q", e.bytes)
+		}
+		require.Zero(t, b.logged())
+	})
+}
+
+func TestCommandsMayArriveByteByByte(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		c := b.dial("a", "n1")
+		go func() {
+			for _, one := range []byte("\r\n*0\r\nSET k 'a b' NX\n" + encode("GET k")) {
+				c.Write([]byte{one})
+			}
+		}()
+		require.Equal(t, []string{"+OK", `"a b"`}, c.receiveAll(2))
+	})
+}
+
+// tape is a connection that has its input from the beginning, and gives it out in pieces.
+type tape struct {
+	net.Conn
+	in, out *bytes.Buffer
+	piece   int
+}
+
+func (t tape) Read(p []byte) (int, error)  { return t.in.Read(p[:min(len(p), t.piece)]) }
+func (t tape) Write(p []byte) (int, error) { return t.out.Write(p) }
+
+func FuzzConnection(f *testing.F) {
+	for _, e := range endings {
+		f.Add(e.principal != "", uint8(255), []byte(e.bytes[:min(len(e.bytes), 100)]))
+	}
+	d := draws{rand.New(rand.NewPCG(3, 3)), slices.Concat(forms, newForms, []string{
+		"HELLO 3 <AUTH a b|SETNAME a>", "CLIENT <ID|SETNAME a>", "SCRIPT <LOAD return|EXISTS a|FLUSH>", "LOCKSTEP.TOKEN K <V|>", "<INFO|TIME>",
+	})}
+	for i := range 40 {
+		commands := d.commands()
+		f.Add(i > 3, uint8(i), []byte(encode(commands...)))
+		f.Add(i > 3, uint8(255), []byte(strings.ReplaceAll(strings.Join(commands, "\n"), "`", `"`)+"\n")) // survives more mutations
+	}
+	b, runs := newBed(f, nodestest.Config{Nodes: 1}), 0
+	s, node := b.servers["n1"], b.Node("n1")
+	f.Fuzz(func(t *testing.T, known bool, piece uint8, in []byte) {
+		unused, _ := net.Pipe()
+		out, principal := new(bytes.Buffer), ""
+		if runs++; known {
+			principal = fmt.Sprint("p", runs/16) // one alone would use up its share
+		}
+		s.Serve(pipe{tape{unused, bytes.NewBuffer(in), out, 1 + int(piece)*int(piece)}, principal})
+		s.serving.Wait()
+		require.Nil(t, b.bug.Load())
+		require.Zero(t, node.Stats().Bugs)
+		for replies := newClient(tape{in: out, piece: out.Len()}); out.Len()+replies.in.Buffered() > 0; {
+			reply := replies.receive()
+			require.True(t, reply[0] == '-' || reply == "+OK" || known && strings.Contains(`+:$*_"[{`, reply[:1]), reply)
+		}
+	})
+}

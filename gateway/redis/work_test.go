@@ -1,0 +1,141 @@
+package redis
+
+import (
+	"io"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/nodes/share"
+	"lockstep/transport"
+)
+
+// atOnce sends each command over a new connection, and reads nothing.
+func (b *bed) atOnce(principal string, commands []string) (all []*client) {
+	for i, command := range commands {
+		all = append(all, b.dial(principal, "n1"))
+		all[i].send(encode(command))
+	}
+	synctest.Wait()
+	return all
+}
+
+// exhaust uses up a principal's share for the next two seconds.
+func (b *bed) exhaust(principal string) {
+	caller, err := b.Node("n1").Admit(transport.Peer{Principal: principal})
+	require.NoError(b.t, err)
+	defer caller.Close()
+	for range 3 {
+		caller.Work(b.t.Context(), func() time.Duration { return 100 * time.Millisecond })
+	}
+}
+
+func TestHeavyScriptsOfManyConnectionsGetOneShare(t *testing.T) {
+	for _, script := range []string{"while true do end", strings.Repeat(" ", 20_000)} { // 8 ms each
+		inBed(t, func(t *testing.T, b *bed) {
+			b.exhaust("a")
+			clock.Sleep(time.Second)
+			all, ran := b.atOnce("a", numbered(50, "EVAL `"+script+" --#` 0")), 0
+			require.Zero(t, took(func() { require.Equal(t, "$-1", b.dial("b", "n1").do("EVAL `for i = 1, 1e4 do end` 0")) }))
+			require.LessOrEqual(t, took(func() {
+				for _, c := range all {
+					if !strings.HasPrefix(c.receive(), "-TRYAGAIN") {
+						ran++
+					}
+				}
+			}), patience)
+			require.InDelta(t, 7, ran, 1)
+		})
+	}
+}
+
+func TestLockCommandsNeedNoShare(t *testing.T) {
+	const takeAll = "EVAL `for _, k in ipairs(KEYS) do redis.call('exists', k) redis.call('set', k, 'v', 'px', 9999) end` 16 "
+	inBed(t, func(t *testing.T, b *bed) {
+		b.exhaust("a")
+		c := b.dial("a", "n1")
+		require.Less(t, took(func() {
+			for _, command := range []string{
+				"SET k# 40*v NX PX 9999", "SET k0 40*w NX PX 9999", "EVAL " + release + " 1 k0 40*w", "EVAL " + release + " 1 k# 40*v",
+			} {
+				require.NotContains(t, strings.Join(c.pipeline(numbered(1000, command)...), ""), "TRYAGAIN")
+			}
+			for _, own := range numbered(30, "EVAL `return redis.call('get', 'k') == 'token #'` 0") {
+				c.oneByOne("PING", own, takeAll+strings.Join(numbered(16, "k#"), " "))
+			}
+		}), time.Second)
+	})
+}
+
+func TestWorkThatNoRequestPaysForWaitsForTheShare(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow("", "")
+		for principal, bytes := range map[string]string{
+			"pings":   encode(numbered(1000, "PING")...),
+			"refused": encode(numbered(10, "EVAL `for i = 1, 1000 do end redis.call('get', 'k')` 0")...),
+			"inline":  strings.Repeat(strings.Repeat(" ", 400)+"\n", 3),
+			"replies": encode("EVAL `return ('x'):rep(6e4)` 0"),
+			"endless": "*1\r\n$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n",
+		} {
+			b.exhaust(principal)
+			c := b.dial(principal, "n1")
+			c.send(bytes + "QUIT\r\n")
+			require.Greater(t, took(func() { io.Copy(io.Discard, c) }), time.Second, principal)
+		}
+	})
+}
+
+func TestCommandsWaitForTheQuotaOfRequests(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`quotas {principal: "a" requests: 10}`, "")
+		c := b.dial("a", b.Followers()[0])
+		require.InDelta(t, 2, took(func() { require.Equal(t, numbered(30, "$-1"), c.oneByOne(numbered(30, "GET k")...)) }).Seconds(), 0.3)
+		c.pipeline(numbered(64, "GET k#")...)
+		require.Regexp(t, "^-TRYAGAIN .*quota", c.do("SET k v"))
+		require.Zero(t, b.logged())
+	})
+}
+
+func TestPrincipalPaysForTheMemoryOfSlowClients(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		held := func() int { synctest.Wait(); return int(b.Node("n1").Stats().Peers.Used[share.Frames].Used) }
+		b.dial("a", "n1").do("SET k 4096*v")
+		for _, bytes := range []string{
+			encode("MGET" + strings.Repeat(" k", 64)),
+			encode("EVAL `return {('x'):rep(3e5):sub(1, 9000)}` 0"),
+			encode("ECHO 300000*x")[:250_000],
+			encode("MULTI", "ECHO 4000*x", "DISCARD", "WATCH "+strings.Join(numbered(64, "k#"), " ")),
+		} {
+			c := b.dial("a", "n1")
+			c.send(bytes)
+			clock.Sleep(time.Second)
+			require.Greater(t, held(), 250_000, "%.30q", bytes)
+			c.Close()
+			require.Zero(t, held())
+		}
+		b.dial("a", "n1").oneByOne("ECHO 300000*x", "EVAL `return ('x'):rep(3e5)` 0", "MULTI", "PING", "EXEC")
+		require.Zero(t, held())
+	})
+}
+
+func TestDeepScriptsLeaveNoLargeStacks(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would shrink them
+	inBed(t, func(t *testing.T, b *bed) {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range 50 {
+			b.dial("a", "n1").oneByOne("EVAL 300*( 0", "EVAL `local function f() f() end f()` 0")
+		}
+		runtime.ReadMemStats(&after)
+		require.Less(t, int(after.StackInuse-before.StackInuse)/50, 64<<10)
+	})
+}
+
+func TestBugOnAnotherStackEndsOnlyItsConnection(t *testing.T) {
+	require.Panics(t, func() { aside(func() { panic("bug") }) })
+}
