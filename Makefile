@@ -196,6 +196,21 @@ e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp
 languages: service ## run all programs of docs/languages.md, also Rust and C#, which e2e leaves out (needs cargo and dotnet)
 	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_ALL_LANGUAGES=1 $(GO_TEST) -count=1 -timeout 30m -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
 
+# A module of its own: no library for Redis gets into the product's.
+FAILOVER := internal/tools/failover
+REDLOCK := $(FAILOVER)/node_modules/.package-lock.json
+$(REDLOCK): $(FAILOVER)/package.json $(FAILOVER)/package-lock.json
+	cd $(FAILOVER) && npm ci --no-audit --no-fund
+redis-clients redis-failover: export LOCKSTEP_E2E_BIN := $(abspath $(BIN))
+
+.PHONY: redis-clients
+redis-clients: service $(REDLOCK) ## four libraries for Redis count under locks while nodes fail, and lose nothing (needs python3-redis)
+	@cd $(FAILOVER) && $(GO_TEST) -count=1 -parallel 3 -short | (cd $(CURDIR) && $(REPORT))
+
+.PHONY: redis-failover
+redis-failover: service $(REDLOCK) ## the same beside Redis with Sentinel, as a table; each fault COUNT times (needs redis-server)
+	@cd $(FAILOVER) && $(GO) test -vet=off -count=1 -parallel 2 -timeout 2h -runs $(COUNT)
+
 # With the guest's flags, so that it compiles little that the guest has not.
 .PHONY: wasip1
 wasip1: woven ## everything the simulator runs compiles without files and sockets
@@ -486,10 +501,10 @@ generate-check: generate ## fail when the generated code differs from what is co
 
 # These write files that the other parts read.
 CI_FIRST := generate-check build guest wasip1 checker
-# These have tests with real clocks, and run one after the other. The first three mostly sleep.
-CI_CLOCKS := e2e chaos-ci package unit probes cover race
+# These have tests with real clocks, and run one after the other. The first four mostly sleep.
+CI_CLOCKS := e2e redis-clients chaos-ci package unit probes cover race
 # These come out the same however slowly they run, and get the processor only while the others leave it idle. The simulator
-# goes first, because it hardly uses the disk, on which the nodes of the first three wait.
+# goes first, because it hardly uses the disk, on which the nodes of the first four wait.
 CI_IDLE := plans mutants-ci sim-ci tla-trace tla alerts mypy lint
 
 # A part's output is printed when it ends, and is in bin/ci meanwhile. After a failure no other part begins.

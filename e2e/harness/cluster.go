@@ -42,6 +42,8 @@ type Options struct {
 	Nodes int
 	// Relayed sends all traffic to each node through a relay.
 	Relayed bool
+	// OwnHosts gives each node behind the relay an IP address of its own, so that the relay can cut it off. It needs Linux.
+	OwnHosts bool
 	// Redis gives each node a Redis port, with and without TLS. Clients without credentials are launch.Principal there.
 	Redis bool
 	// Serve has additional arguments for each node.
@@ -96,10 +98,12 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 		t.Cleanup(c.Relay.Close)
 		c.Relay.Know("anybody", netip.MustParseAddr("127.0.0.1"))
 	}
-	for _, m := range plan.Members {
+	for i, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.layout().Serve(m.Node)}
 		if o.Relayed {
-			n.Behind = FreeAddress(t)
+			if n.Behind = FreeAddress(t); o.OwnHosts {
+				n.Behind = OwnHost(t, c.Relay, n.Name, i).String()
+			}
 			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Behind))
 			n.args = append(n.args, "--listen", n.Behind, "--advertise", m.Address)
 		}
@@ -178,6 +182,14 @@ func FreeAddress(t testing.TB) string {
 	}
 	require.Fail(t, "no free port")
 	return ""
+}
+
+// OwnHost returns a free address for the server with a number, which counts from 0. The relay knows the server by its IP address.
+func OwnHost(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
+	t.Helper()
+	ip := netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + number)})
+	r.Know(name, ip)
+	return netip.AddrPortFrom(ip, netip.MustParseAddrPort(FreeAddress(t)).Port())
 }
 
 // dump logs the nodes' last output if the test failed.

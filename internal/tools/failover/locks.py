@@ -1,0 +1,34 @@
+"""Takes and frees locks with redis-py, as `program` in libraries_test.go describes."""
+import socketserver
+import sys
+
+import redis
+
+
+class Worker(socketserver.StreamRequestHandler):
+    def handle(self):
+        self.client = redis.Redis.from_url(sys.argv[1])
+        for line in self.rfile:
+            verb, *args = line.decode().split()
+            try:
+                answer = self.take(*args) if verb == "take" else self.free()
+            except redis.RedisError as error:
+                answer = repr(error)
+            self.wfile.write(f"{answer}\n".encode())
+
+    def take(self, key, ms):
+        self.lock = self.client.lock(key, timeout=int(ms) / 1000)
+        return "yes" if self.lock.acquire(blocking=False) else "no"
+
+    def free(self):
+        self.lock.release()
+        return "yes"
+
+
+class Server(socketserver.ThreadingTCPServer):
+    request_queue_size = 128  # all workers connect at once
+
+
+server = Server(("127.0.0.1", 0), Worker)
+print("port", server.server_address[1], flush=True)
+server.serve_forever()
