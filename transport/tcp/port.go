@@ -12,7 +12,6 @@ import (
 
 	"github.com/jonboulle/clockwork"
 
-	"lockstep/transport/certs"
 	"lockstep/transport/clocks"
 	"lockstep/transport/secure"
 )
@@ -32,7 +31,8 @@ var (
 type PortConfig struct {
 	// Plain also admits peers without TLS.
 	Plain bool
-	// Anonymous says that peers need no credentials. They may then be silent for any time, and only MaxSockets bounds their number.
+	// Anonymous says that peers need no credentials. With Plain, their first byte may then take any time, and only
+	// MaxSockets bounds their number.
 	Anonymous bool
 	// From has the networks whose hosts may connect. If it is empty, all may.
 	From []netip.Prefix
@@ -131,9 +131,6 @@ func (p *port) handshake(ctx context.Context, socket net.Conn) error {
 		return err
 	}
 	if v := p.Gate.Receive(arrival, visitor(conn, stranger), conn.ConnectionState().PeerCertificates); v != nil {
-		if _, err := v.Certified(); p.Anonymous && errors.Is(err, certs.ErrNoCertificate) {
-			v.Vouch()
-		}
 		p.Host(v)
 	}
 	return nil

@@ -75,7 +75,6 @@ func TestPortAdmits(t *testing.T) {
 		"silent stranger":           {cfg: tcp.PortConfig{Plain: true}, silent: 11 * time.Second},
 		"silent stranger with TLS":  {tls: true, silent: 11 * time.Second},
 		"silent anonymous":          {cfg: open, silent: time.Hour, want: "*"},
-		"silent anonymous with TLS": {cfg: tcp.PortConfig{Anonymous: true}, tls: true, silent: time.Hour, want: "*"},
 		"slow reader":               {cfg: open, deaf: 29 * time.Second, want: "*"},
 		"no reader":                 {cfg: open, deaf: 31 * time.Second},
 		"inside":                    {cfg: from("10.0.0.0/8"), want: "*"},
