@@ -36,7 +36,7 @@ func AccountOf(line []byte) (a Account, gap bool) {
 
 func accountOf(action Action, principal, by string) Account {
 	a := Account{Of: Use, Principal: cmp.Or(by, principal)}
-	if by != "" || slices.Contains(rare, action) {
+	if by != "" && action != KeyDropped || slices.Contains(rare, action) {
 		a.Of = action
 	}
 	return a

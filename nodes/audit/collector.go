@@ -305,7 +305,7 @@ func ofEvent(ev *engine.Event, cause *engine.Revoker) Account {
 	if ev.Client != nil {
 		principal = ev.Client.Principal
 	}
-	if cause != nil {
+	if cause != nil && !dropped(ev.Client, cause) {
 		by = cause.Principal
 	}
 	return accountOf(actionOf(ev.Kind, ev.Client), principal, by)

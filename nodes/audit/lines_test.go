@@ -112,6 +112,29 @@ func (s *server) useLeases(ops engine.SessionID) {
 	}
 }
 
+// useKeys lets web put a key and overwrite it. Then alice overwrites it.
+func (s *server) useKeys() {
+	var token engine.Token
+	for i, principal := range []string{"web", "web", "alice"} {
+		token = s.applyRelayed(replica.AppendRelay(nil, 1, "n2"), &engine.ChangeKeys{
+			SecretHash: [32]byte{byte(i), 2}, Principal: principal, Label: "redis 10.0.0.9",
+			Keys: []engine.KeyChange{{Path: "/redis/0/job", Token: token, Action: engine.KeyPut, Data: "a secret", Forced: true}},
+		})[0].(*engine.Keys).Keys[0].Token
+	}
+}
+
+func TestDroppingOwnKeysIsEverydayUse(t *testing.T) {
+	s := newServer(t, audit.Position{}, audit.Position{})
+	s.useKeys()
+	var accounts []audit.Account
+	for line := range strings.Lines(s.lines()) {
+		account, _ := audit.AccountOf([]byte(line))
+		accounts = append(accounts, account)
+	}
+	web := audit.Account{Of: audit.Use, Principal: "web"}
+	assert.Equal(t, []audit.Account{web, web, web, {Of: audit.Broken, Principal: "alice"}, {Of: audit.Use, Principal: "alice"}}, accounts)
+}
+
 // The format of the lines is documented, and other programs read them.
 func TestEveryActionHasItsLine(t *testing.T) {
 	s := newServer(t, audit.Position{}, audit.Position{})
@@ -148,6 +171,7 @@ func TestEveryActionHasItsLine(t *testing.T) {
 	s.apply(&engine.Tick{Term: 3})
 	s.apply(&engine.EndSession{Request: s.of(s.open("ci", "a program"))})
 	s.useLeases(s.open("alice", "alice@laptop[14] release"))
+	s.useKeys()
 
 	s.collector.Note(audit.Record{
 		Action: audit.MembersChanged, Principal: "alice", Client: "alice@laptop[13] members", Reason: "add n4 at 10.0.0.4:7411",

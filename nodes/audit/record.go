@@ -36,6 +36,9 @@ const (
 	// Broken: Path, Mode, Token, HeldMS, By, Reason. An operator ended the grant without asking its
 	// holder.
 	Broken Action = "broken"
+	// KeyDropped: Path, Mode, Token, HeldMS, By, Reason. A client of the holder's own principal deleted or overwrote a key without
+	// comparing its value. Some libraries release each lock so, and must not bury what operators have broken.
+	KeyDropped Action = "key-dropped"
 	// LeftLocked: Path, Mode, Token, Reason. The session has ended, and its persistent grant stays.
 	LeftLocked Action = "left-locked"
 	// ValueSet and ValueCleared: Path, Token, Reason. The log never contains the value.
@@ -71,7 +74,7 @@ const (
 // Actions lists all actions except Gap.
 func Actions() []Action {
 	return []Action{
-		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
+		Granted, Converted, Released, Expired, Revoking, Revoked, Broken, KeyDropped, LeftLocked, ValueSet, ValueCleared, PolicySet, RightsSet,
 		SessionOpened, SessionTakenOver, SessionEnded, SessionExpired, LeaseQueued, MembersChanged, BackupSent, Refused, ConnectionRefused,
 	}
 }

@@ -79,7 +79,9 @@ func (t *Translator) ended(r *Record, ev *item) {
 	case engine.EndRevoked, engine.EndWounded:
 		r.Action = Revoked
 	case engine.EndBroken:
-		r.Action = Broken
+		if r.Action = Broken; dropped(ev.client, ev.revoker) {
+			r.Action = KeyDropped
+		}
 	case engine.EndSessionExpired, engine.EndHoldEnded, engine.EndAbandoned:
 		r.Action = Expired
 	default:
@@ -88,13 +90,18 @@ func (t *Translator) ended(r *Record, ev *item) {
 	by := ev.revoker
 	asked, pending := t.revoking[ev.token]
 	delete(t.revoking, ev.token)
-	if byAnother := by != nil && r.Action == Released; pending && !byAnother {
+	if byAnother := by != nil && (r.Action == Released || by.Lease); pending && !byAnother {
 		by, r.Relay = cmp.Or(by, asked.by), cmp.Or(r.Relay, asked.relay)
 		if r.Action == Released {
 			r.Action = Revoked // the holder released the lock, or ended its session, because it was asked to
 		}
 	}
 	r.caused(by)
+}
+
+// dropped reports whether a grant has ended as KeyDropped. Only who changes a key revokes without a session.
+func dropped(holder *engine.Client, by *engine.Revoker) bool {
+	return by != nil && by.Lease && by.Principal == holder.Principal
 }
 
 func (t *Translator) remember(ev *item) {

@@ -40,13 +40,15 @@ type audits struct {
 type dueRecord struct {
 	history.Change
 	epoch uint64
+	// endedBy is the principal that has deleted or overwritten the key, if the change ends one so.
+	endedBy *string
 }
 
 // Logged takes an entry of the cluster's log, before any node can have a record of it.
 func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	leases := map[uint64]bool{}
+	leases, enders := map[uint64]bool{}, endersOfKeys(e)
 	for n, c := range e.Commands {
 		if e.Results[n].Kind == history.ResultLeased {
 			leases[e.Results[n].Session] = true
@@ -57,9 +59,22 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	}
 	for _, c := range e.Changes {
 		if actions[c.Kind] != nil && (c.Kind != history.ChangeQueued || leases[c.Session]) {
-			i.audits.due = append(i.audits.due, dueRecord{c, epoch})
+			i.audits.due = append(i.audits.due, dueRecord{c, epoch, enders[c.Token]})
 		}
 	}
+}
+
+// endersOfKeys returns the principals that delete or overwrite keys in an entry, by the tokens of these keys.
+func endersOfKeys(e history.Entry) map[uint64]*string {
+	enders := map[uint64]*string{}
+	for n := range e.Commands {
+		for _, k := range e.Commands[n].Keys.Items() {
+			if e.Results[n].Changed && (k.Action == history.KeyPut || k.Action == history.KeyDelete) {
+				enders[k.Token] = new(e.Commands[n].Principal)
+			}
+		}
+	}
+	return enders
 }
 
 // Audited checks a record that a node has appended to its audit log.
@@ -118,6 +133,9 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 	i.audits.next[node] = at + 1
 	called := slices.Contains(actions[d.Kind], r.Action)
 	if want, forced := endings[d.Reason]; forced && d.Kind == history.ChangeGrantEnded {
+		if d.endedBy != nil && *d.endedBy == r.Principal {
+			want = audit.KeyDropped
+		}
 		called = r.Action == want
 	}
 	principal, known := i.audits.principals[d.Session]

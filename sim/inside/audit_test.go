@@ -68,3 +68,18 @@ func TestAuditCatches(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyItsOwnPrincipalDropsAKey(t *testing.T) {
+	for by, want := range map[string]audit.Action{"ci": audit.KeyDropped, "alice": audit.Broken} {
+		for _, action := range []audit.Action{audit.KeyDropped, audit.Broken} {
+			i := New()
+			i.Logged(0, history.Entry{
+				Commands: []history.Command{{Principal: by, Keys: history.ListOf(history.KeyChange{Token: 9, Action: history.KeyDelete})}},
+				Results:  []history.Result{{Changed: true}},
+				Changes:  []history.Change{{Kind: history.ChangeGrantEnded, Token: 9, Reason: history.EndBroken}},
+			})
+			i.Audited("n1", &audit.Record{Action: action, Principal: "ci", Token: 9})
+			assert.Equal(t, action == want, len(i.Report().Findings) == 0, "%s by %s", action, by)
+		}
+	}
+}

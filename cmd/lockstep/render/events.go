@@ -102,6 +102,7 @@ func eventLine(e client.Event) string {
 		words = append(words, fmt.Sprintf("version=%v %s", e.Value.Version, Text(e.Value)))
 	}
 	word(e.Until != 0, "ends %s", until(e.Until, e.Time))
+	word(e.Until == 0 && e.Kind == client.EventExtended, "ends %s", whenReleased)
 	word(e.Reason != 0, "(%v)", e.Reason)
 	return strings.Join(words, " ")
 }
