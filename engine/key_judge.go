@@ -20,6 +20,15 @@ func (e *Engine) Foresee(c *ChangeKeys) (answer Result, needsLog bool) {
 	return answer, answer == nil
 }
 
+// Admits reports whether a valid command only takes one free key, and its principal has the right and the room for that key.
+// Like Foresee, it uses the engine's caches.
+func (e *Engine) Admits(c *ChangeKeys) bool {
+	u, k := e.userOf(c.Principal), &c.Keys[0]
+	defer e.forgetUser(u)
+	return len(c.Keys) == 1 && k.Action == KeyPut && k.Token == 0 &&
+		e.hidesKeys(u, c) == nil && e.barsKey(u, nil, k) == nil && e.roomForKeys(u, c) == nil
+}
+
 // judgeKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
 func (e *Engine) judgeKeys(u *user, c *ChangeKeys) Result {
 	if refusal := e.hidesKeys(u, c); refusal != nil {

@@ -5,7 +5,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
 )
 
 // Redis clients poll, so most of their attempts fail. The leader proposes only those that its state lets succeed, and of several for
@@ -32,6 +31,8 @@ type keyChange struct {
 	keys *engine.ChangeKeys
 	// done is closed at the outcome. It is nil while nobody waits for that. keyLines.mu guards it.
 	done chan struct{}
+	// mayStand is set for the attempt of a poller that fails only because the key is taken.
+	mayStand bool
 	// called ends its stand in a line, and says whether it is proposed.
 	called chan bool
 }
@@ -46,7 +47,7 @@ func changeKeys(q *request) {
 	}
 	q.beside(func() {
 		defer q.survive()
-		if known && c.mayStand() && q.server.lines.stand(c) {
+		if c.mayStand && q.server.lines.stand(c) {
 			return
 		}
 		if known || q.understood(engine.KindChangeKeys) {
@@ -81,6 +82,7 @@ func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 		if answer, needsLog = e.Foresee(c.keys); needsLog {
 			successors, busy = c.server.lines.begin(c)
 		}
+		c.mayStand = c.polls && (answer != nil || busy != nil) && e.Admits(c.keys)
 	})
 	if answer == nil && busy == nil {
 		proposeAll(c)
@@ -93,12 +95,6 @@ func proposeAll(changes ...*keyChange) {
 	for _, c := range changes {
 		_ = c.proposeFor(c) // its caller has got the error
 	}
-}
-
-// mayStand reports whether the request is the attempt of a poller at a key that it may have.
-func (c *keyChange) mayStand() bool {
-	k := &c.keys.Keys[0]
-	return c.polls && len(c.keys.Keys) == 1 && k.Action == engine.KeyPut && k.Token == 0 && c.conn.rights(c.server).May(rights.Acquire, k.Path)
 }
 
 // Decided implements propose.Completion.

@@ -1,0 +1,78 @@
+package redis
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// inLine returns pollers whose attempts stand in line, and the holder. It has just extended its key, which takes 20 ms.
+func (b *bed) inLine(principals ...string) (holder *client, pollers []*client) {
+	holder = b.dial("a", b.Leader())
+	require.Equal(b.t, "+OK", holder.do("SET k v NX"))
+	for i, principal := range principals {
+		pollers = append(pollers, b.dial(principal, b.Leader()))
+		require.Equal(b.t, "$-1", pollers[i].do("SET k w NX"))
+	}
+	b.slowDown()
+	b.logged()
+	holder.send(encode("EXPIRE k 60"))
+	for _, c := range pollers {
+		synctest.Wait()
+		c.send(encode("SET k w NX"))
+	}
+	require.Equal(b.t, ":1", holder.receive())
+	return holder, pollers
+}
+
+func TestReleaseHandsTheKeyToTheFirstPollerThatMayHaveIt(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		b.allow(`quotas {principal: "b" locks: 1}`, "" /* change */)
+		require.Equal(t, "+OK", b.dial("b", "n1").do("SET other v"))
+		holder, pollers := b.inLine("reader", "b", "a", "a")
+		require.Equal(t, ":1", holder.do("DEL k"))
+		for i, want := range []string{"$-1", "$-1", "+OK", "$-1"} {
+			require.Equal(t, want, pollers[i].receive(), i)
+		}
+		require.Equal(t, 3, b.logged())
+	})
+}
+
+func TestPollerThatHasGoneKeepsNoKey(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		holder, pollers := b.inLine("a")
+		pollers[0].Close()
+		require.Equal(t, ":1", holder.do("DEL k"))
+		require.Equal(t, 4, b.logged())
+		require.Equal(t, ":0", holder.do("EXISTS k"))
+	})
+}
+
+func TestCommandsBehindAnAttemptAreKept(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		holder, pollers := b.inLine("a")
+		pollers[0].send(encode("STRLEN 2000*k", "GET k"))
+		require.Equal(t, ":1", holder.do("DEL k"))
+		require.Equal(t, []string{"+OK", ":0", `"w"`}, pollers[0].receiveAll(3))
+	})
+}
+
+func TestHolderCannotKeepPollersInLine(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		holder, pollers := b.inLine("a")
+		go holder.oneByOne(numbered(50, "EXPIRE k 60")...)
+		require.Less(t, took(func() { require.Equal(t, "$-1", pollers[0].receive()) }), 100*time.Millisecond)
+	})
+}
+
+func TestLineEndsWithItsLeader(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		holder, pollers := b.inLine("a", "a")
+		b.Isolate(b.Leader())
+		for _, reply := range []string{holder.do("DEL k"), pollers[0].receive(), pollers[1].receive()} {
+			require.Regexp(t, "^-(TRYAGAIN|LOADING)", reply)
+		}
+	})
+}
