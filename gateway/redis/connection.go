@@ -154,7 +154,8 @@ func ping(_ *txn, args []string) (reply, error) {
 	}
 }
 
-// wait is WAIT. Clients send it so that a lock survives a fail-over. Every reply promises that already, so they get the number that they want.
+// wait is WAIT. Clients send it so that a lock survives a fail-over. Every reply promises that already, so
+// they get the number that they want.
 func wait(_ *txn, args []string) (reply, error) {
 	n, err := number(args[1])
 	return integer(max(n, 0)), err

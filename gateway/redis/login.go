@@ -43,7 +43,8 @@ func (c *conn) greet() {
 		return
 	case errors.Is(err, certs.ErrNoCertificate):
 		peer = transport.Peer{
-			Principal: anonymous, Address: c.socket.RemoteAddr().String(), Transport: transport.TCP, Issued: c.server.started,
+			Principal: anonymous, Address: c.socket.RemoteAddr().String(), Transport: transport.TCP,
+			Issued: time.Unix(1, 0), // so that a revocation of the principal outlasts a restart
 		}
 	case err != nil:
 		c.unknown = fmt.Errorf("NOAUTH %w", err)

@@ -52,8 +52,6 @@ type Server struct {
 	scripts *share.Cache[*lua.Script]
 	guesses guesses
 	links   links
-	// started counts as the time at which the anonymous principal got its credentials, for revocations.
-	started time.Time
 	// running ends when connections shall take no further commands, and lasting when they are closed.
 	running, lasting context.Context //nolint:containedctx // they are no request's
 	stop, cut        context.CancelFunc
@@ -67,7 +65,7 @@ type Server struct {
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
-	s.started, s.guesses.seed, s.links.of = clocks.Wall(), maphash.MakeSeed(), map[transport.Peer]*link{}
+	s.guesses.seed, s.links.of = maphash.MakeSeed(), map[transport.Peer]*link{}
 	s.lasting, s.cut = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.lasting)
 	return s

@@ -29,7 +29,7 @@ type keyLines struct {
 type keyLine struct {
 	// last is the last change that was proposed, or nil once that has its outcome.
 	last     *keyChange
-	standing []*keyChange
+	attempts []*keyChange
 	// idle ends the line. It is nil until an attempt has stood here.
 	idle clockwork.Timer
 }
@@ -88,19 +88,19 @@ func (all *keyLines) end(c *keyChange, result engine.Result) (successors []*keyC
 
 // handOff appends the first attempt in line if a change frees the key.
 func (l *keyLine) handOff(k *engine.KeyChange, successors []*keyChange) []*keyChange {
-	if k.Action != engine.KeyDelete || len(l.standing) == 0 {
+	if k.Action != engine.KeyDelete || len(l.attempts) == 0 {
 		return successors
 	}
-	l.last, l.standing[0], l.standing = l.standing[0], nil, l.standing[1:]
+	l.last, l.attempts[0], l.attempts = l.attempts[0], nil, l.attempts[1:]
 	l.last.called <- true
 	return append(successors, l.last)
 }
 
 func (all *keyLines) disperse(path string, l *keyLine) {
-	for _, c := range l.standing {
+	for _, c := range l.attempts {
 		c.called <- false
 	}
-	l.standing = nil
+	l.attempts = nil
 	delete(all.of, path)
 }
 
@@ -113,8 +113,8 @@ func (all *keyLines) stand(c *keyChange) (proposed bool) {
 	defer all.clock.AfterFunc(longestStand, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		if i := slices.Index(l.standing, c); i >= 0 {
-			l.standing = slices.Delete(l.standing, i, i+1)
+		if i := slices.Index(l.attempts, c); i >= 0 {
+			l.attempts = slices.Delete(l.attempts, i, i+1)
 			c.called <- false
 		}
 	}).Stop()
@@ -138,6 +138,6 @@ func (all *keyLines) join(c *keyChange) *keyLine {
 			}
 		})
 	}
-	c.called, l.standing = make(chan bool, 1), append(l.standing, c)
+	c.called, l.attempts = make(chan bool, 1), append(l.attempts, c)
 	return l
 }

@@ -11,7 +11,8 @@ import (
 // one key only the first. It answers the others from a linearizable read. Safety does not depend on this choice: the engine
 // checks each condition again.
 
-// keysHash returns the hash by which the engine knows a ChangeKeys. No lease and no request of another principal has the same: see leaseHash.
+// keysHash returns the hash by which the engine knows a ChangeKeys. No lease and no request of another principal has
+// the same: see leaseHash.
 func (q *request) keysHash() [32]byte {
 	var room [128]byte
 	own := append(append(append(room[:0], OwnSecret+"\x00"...), q.Principal()...), 0)

@@ -17,7 +17,8 @@ const MaxScript = 32 << 10
 // NewScripts returns a cache for scripts by their ScriptName. The bytes of an item are those of its text.
 func NewScripts[V any]() *share.Cache[V] { return share.NewCache[V](8*MaxScript, 64*MaxScript) }
 
-// ScriptName returns the name under which Redis clients know a script. Each principal has names of its own, so a collision harms nobody else.
+// ScriptName returns the name under which Redis clients know a script. Each principal has names of its own, so a
+// collision harms nobody else.
 func ScriptName(text []byte) string {
 	sum := sha1.Sum(text)
 	return hex.EncodeToString(sum[:])

@@ -26,7 +26,8 @@ func (s *redisServer) adopt(h habit) { s.habit = h }
 
 func findRedis() error {
 	if _, err := exec.LookPath(redisProgram); err != nil {
-		return errors.New(redisProgram + " is not in PATH: install it (on Debian: apt install redis-server), or leave pairs and redis-port out of --rows")
+		return errors.New(redisProgram +
+			" is not in PATH: install it (on Debian: apt install redis-server), or leave pairs and redis-port out of --rows")
 	}
 	return nil
 }
