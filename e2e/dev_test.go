@@ -25,7 +25,7 @@ import (
 func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	pace, began := harness.StartPace(t), time.Now()
-	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"dev", "--data", data}})
+	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: []string{"dev", "--data", data, "--redis", "127.0.0.1:0"}})
 	harness.Eventually(t, "health", func() bool { return contains(p.Output(), "The cluster is healthy") })
 	assert.Less(t, time.Since(began), time.Minute+2*pace.Late())
 	t.Logf("healthy after %v", time.Since(began))
@@ -49,6 +49,8 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 		})
 	}
 
+	t.Run("docs/redis.md", func(t *testing.T) { followTheRedisPage(t, data, p.Output()) })
+
 	nodes := children(t, p.Pid())
 	require.Len(t, nodes, 3)
 	// A second cluster must not disturb the first.
@@ -60,6 +62,27 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	assert.Equal(t, 0, p.Wait(t), p.Output())
 	for _, pid := range nodes {
 		assert.False(t, running(pid), "node process %d is left", pid)
+	}
+}
+
+// followTheRedisPage runs the marked blocks of docs/redis.md at the port that the banner names. redis-cli succeeds after an error
+// reply, too, so the output counts.
+func followTheRedisPage(t *testing.T, data, banner string) {
+	t.Helper()
+	page, err := os.ReadFile("../docs/redis.md")
+	require.NoError(t, err)
+	port := regexp.MustCompile(`redis-cli.* -p (\d+)`).FindStringSubmatch(banner)
+	require.NotNil(t, port, banner)
+	blocks := regexp.MustCompile("(?s)<!-- run -->\n```(sh|python)\n(.*?)```").FindAllStringSubmatch(string(page), -1)
+	wanted := []string{`(?s)^OK\n\d+\n.*redis 127\.0\.0\.1.*\n1\n$`, `^token \d+ floor \d+\n$`, `^\d+\n$`}
+	require.Len(t, blocks, len(wanted))
+	for i, block := range blocks {
+		program := map[string]string{"sh": "sh", "python": "/usr/bin/python3"}[block[1]]
+		run := exec.Command(program, "-c", strings.ReplaceAll(block[2], "6379", port[1]))
+		run.Dir, run.Env = workplace(t), append(os.Environ(), "LOCKSTEP_DATA="+data)
+		out, err := run.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		assert.Regexp(t, wanted[i], string(out))
 	}
 }
 
