@@ -40,7 +40,8 @@ func keyCommands(first Token) []Command {
 	return []Command{
 		keysOf(0, KeyChange{Path: "/k", Action: KeyPut, Data: "\x00\xff"}, KeyChange{Path: "/l", Action: KeyPut}),
 		keysOf(1, KeyChange{Path: "/k", Action: KeyPut}),
-		keysOf(2, KeyChange{Path: "/k", Token: first, Action: KeyHold, Hold: MaxKeyHold}, KeyChange{Path: "/l", Token: first + 1, Action: KeyPut}),
+		keysOf(2,
+			KeyChange{Path: "/k", Token: first, Action: KeyHold, Hold: MaxKeyHold}, KeyChange{Path: "/l", Token: first + 1, Action: KeyPut}),
 	}
 }
 

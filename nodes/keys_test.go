@@ -14,6 +14,7 @@ import (
 	"lockstep/engine"
 	"lockstep/nodes/nodestest"
 	"lockstep/nodes/serve"
+	"lockstep/transport"
 )
 
 func keysFrame(secret any, keys ...*lockstepv1.KeyChange) *lockstepv1.ClientFrame {
@@ -176,10 +177,22 @@ func TestHastyPrincipalStillDeletesItsKey(t *testing.T) {
 		limit(t, newGuest(t, c, "ops", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 10})
 		h := admit(t, c, c.Leader(), "hasty")
 		token := h.change(keysFrame("first", putKey("/k", ""))).GetToken()
-		assert.Equal(t, lockstepv1.Code_CODE_INVALID, h.code(keysFrame(make([]byte, 300))), "it has no command to weigh")
 		for n := 0; h.code(keysFrame(n, putKey("/k", ""))) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED; n++ {
 			require.Less(t, n, 10, "attempts count, although they take no entry")
 		}
 		h.change(keysFrame("last", deleteKey("/k", token)))
+	})
+}
+
+// Such a request counts towards the quota before it has a command.
+func TestRequestForKeysWithoutAnIDIsNoBug(t *testing.T) {
+	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
+		_, g := governed(t, c)
+		frame, err := transport.AppendMessage(nil, keysFrame(1, putKey("/k", "")))
+		require.NoError(t, err)
+		_, err = g.ops.Stream.Write(frame)
+		require.NoError(t, err)
+		sleep(c, time.Second)
+		assert.Zero(t, c.Node(c.Leader()).Stats().Bugs)
 	})
 }

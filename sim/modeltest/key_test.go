@@ -84,6 +84,9 @@ func foresightAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine
 
 // TestProp_ModelKnowsTheSameKeys applies logs in which keys, leases and sessions want the same locks.
 func TestProp_ModelKnowsTheSameKeys(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not with -short: a long search of a single goroutine")
+	}
 	happened := make(map[string]int)
 	for seed := range uint64(56) {
 		agree(t, 30_000+seed, mix{acls: []int{0, 0, 0, 4, 4, 20, 20}[seed%7], leases: 12, keys: 2}, happened)
