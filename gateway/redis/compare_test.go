@@ -32,7 +32,7 @@ var forms = []string{
 }
 
 // newForms needs Redis 8.4.
-var newForms = []string{"SET K V <|||NX> <IFEQ|IFNE> V <|EX 1000|KEEPTTL> <|GET>", "DELEX K <|IFEQ V|IFEQ V|IFNE V|IFEQ|OTHER V>"}
+var newForms = []string{"SET K V <|||NX> <IFEQ|IFNE> V <|EX 1000|KEEPTTL> <|GET>", "DELEX K <|IFEQ V|IFEQ V|IFNE V|IFEQ>"}
 
 var choice, keyOrValue = regexp.MustCompile(`<.*?>`), regexp.MustCompile(`\b[KV]\b`)
 

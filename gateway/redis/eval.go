@@ -2,6 +2,7 @@ package redis
 
 import (
 	"errors"
+	"time"
 
 	"lockstep/engine"
 	"lockstep/gateway/redis/lua"
@@ -36,9 +37,10 @@ func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (r
 }
 
 // interpret runs a script at once if it is light, as those of locks are. Any other begins again when its principal has a turn.
-func (t *txn) interpret(s *lua.Script, keys, args []string) (reply, error) {
+func (t *txn) interpret(s *lua.Script, keys, args []string) (r reply, err error) {
 	if t.conn.work < littleWork {
-		if r, err := t.runScript(s, lua.Light, keys, args); !errors.Is(err, lua.ErrHeavy) {
+		t.conn.lightly(func() { r, err = t.runScript(s, lua.Light, keys, args) })
+		if !errors.Is(err, lua.ErrHeavy) {
 			return r, err
 		}
 	}
@@ -58,6 +60,7 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 	r, used, err := s.Run(t, class, keys, args)
 	t.script, t.db = nil, db
 	t.spend(used.Steps)
+	t.conn.work += workOfByte * time.Duration(max(used.Bytes-2*usualBytes, 0)) // for new pages, and for the collector
 	if t.restore(mark, err); err != nil {
 		if t.fenced = fenced; errors.Is(err, lua.ErrHeavy) {
 			return null, err

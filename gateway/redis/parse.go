@@ -13,7 +13,7 @@ const (
 	// maxArguments bounds the words of a command.
 	maxArguments = 1024
 	// maxInline bounds the spaces of an inline command times its length, because redcon allocates the rest of the line for each word.
-	maxInline = 256 << 10
+	maxInline = 64 << 10
 )
 
 // parse returns the first command, if that is complete.
@@ -63,7 +63,7 @@ func (c *conn) screen(in []byte) error {
 		if words = bytes.Count(line, []byte{' '}); words > 0 && len(line) > maxInline/words {
 			return errLongInline
 		}
-		c.work += time.Duration(words * len(line))
+		c.work += workOfByte * time.Duration(words*len(line))
 	}
 	c.work += workOfCommand + workOfWord*time.Duration(words)
 	return nil

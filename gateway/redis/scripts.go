@@ -35,7 +35,7 @@ func (c *conn) keepScript(text []byte) (s *lua.Script, err error) {
 		s, err = lua.Compile(string(text))
 	}
 	if len(text) <= shortSource && c.work < littleWork {
-		aside(compile)
+		c.lightly(func() { aside(compile) })
 	} else if busy := c.inTurn(compile); busy != nil {
 		return nil, busy
 	}

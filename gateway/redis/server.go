@@ -51,7 +51,9 @@ type Server struct {
 	logger  *slog.Logger
 	scripts *share.Cache[*lua.Script]
 	guesses guesses
-	links   links
+	// unpaid is for the light scripts of connections without a credit.
+	unpaid *share.Turns
+	links  links
 	// running ends when connections shall take no further commands, and lasting when they are closed.
 	running, lasting context.Context //nolint:containedctx // they are no request's
 	stop, cut        context.CancelFunc
@@ -66,6 +68,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
 	s.guesses.seed, s.links.of = maphash.MakeSeed(), map[transport.Peer]*link{}
+	s.unpaid = share.NewTurns(1)
 	s.lasting, s.cut = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.lasting)
 	return s

@@ -72,6 +72,15 @@ func (c *conn) borrow(bytes int) (err error) {
 	return err
 }
 
+// lightly runs what may take a few hundred microseconds. Thousands of new connections that did so at once would delay Raft's heartbeats.
+func (c *conn) lightly(light func()) {
+	if c.work > 0 {
+		c.server.unpaid.Begin(c.principal())
+		defer c.server.unpaid.End()
+	}
+	light()
+}
+
 // inTurn runs what may take milliseconds and megabytes, or returns errBusy. A principal does one such thing at a time.
 func (c *conn) inTurn(heavy func()) error {
 	clock := c.server.clocks.Mono

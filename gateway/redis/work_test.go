@@ -78,8 +78,8 @@ func TestWorkThatNoRequestPaysForWaitsForTheShare(t *testing.T) {
 		for principal, bytes := range map[string]string{
 			"pings":   encode(numbered(1000, "PING")...),
 			"refused": encode(numbered(10, "EVAL `for i = 1, 1000 do end redis.call('get', 'k')` 0")...),
-			"inline":  strings.Repeat(strings.Repeat(" ", 400)+"\n", 3),
-			"replies": encode("EVAL `return ('x'):rep(6e4)` 0"),
+			"inline":  strings.Repeat(strings.Repeat(" ", 200)+"\n", 3),
+			"memory":  encode("EVAL `local s = ('x'):rep(9e4)` 0"),
 			"endless": "*1\r\n$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n",
 		} {
 			b.exhaust(principal)
