@@ -139,6 +139,14 @@ const (
 	OpExtendLease Operation = 35
 	// OpReleaseLease: SecretHash, Path, And, Token (if the caller knows it).
 	OpReleaseLease Operation = 36
+	// OpTakeKeys makes keys at a Redis port if none of them exists: Path, And, Data (their value), Hold; may return Token, And.
+	OpTakeKeys Operation = 37
+	// OpReadToken: Path, Data; returns Token if the key has that value.
+	OpReadToken Operation = 38
+	// OpHoldKeys gives keys another end if all have the value: Path, And, Data, Hold (0 for no end), Token (if the caller knows it).
+	OpHoldKeys Operation = 39
+	// OpDeleteKeys deletes them on the same condition: Path, And, Data, Token.
+	OpDeleteKeys Operation = 40
 )
 
 var operationNames = names{
@@ -163,6 +171,10 @@ var operationNames = names{
 	OpAcquireLease: "acquire-lease",
 	OpExtendLease:  "extend-lease",
 	OpReleaseLease: "release-lease",
+	OpTakeKeys:     "take-keys",
+	OpReadToken:    "read-token",
+	OpHoldKeys:     "hold-keys",
+	OpDeleteKeys:   "delete-keys",
 }
 
 // Outcome is how an operation ended for its caller.

@@ -75,7 +75,7 @@ func (c Command) String() string {
 	return strings.TrimSpace(c.Kind.String()+" "+c.Path) + set("", c.Mode, "and", c.And, "session", c.Session, "incarnation", c.Incarnation,
 		"sequence", c.Sequence, "owner", c.Owner, "token", c.Token, "data", c.Data, "if version", c.Version,
 		"target", c.Target, "rules", c.ACL.Rules, "quotas", c.ACL.Quotas, "node", c.Node,
-		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease())
+		"term", c.Term, "wait", lasting(c.Wait), "stale", lasting(c.Stale), "lease", c.lease(), "keys", c.Keys, "again", c.Again)
 }
 
 // lease returns the start of the secret's hash, which is all that names a lease in its commands.
@@ -98,7 +98,7 @@ func (r Result) String() string {
 	return s + set("", r.Reason, "", r.Code, "limit", r.Limit, "", r.Cancel,
 		"session", r.Session, "incarnation", r.Incarnation, "token", token,
 		"waiter", r.Waiter, "ahead", r.Ahead, "remaining", r.Remaining, "version", r.Version, "takeover_wait", lasting(r.TakeoverWait),
-		"last sequence", r.LastSequence, "at", r.Position)
+		"last sequence", r.LastSequence, "changed", r.Changed, "keys", r.Keys, "at", r.Position)
 }
 
 // changeWords are printed between the session, if any, and the path. Other kinds print their names.

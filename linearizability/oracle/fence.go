@@ -23,7 +23,7 @@ func checkFence(log *history.Log) Judgement {
 		granted: map[uint64]granting{}, last: map[string]map[history.Mode]granting{}, floors: map[string]seenFloor{},
 		writes: map[string]map[history.Mode]write{}, calls: map[uint64]history.Line{}, firsts: map[uint64]uint64{}, hierarchy: newHierarchy(),
 	}
-	f.logged = hasLog(log)
+	f.logged, f.keys = hasLog(log), keysOf(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Entry:
@@ -50,6 +50,7 @@ func checkFence(log *history.Log) Judgement {
 type fences struct {
 	Judgement
 	hierarchy *hierarchy
+	keys      keyLeases
 	// logged means that the history contains the log, so that every grant is known.
 	logged  bool
 	highest granting
@@ -256,7 +257,7 @@ func (f *fences) act(seq uint64, a history.Act) {
 	switch {
 	case !known && f.logged:
 		f.broke([]uint64{seq}, "%s acts on %s with token %d, which the log has not granted", a.Client, a.Path, a.Token)
-	case known && (g.change.Path != a.Path || g.change.Floor != a.Floor):
+	case known && (g.change.Path != a.Path || f.keys.floorOf(g.change) != a.Floor):
 		f.broke([]uint64{g.seq, seq}, "%s acts on %s with token %d and floor %d, which was granted on %s with floor %d",
 			a.Client, a.Path, a.Token, a.Floor, g.change.Path, g.change.Floor)
 	}

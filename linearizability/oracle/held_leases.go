@@ -40,7 +40,7 @@ func (k *keeping) leaseLine(l history.Line) {
 			}
 		}
 	case history.Valid:
-		if kept := k.leases[e.Worker]; kept != nil && kept.number == e.Session {
+		if kept := k.leases[e.Worker]; kept != nil && kept.number == e.Session && e.Session != 0 {
 			k.checked()
 			if left := k.left(e.Client, kept.validity, l.At); e.For < left-k.lag {
 				k.broke([]uint64{kept.seq, l.Seq}, "%s: %s holds the lease with token %d valid for %v at %v, and must for %v",

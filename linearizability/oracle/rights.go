@@ -18,7 +18,7 @@ var Rights = Oracle{
 
 // checkRights checks each answer, each watch and each entry.
 func checkRights(log *history.Log) Judgement {
-	r := rights{sights: newSights(log), owners: map[uint64]string{}, commands: map[callName]history.Command{}}
+	r := rights{sights: newSights(log), owners: map[uint64]string{}, commands: map[callName]history.Command{}, done: map[string]bool{}}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Request:
@@ -40,6 +40,8 @@ type rights struct {
 	// owners holds the principals of sessions.
 	owners   map[uint64]string
 	commands map[callName]history.Command
+	// done holds the secrets of the commands that have changed keys.
+	done map[string]bool
 }
 
 // shows checks that a client may be told of a path. index is that of the state or change that it is
@@ -102,6 +104,9 @@ func (r *rights) entry(seq uint64, e history.Entry) {
 		if answer.Kind == history.ResultLeased {
 			r.leased(seq, e.Commands[i], answer)
 		}
+		if answer.Changed {
+			r.keysChanged(seq, e.Commands[i], answer)
+		}
 	}
 	for _, c := range e.Changes {
 		switch c.Kind { //nolint:exhaustive // the other changes need no right
@@ -134,6 +139,16 @@ func (r *rights) leased(seq uint64, c history.Command, answer history.Result) {
 		extended := history.Change{Kind: history.ChangeExtended, Position: answer.Position, Session: g.Session, Path: g.Path}
 		r.may(seq, c.Principal, extended, history.Acquire)
 	}
+}
+
+// keysChanged checks that whoever makes a key, or moves its end, may acquire its lock. A repetition changes nothing.
+func (r *rights) keysChanged(seq uint64, c history.Command, answer history.Result) {
+	for _, k := range c.Keys.Items() {
+		if !r.done[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeyHold) {
+			r.may(seq, c.Principal, history.Change{Kind: history.ChangeGranted, Position: answer.Position, Path: k.Path}, history.Acquire)
+		}
+	}
+	r.done[c.SecretHash] = true
 }
 
 // author returns the session whose command in an entry made a change, or 0 if several could have.

@@ -22,7 +22,7 @@ func checkTime(log *history.Log) Judgement {
 		rate: 1 + drift(log.Header()), alive: map[uint64]heard{}, until: map[uint64]deadline{}, waits: map[uint64]deadline{},
 		lockDelays: map[uint64]deadline{}, sent: map[request]time.Duration{}, places: map[uint64]deadline{},
 	}
-	d, s := newDelays(&t.Judgement), newSilences(log, &t.Judgement)
+	d, s := newDelays(log, &t.Judgement), newSilences(log, &t.Judgement)
 	d.limit = int(cmp.Or(log.Header().Limits.DuePerEntry, model.DefaultLimits().DuePerEntry))
 	if moves := log.Header().Limits.MovesPerEntry; moves != 0 && moves < model.DefaultLimits().MovesPerEntry {
 		d.limit = 1 // a single deadline can take all moves of its entry; WIT counts them
@@ -186,6 +186,8 @@ func (t *times) change(l history.Line, e history.Entry, c history.Change) {
 	default:
 		if c.Until != 0 {
 			t.until[c.Token] = deadline{l.Seq, c.Until}
+		} else if c.Kind == history.ChangeExtended { // a key has lost its end
+			delete(t.until, c.Token)
 		}
 	}
 }

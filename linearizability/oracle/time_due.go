@@ -19,6 +19,7 @@ type delays struct {
 	byToken, byWaiter map[uint64]time.Duration
 	// ttls holds the TTL with which each lease was acquired, and leased that of each of their grants, by token.
 	ttls, leased map[uint64]time.Duration
+	keys         keyLeases
 	// closed holds ended grants with a lock delay, by path.
 	closed map[string][]deadGrant
 	// current holds the deadlines that apply. pending also holds those that have been met, dropped or moved since.
@@ -34,10 +35,10 @@ type deadGrant struct {
 	until      time.Duration
 }
 
-func newDelays(v *Judgement) *delays {
+func newDelays(log *history.Log, v *Judgement) *delays {
 	return &delays{
 		Judgement: v, byToken: map[uint64]time.Duration{}, byWaiter: map[uint64]time.Duration{},
-		ttls: map[uint64]time.Duration{}, leased: map[uint64]time.Duration{},
+		ttls: map[uint64]time.Duration{}, leased: map[uint64]time.Duration{}, keys: keysOf(log),
 		closed: map[string][]deadGrant{}, current: map[deadlineName]time.Duration{},
 	}
 }
@@ -88,6 +89,11 @@ func (d *delays) asked(index uint64, c history.Command, r history.Result) {
 
 // change processes one change, and reports whether a deadline has fired.
 func (d *delays) change(l history.Line, c history.Change) (fired bool) {
+	if d.keys[c.Token] != 0 && (c.Kind == history.ChangeGranted || c.Kind == history.ChangeExtended) {
+		// Only the last TTL of a key counts. It may be shorter than the one before, or none.
+		delete(d.current, deadlineName{holds, c.Token})
+		d.leased[c.Token] = max(c.Until-d.now, 0)
+	}
 	switch c.Kind { //nolint:exhaustive // in the other changes, Until is the end of a hold
 	case history.ChangeQueued:
 		d.expect(deadlineName{waits, c.Waiter}, c.Until, l.Seq)

@@ -90,9 +90,9 @@ func Validities(log *history.Log) []*Valid {
 	known := map[key]*Valid{}
 	origins := map[uint64]uint64{}
 	var all []*Valid
-	broken := map[grantID]bool{}
+	broken, keys := map[grantID]bool{}, keysOf(log)
 	note := func(seq uint64, client string, p grantID, mode history.Mode) {
-		if broken[p] {
+		if p = keys.complete(p); broken[p] {
 			return // the operator accepted that only fencing protects the resource
 		}
 		k := key{p, client, mode}
@@ -174,9 +174,10 @@ func afterTheEnd(log *history.Log, v *Judgement) {
 		reason history.EndReason
 	}
 	ends := map[grantID]end{}
-	told := map[grantID]bool{}
+	told, keys := map[grantID]bool{}, keysOf(log)
 	look := func(seq uint64, client string, p grantID) {
 		v.checked()
+		p = keys.complete(p)
 		if e, over := ends[p]; over && !told[p] {
 			told[p] = true
 			v.broke([]uint64{e.seq, seq}, "%s: %s considers token valid %d although the grant has ended: %v", p.Path, client, p.Token, e.reason)

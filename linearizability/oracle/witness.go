@@ -97,6 +97,7 @@ type witness struct {
 	open  map[ownerName][]*operation
 	// changing holds the conversions and changes of rules that have not returned.
 	changing map[ownerName][]*operation
+	keys     keyWitness
 	// slowest is the rate of the slowest clock.
 	slowest float64
 }
@@ -172,6 +173,7 @@ func newWitness(log *history.Log) *witness {
 		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
 		fates: map[uint64]*fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
 		changing: map[ownerName][]*operation{}, grants: map[uint64]*stand{},
+		keys: keyWitness{all: map[uint64]*keyOperation{}, values: map[uint64]string{}},
 	}
 	w.collectReads(log)
 	return w
@@ -192,6 +194,7 @@ func (w *witness) entry(l history.Line, e history.Entry) {
 		w.executed(l, e.Index, &e.Commands[i], results[i])
 	}
 	w.changed(l, changes)
+	w.lookAtKeys()
 }
 
 // epoch begins a new epoch with the state after the last entry. Whatever clients were told before is in
@@ -208,6 +211,7 @@ func (w *witness) epoch(l history.Line, e history.Epoch) {
 	w.renewed = l.Seq
 	w.epochs++
 	w.model.Renew(e)
+	w.lookAtKeys()
 }
 
 // overtakenListings finds the listings that a node sent before it was stopped, and that arrive in the next epoch.

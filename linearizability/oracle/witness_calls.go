@@ -83,6 +83,7 @@ func (g *stand) follow(l history.Line, c history.Change) {
 func (w *witness) call(l history.Line, e history.Call) {
 	op := &operation{call: e, seq: l.Seq}
 	w.calls[e.Op] = op
+	w.keysCalled(op)
 	if g := w.grants[e.Token]; g != nil && e.Operation == history.OpRelease {
 		g.givenUp = true
 	}
@@ -152,6 +153,8 @@ func (w *witness) returned(l history.Line, e history.Return) {
 		w.rulesReturned(l, op)
 	case history.OpAcquireLease, history.OpExtendLease, history.OpReleaseLease:
 		w.leaseReturned(l, op)
+	case history.OpTakeKeys, history.OpReadToken, history.OpHoldKeys, history.OpDeleteKeys:
+		w.keysReturned(w.keys.all[e.Op])
 	case history.OpSteal:
 		w.checked()
 		if e.Outcome == history.OutcomeOK {

@@ -51,6 +51,10 @@ func (a *asked) asks(c *history.Command) bool {
 
 // executed checks that a client's command occurs in the log only after it was sent.
 func (w *witness) executed(l history.Line, index uint64, c *history.Command, r history.Result) {
+	if c.Kind == history.CommandChangeKeys {
+		w.keysExecuted(&execution{seq: l.Seq, index: index, command: *c, result: r})
+		return
+	}
 	if c.Sequence == 0 && c.Kind != history.CommandTakeOver && c.Kind != history.CommandOpenSession && !ofLease(c) {
 		return // the service's own commands
 	}

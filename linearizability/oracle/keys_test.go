@@ -1,0 +1,133 @@
+package oracle_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"lockstep/linearizability/history"
+	"lockstep/linearizability/oracle"
+)
+
+// onKey begins an operation on the key /x, whose value is the caller's name.
+func (p *person) onKey(operation history.Operation, hold time.Duration) uint64 {
+	return p.call(history.Call{Operation: operation, Path: "/x", Mode: history.Exclusive, Data: p.name, Hold: hold})
+}
+
+// changeKey commits a new request for an operation, as a gateway that has guessed right, and returns the operation.
+func (p *person) changeKey(op uint64, action history.KeyAction, hold time.Duration) uint64 {
+	was := p.service.Key("/x")
+	p.commit(history.Command{
+		Kind: history.CommandChangeKeys, SecretHash: fmt.Sprintf("%064d", p.index), Principal: p.name, Label: fmt.Sprint("redis host ", op),
+		Keys: history.ListOf(history.KeyChange{Path: "/x", Token: was.Token, Until: was.Until, Action: action, Data: p.name, Hold: hold}),
+	})
+	return op
+}
+
+func (p *person) holdKey(hold time.Duration) {
+	p.returned(p.changeKey(p.onKey(history.OpHoldKeys, hold), history.KeyHold, hold), ok(0, 0))
+}
+
+func (p *person) actOnKey() {
+	p.record(history.Act{Client: p.name, Owner: 1, Path: "/x", Mode: history.Exclusive, Token: 1, Valid: true, Accepted: true})
+}
+
+func (r *run) tickAfter(d time.Duration) {
+	r.pass(d)
+	r.tick()
+}
+
+// keyed returns the two clients of a run in which the first has a key for a second, with token 1.
+func keyed(t *testing.T) (a, b *person) {
+	t.Helper()
+	r := newRun(t)
+	a, b = r.join("c1"), r.join("c2")
+	both := teamOfA
+	both.Path = "/x"
+	a.governs(0, operator, both)
+	a.returned(a.changeKey(a.onKey(history.OpTakeKeys, time.Second), history.KeyPut, time.Second), ok(0, 0))
+	a.returned(a.onKey(history.OpReadToken, 0), ok(1, 0))
+	a.actOnKey()
+	b.returned(b.onKey(history.OpTakeKeys, time.Second), refused("ErrHeld"))
+	return a, b
+}
+
+func TestOraclesKnowKeys(t *testing.T) {
+	a, b := keyed(t)
+	a.holdKey(0)
+	a.tickAfter(2 * time.Second)
+	a.holdKey(time.Minute)
+	a.holdKey(time.Second)
+	a.tickAfter(800 * time.Millisecond)
+	a.restore(2) // the key gets its last TTL again
+	a.tickAfter(500 * time.Millisecond)
+	take, remove := b.onKey(history.OpTakeKeys, time.Second), a.onKey(history.OpDeleteKeys, 0)
+	a.tickAfter(time.Second)
+	b.returned(take, refused("ErrHeld"))
+	a.returned(remove, refused("ErrNotHeld"))
+	for _, o := range []oracle.Oracle{oracle.Witness, oracle.Validity, oracle.Fence, oracle.Time, oracle.Rights, oracle.Porcupine{}.Oracle()} {
+		a.keeps(o)
+	}
+}
+
+func TestOraclesCatchWrongKeys(t *testing.T) {
+	const take, read, hold, remove = history.OpTakeKeys, history.OpReadToken, history.OpHoldKeys, history.OpDeleteKeys
+	told := func(after time.Duration, operation history.Operation, reply history.Return) func(a, _ *person) {
+		return func(a, _ *person) {
+			a.tickAfter(after)
+			a.returned(a.onKey(operation, 0), reply)
+		}
+	}
+	oldToken := func(a, b *person) {
+		a.tickAfter(time.Second)
+		b.returned(b.changeKey(b.onKey(take, 0), history.KeyPut, 0), ok(2, 0))
+		a.returned(a.onKey(read, 0), ok(1, 0))
+	}
+	for name, c := range map[string]struct {
+		oracle oracle.Oracle
+		says   string
+		then   func(a, b *person)
+	}{
+		"an invented OK":       {oracle.Witness, "does not have that change", told(0, take, ok(0, 0))},
+		"a free key is taken":  {oracle.Witness, "free all the time", told(time.Second, take, refused("ErrHeld"))},
+		"an own key is gone":   {oracle.Witness, "that value all the time", told(0, remove, refused("ErrNotHeld"))},
+		"an old token":         {oracle.Witness, "did not have that token", oldToken},
+		"tokens without order": {oracle.Porcupine{}.Oracle(), "cannot be true", oldToken},
+		"nobody has asked":     {oracle.Witness, "no client has sent", func(a, _ *person) { a.changeKey(99, history.KeyDelete, 0) }},
+		"another TTL":          {oracle.Witness, "something else", func(a, _ *person) { a.changeKey(a.onKey(hold, ttl), history.KeyHold, grace) }},
+		"an overwritten key":   {oracle.Witness, "something else", func(a, _ *person) { a.changeKey(a.onKey(take, 0), history.KeyPut, 0) }},
+		"acting after the end": {oracle.Validity, "has ended", func(a, _ *person) { a.tickAfter(time.Second); a.actOnKey() }},
+		"another token": {oracle.Witness, "has granted token 2", func(a, _ *person) {
+			a.tickAfter(time.Second)
+			a.returned(a.changeKey(a.onKey(take, 0), history.KeyPut, 0), ok(3, 0))
+		}},
+		"an OK that is undone": {oracle.Witness, "deletes the key again", func(a, _ *person) {
+			a.tickAfter(time.Second)
+			a.returned(a.changeKey(a.changeKey(a.onKey(take, 0), history.KeyPut, 0), history.KeyDelete, 0), ok(0, 0))
+		}},
+		"two effects": {oracle.Witness, "and again", func(a, _ *person) {
+			a.changeKey(a.changeKey(a.onKey(hold, ttl), history.KeyHold, ttl), history.KeyHold, ttl)
+		}},
+		"an effect before LOADING": {oracle.Witness, "executes", func(a, _ *person) {
+			a.returned(a.changeKey(a.onKey(remove, 0), history.KeyDelete, 0), refused(""))
+		}},
+		"an effect after LOADING": {oracle.Witness, "executes", func(a, _ *person) {
+			a.returned(a.onKey(remove, 0), refused(""))
+			a.changeKey(a.ops, history.KeyDelete, 0)
+		}},
+		"an end that was removed": {oracle.Time, "although it had none", func(a, _ *person) {
+			a.holdKey(time.Second)
+			a.tickAfter(time.Second)
+			changed(a.run, history.ChangeExtended, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
+		}},
+		"a forbidden key": {oracle.Rights, "lacks the right", func(a, _ *person) {
+			changed(a.run, history.ChangeGranted, func(e *history.Entry, _ int) { e.Commands[0].Principal = "stranger" })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := keyed(t)
+			c.then(a, b)
+			a.breaks(c.oracle, c.says)
+		})
+	}
+}

@@ -1,0 +1,171 @@
+package oracle
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/linearizability/history"
+)
+
+// A Redis client sends no command of the log: the gateway makes them up. The client gives its connection the number of each operation
+// as a name, and that is the last word in the label of these commands.
+
+// keyActions has what each operation on keys does to all of them.
+var keyActions = map[history.Operation]history.KeyAction{
+	history.OpTakeKeys: history.KeyPut, history.OpHoldKeys: history.KeyHold, history.OpDeleteKeys: history.KeyDelete, history.OpReadToken: 0,
+}
+
+// keyWitness is the part of a witness that follows keys.
+type keyWitness struct {
+	// all holds the operations by number, and open those that have not returned.
+	all  map[uint64]*keyOperation
+	open []*keyOperation
+	// values has the value of each key, by token.
+	values map[uint64]string
+}
+
+type keyOperation struct {
+	*operation
+	parts []history.Call
+	// states holds those that any of its keys has had during the operation.
+	states []history.KeyState
+	// change is the command with which it has taken effect, or nil.
+	change *execution
+	// undone is the event at which the gateway has deleted the new key of a client that had gone, or 0.
+	undone uint64
+}
+
+func (op *keyOperation) saw(states ...history.KeyState) {
+	for _, s := range states {
+		if !slices.Contains(op.states, s) {
+			op.states = append(op.states, s)
+		}
+	}
+}
+
+// keysCalled begins to follow an operation, if it is one on keys.
+func (w *witness) keysCalled(called *operation) {
+	if _, is := keyActions[called.call.Operation]; is {
+		op := &keyOperation{operation: called, parts: called.call.Parts()}
+		w.keys.all[op.call.Op] = op
+		// An earlier operation of the worker has ended with its process.
+		w.keys.open = append(slices.DeleteFunc(w.keys.open, func(o *keyOperation) bool { return o.call.Worker == op.call.Worker }), op)
+		w.lookAtKeys()
+	}
+}
+
+// lookAtKeys notes what a linearizable read would tell each open operation now.
+func (w *witness) lookAtKeys() {
+	for _, op := range w.keys.open {
+		for _, part := range op.parts {
+			op.saw(w.model.Key(part.Path))
+		}
+	}
+}
+
+// keysExecuted checks that an operation changes its keys as it was asked to, at most once, and never after it has failed for certain.
+func (w *witness) keysExecuted(x *execution) {
+	w.checked()
+	label := x.command.Label
+	number, _ := strconv.ParseUint(label[strings.LastIndexByte(label, ' ')+1:], 10, 64) // no operation has the number 0
+	op, states := w.keys.all[number], x.result.Keys.Items()
+	if op == nil {
+		w.broke([]uint64{x.seq}, "entry %d holds %s, which no client has sent", x.index, x.command)
+		return
+	}
+	op.saw(states...) // those within an entry
+	for _, s := range states {
+		w.keys.values[s.Token] = s.Data
+	}
+	switch {
+	case !x.result.Changed:
+	case op.change == nil:
+		if op.change = x; !w.askedFor(op, &x.command) {
+			w.broke([]uint64{op.seq, x.seq}, "%s, and entry %d makes something else of it: %s", op.call, x.index, x.command)
+		}
+		w.keysAsTold(op)
+	case op.change.command.SecretHash == x.command.SecretHash: // a repetition, for which the model has the receipt
+	case op.undoneBy(&x.command):
+		op.undone = x.seq
+		w.keysAsTold(op)
+	default:
+		w.broke([]uint64{op.seq, op.change.seq, x.seq}, "%s, and that takes effect in entry %d and again in entry %d",
+			op.call, op.change.index, x.index)
+	}
+}
+
+// undoneBy reports whether a command deletes exactly the keys that the operation has made.
+func (op *keyOperation) undoneBy(c *history.Command) bool {
+	return slices.EqualFunc(c.Keys.Items(), op.change.result.Keys.Items(), func(k history.KeyChange, s history.KeyState) bool {
+		return k.Action == history.KeyDelete && s.Made && k.Token == s.Token
+	})
+}
+
+// askedFor reports whether a command is the change that an operation means.
+func (w *witness) askedFor(op *keyOperation, c *history.Command) bool {
+	same := func(k history.KeyChange, part history.Call) bool {
+		meant := w.keys.values[k.Token] == part.Data
+		if k.Action == history.KeyPut {
+			meant = k.Token == 0 && k.Data == part.Data
+		}
+		return meant && k.Path == part.Path && k.Action == keyActions[part.Operation] && k.Hold == part.Hold && !k.Forced
+	}
+	return slices.EqualFunc(c.Keys.Items(), op.parts, same) && c.Principal == cmp.Or(w.sights.principals[op.call.Client], c.Principal)
+}
+
+// keysAsTold compares the effects of an operation with its reply. Either may come first.
+func (w *witness) keysAsTold(op *keyOperation) {
+	if op.succeeded() && op.undone != 0 {
+		w.broke([]uint64{op.seq, op.undone}, "%s and is told OK, but its gateway deletes the key again", op.call)
+	}
+	if op.result.Outcome == history.OutcomeRefused && op.change != nil {
+		w.broke([]uint64{op.seq, op.change.seq}, "%s is told %q for its %s, which entry %d executes",
+			op.call.Worker, cmp.Or(op.result.Error, op.result.Detail), op.call.Title(), op.change.index)
+	}
+}
+
+// keysReturned checks that a reply was true at some moment of its operation.
+func (w *witness) keysReturned(op *keyOperation) {
+	w.keys.open = slices.DeleteFunc(w.keys.open, func(o *keyOperation) bool { return o == op })
+	if op.result.Outcome == history.OutcomeUnknown || w.diverged {
+		return
+	}
+	w.answers++
+	w.checked()
+	w.keysAsTold(op)
+	if why := op.contradiction(); why != "" {
+		w.broke([]uint64{op.seq, op.ended}, "%s; %s, although %s", op.call, op.result, why)
+	}
+}
+
+// contradiction returns what the log says against the reply, or "".
+func (op *keyOperation) contradiction() string {
+	told, value := op.result, op.call.Data
+	unless := func(why string, ever func(history.KeyState) bool) string {
+		if slices.ContainsFunc(op.states, ever) {
+			return ""
+		}
+		return why
+	}
+	switch {
+	case told.Error == "ErrHeld":
+		return unless("its keys were free all the time", func(s history.KeyState) bool { return s.Token != 0 || s.Blocked })
+	case told.Error == "ErrNotHeld":
+		return unless("its keys had that value all the time", func(s history.KeyState) bool { return s.Data != value })
+	case !op.succeeded():
+		return ""
+	case op.call.Operation == history.OpReadToken:
+		return unless("the key did not have that token and value meanwhile",
+			func(s history.KeyState) bool { return s.Token == told.Token && s.Data == value })
+	case op.change == nil:
+		return "the log does not have that change"
+	}
+	for i, s := range op.change.result.Keys.Items() {
+		if told.Token != 0 && told.Part(i).Token != s.Token {
+			return "the log has granted token " + strconv.FormatUint(s.Token, 10)
+		}
+	}
+	return ""
+}
