@@ -117,11 +117,20 @@ MatchLease(e) ==
        /\ \E l \in leases : l.session = e.session /\ l.claimBy # Never /\ (Passed(l.claimBy) \/ l.secret \in e.secrets)
        /\ UNCHANGED leases
 
+\* Unlike Extend, this may shorten the hold of a key, or remove its end. The command names the end that it expects.
+KeyHeld(g, e) ==
+    /\ g.until = e.expected /\ ~Passed(g.until) /\ e.until = After(e.hold)
+    /\ book' = [book EXCEPT !.grants = (@ \ {g}) \cup {[g EXCEPT !.until = e.until]}]
+    /\ UNCHANGED << time, session, waiter, leases >>
+
+MatchKey(e) == e.action = "KeyHeld" /\ \E g \in Named(e) : KeyHeld(g, e)
+
 TraceNext ==
     /\ at < Len(Trace)
     /\ at' = at + 1
     /\ \/ Match(Trace[at + 1]) /\ UNCHANGED leases
        \/ MatchLease(Trace[at + 1]) /\ UNCHANGED vars
+       \/ MatchKey(Trace[at + 1])
 
 TraceSpec == TraceInit /\ [][TraceNext]_<< vars, at, leases >>
 

@@ -8,7 +8,7 @@ import { beyond, elsewhere, ends, inTheWay, of, refusals, unknownIn, waitEnds } 
 export const name = 'LockTrace';
 export const base = 'LockEngine';
 // own lists the steps that LockTrace adds to those of LockEngine.
-export const own = ['LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseReleased', 'LeaseAbandoned'];
+export const own = ['LeaseWaits', 'LeaseClaimed', 'LeaseExtended', 'LeaseReleased', 'LeaseAbandoned', 'KeyHeld'];
 export const invariants = [
   'HoldersCompatible', 'TokensStrictlyIncrease', 'FloorsCoverTheIncompatible', 'OwnersHoldOnce', 'NoOvertaking',
   'NoWaiterForgotten', 'ConversionsOfHolders', 'LocksOfTheLiving', 'NothingToTheDead', 'NothingEndsEarly', 'DelaysAreKept',
@@ -69,6 +69,15 @@ function asked(entry, leases, now) {
   return { answered, answers };
 }
 
+// keyChange returns the part of a change-keys command that has caused a change by this action, or undefined.
+function keyChange(entry, c, action) {
+  return (entry.commands ?? []).flatMap((command, i) => {
+    const { changed, position, keys } = entry.results[i];
+    if (!changed || place(position) < place(c.position)) return [];
+    return command.keys.filter((k, j) => k.action === action && keys[j].token === c.token);
+  })[0];
+}
+
 // lastFirst reverses the waits of a namespace that end one directly after the other for lack of rights. LockEngine knows no rights.
 // If the first of them left first, it would grant the second.
 function lastFirst(changes) {
@@ -127,7 +136,7 @@ function steps(entry, out, leases, now) {
     if (cause) add(c, cause.action, cause.more);
     switch (c.kind) {
       case 'granted':
-        add(c, 'AcquireGranted', { terms: terms(askedFor(c)), granted: new Set([seen(c)]) });
+        add(c, 'AcquireGranted', { terms: terms(keyChange(entry, c, 'put') ?? askedFor(c)), granted: new Set([seen(c)]) });
         break;
       case 'queued': {
         const wait = askedFor(c).wait_ns ?? 0;
@@ -143,9 +152,12 @@ function steps(entry, out, leases, now) {
       case 'reentered':
         add(c, 'Reenter', { token: Number(c.token), count: c.count });
         break;
-      case 'extended':
-        add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.until_ns });
+      case 'extended': {
+        const key = keyChange(entry, c, 'hold');
+        if (key) add(c, 'KeyHeld', { token: Number(c.token), expected: key.until_ns ?? 0, hold: key.hold_ns ?? 0, until: c.until_ns ?? 0 });
+        else add(c, 'Extend', { token: Number(c.token), hold: leases.holdOf(askedFor(c), c.session), until: c.until_ns });
         break;
+      }
       case 'left-once':
         add(c, 'LeaveOnce', { token: Number(c.token), count: c.count });
         break;

@@ -15,7 +15,19 @@ const lock = { session: 1, owner: 1, path: '/a', mode: 'exclusive' };
 const reader = { session: 1, owner: 1, path: '/a', mode: 'intent-shared' };
 const writer = { session: 1, owner: 2, path: '/a', mode: 'shared-intent-exclusive' };
 
+// keyWith returns a run in which a key with a hold of 9 gets another hold, and this end.
+const keyWith = (hold, until) => [header, entry({
+  commands: [{ action: 'put', hold_ns: 9 }, { action: 'hold', token: 1, until_ns: 10, hold_ns: hold }].map((k) => ({ kind: 'change-keys', keys: [k] })),
+  results: ['1.1', '1.2'].map((position) => ({ kind: 'keys', changed: true, keys: [{ token: 1 }], position })),
+  changes: [
+    { ...lock, kind: 'granted', token: 1, count: 1, until_ns: 10, position: '1.1' },
+    { ...lock, kind: 'extended', token: 1, until_ns: until, position: '1.2' },
+  ],
+})];
+
 const refused = {
+  'a key that is shortened': [keyWith(2, 3), 14, /TOO LITTLE/],
+  'a key that gets another end than it asked for': [keyWith(2, 2), 10, /KeyHeld/],
   'an empty file': [[], 65, /no history/],
   'a run without events': [[header], 14, /TOO LITTLE/],
   'an event that nobody knows': [[header, { kind: 'mystery' }], 65, /mystery/],
