@@ -63,6 +63,7 @@ var rules = []rule{
 	},
 	{"sim", []string{
 		"sim/...", "chaos/...", "linearizability/...", "client/...", "nodes/...", "engine/...", "transport/...", "api/...", "internal/probe",
+		"gateway/redis",
 	}, "the simulator needs no command"},
 	{
 		"gateway/redis",

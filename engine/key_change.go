@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lockstep/engine/logtime"
+	"lockstep/internal/probe"
 )
 
 // The receipt of a ChangeKeys says whether it has made its changes.
@@ -13,10 +14,12 @@ var keysChanged, keysUnchanged = receipt{reason: ReasonSecretReused}, receipt{re
 func (e *Engine) changeKeys(c *ChangeKeys) Result {
 	u := e.userOf(c.Principal)
 	if r, repeated := e.receiptOf(c.SecretHash); repeated {
+		probe.Reached(probe.EngineRepeatedKeys)
 		defer e.forgetUser(u)
 		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
 	}
 	if answer := e.judgeKeys(u, c); answer != nil {
+		probe.Reached(probe.EngineFoundOtherKeys)
 		// Without a receipt, a late copy could make a key that nobody knows of.
 		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), answer)
 	}

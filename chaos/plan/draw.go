@@ -34,7 +34,7 @@ type Limits struct {
 	MostClients, MostRate int
 	// NoDirected omits the directed plans.
 	NoDirected bool
-	// Leases says whether a mixed scene has leases; AsItIs leaves that to the seed.
+	// Leases says whether a mixed scene has leases and keys; AsItIs leaves that to the seed.
 	Leases Switch
 	// Habits are the usage patterns that workers of a mixed scene must have, with hardly any
 	// others; nil means random ones.
@@ -128,6 +128,7 @@ func (d *drawing) mixed() {
 	d.rules(random.New(d.seed, random.DrawWorkload, 1))
 	d.leases(random.New(d.seed, random.DrawWorkload, 2))
 	d.anchor()
+	d.keys(random.New(d.seed, random.DrawWorkload, 3))
 	d.room()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)

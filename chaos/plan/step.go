@@ -206,6 +206,7 @@ var actions = []struct {
 	{"lease", new(Lease)},
 	{"inherit", new(Inherit)},
 	{"reuse", new(Reuse)},
+	{"keys", new(Keys)},
 }
 
 // longest bounds every duration within a step or fault.

@@ -67,7 +67,7 @@ func (c *clientProcess) start(resume bool) error {
 	begin := encoded(agent.Begin{
 		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
 		Began: w.began, Nodes: w.addresses(), Cluster: clusterName, From: c.from, Dir: w.cfg.Dir,
-		Transport: w.transportOf(c.number, c.incarnation),
+		Transport: w.transportOf(c.number, c.incarnation), Redis: w.redisAddresses(),
 	})
 	ready := make(chan struct{})
 	defer close(ready)

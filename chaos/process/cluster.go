@@ -135,7 +135,7 @@ func (w *Cluster) furnish() error {
 func (w *Cluster) newNode(name string, number int) (*node, error) {
 	n := &node{machine: machine{name: name, world: w}, number: number, place: w.block.place(number), id: name}
 	w.relay.Know(name, w.block.ip(kindNode, number))
-	return n, w.relay.Serve(name, n.place.front, n.place.behind)
+	return n, errors.Join(w.relay.Serve(name, n.place.front, n.place.behind), w.relay.Serve(name, n.place.redisFront, n.place.redisBehind))
 }
 
 // path returns a path below the run's directory.
@@ -148,6 +148,15 @@ func (w *Cluster) addresses() map[string]string {
 	all := make(map[string]string, len(w.nodes))
 	for _, n := range w.nodes {
 		all[n.name] = n.place.front
+	}
+	return all
+}
+
+// redisAddresses returns the same for their Redis ports.
+func (w *Cluster) redisAddresses() map[string]string {
+	all := make(map[string]string, len(w.nodes))
+	for _, n := range w.nodes {
+		all[n.name] = n.place.redisFront
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"lockstep/chaos/fault"
+	"lockstep/internal/launch"
 	"lockstep/internal/probe"
 	"lockstep/internal/procgroup"
 	"lockstep/linearizability/history"
@@ -60,7 +61,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 		members = append(members, name+"="+at)
 	}
 	// A stranger may use the configuration and the certificate of another node, but never its place or its disk.
-	return w.layout.Serve(n.id,
+	return w.layout.Serve(n.id, append(launch.RedisFlags(n.place.redisBehind, launch.Principal),
 		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
 		"--transport", string(w.transportOf(n.number, n.incarnation)),
 		"--data", n.data(), "--members", strings.Join(members, ","), "--log-level", "info", "--log-format", "text",
@@ -69,7 +70,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 		"--raft-snapshot-threshold", strconv.Itoa(s.SnapshotThreshold), "--raft-snapshot-interval", s.SnapshotInterval.String(),
 		"--raft-trailing-logs", strconv.Itoa(s.TrailingLogs), "--raft-write-deadline", s.WriteDeadline.String(),
 		"--disk-min-free", minFree, "--disk-segment-size", segmentSize, "--stop-timeout", s.StopTimeout.String(),
-	)
+	)...)
 }
 
 // segmentSize is small, so that a short run fills and deletes segments; minFree is close to nothing.

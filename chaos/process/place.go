@@ -15,6 +15,8 @@ const (
 	// nodes use the same ports on different addresses.
 	port      = 7411
 	adminPort = 7421
+	// redisPort is not 6379, where a Redis of this machine may listen on all addresses.
+	redisPort = 7431
 	// firstBlock and blocks define the networks 127.n.0.0/16 from which runs choose.
 	firstBlock = 20
 	blocks     = 200
@@ -29,6 +31,8 @@ type place struct {
 	// from which it sends.
 	front, behind string
 	admin         string
+	// redisFront and redisBehind are the same for its Redis port.
+	redisFront, redisBehind string
 }
 
 func (b block) ip(kind, number int) netip.Addr {
@@ -47,7 +51,10 @@ const (
 // place returns the location of node n, counted from 1.
 func (b block) place(n int) place {
 	at := func(kind, port int) string { return netip.AddrPortFrom(b.ip(kind, n), uint16(port)).String() }
-	return place{front: at(kindFront, port), behind: at(kindNode, port), admin: at(kindNode, adminPort)}
+	return place{
+		front: at(kindFront, port), behind: at(kindNode, port), admin: at(kindNode, adminPort),
+		redisFront: at(kindFront, redisPort), redisBehind: at(kindNode, redisPort),
+	}
 }
 
 // freeBlock finds a network that no other run uses. A run reserves a network by listening on the

@@ -71,10 +71,15 @@ func wholeMs(d time.Duration) time.Duration {
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
+// unique returns a text that occurs once in a run.
+func (w *worker) unique() string {
+	w.written++
+	return w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
+}
+
 // leaseUseOf returns the request of a step, with a new secret.
 func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
-	w.written++
-	name := w.name + "." + itoa(w.cfg.Incarnation) + "." + itoa(w.written)
+	name := w.unique()
 	locks := make([]history.LockRequest, len(a.Locks))
 	for i, l := range a.Locks {
 		locks[i] = history.LockRequest{Path: l.Path, Mode: history.Mode(l.Mode), Permits: uint32(l.Permits), Of: uint32(l.Of)}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"sync"
 	"time"
 
@@ -30,12 +31,14 @@ type Config struct {
 	Resume bool
 }
 
-// Deps are the dependencies of a process; all but HTTP are required.
+// Deps are the dependencies of a process; all but HTTP and Redis are required.
 type Deps struct {
 	// Open creates the process's client. After a failure it is called again, with a pause.
 	Open func(ctx context.Context) (*client.Client, error)
 	// HTTP asks the HTTP API for leases. Without it, all steps use the client.
 	HTTP Leases
+	// Redis connects to the Redis port of a node. Without it, steps on keys do nothing.
+	Redis func(ctx context.Context, node string) (net.Conn, error)
 	// Network is the network that the client uses.
 	Network transport.Network
 	// Address returns the address at which clients reach a node.

@@ -22,6 +22,8 @@ type worker struct {
 	last            *holding
 	// old is the last lease that the worker has asked for, unless it has passed the secret on.
 	old leaseUse
+	// redis is nil until a step needs it.
+	redis *redisClient
 	// versions maps paths to the versions of the values that the worker last read or wrote.
 	versions map[string]client.Version
 	// written counts the values and secrets of the worker, which makes each of them unique.
@@ -53,6 +55,9 @@ func (w *worker) run(ctx context.Context) {
 		if !w.round(ctx) {
 			break
 		}
+	}
+	if w.redis != nil {
+		w.redis.hangUp(w.redis.nodes...)
 	}
 	// A worker that is done early keeps its grants until the safety phase ends, so that faults can
 	// affect them.
@@ -145,6 +150,8 @@ func (w *worker) do(ctx context.Context, action plan.Action) bool {
 		return w.inherit(ctx, a)
 	case *plan.Reuse:
 		return w.reuse(ctx, a)
+	case *plan.Keys:
+		return w.keys(ctx, a)
 	case *plan.Idle:
 		return false
 	}

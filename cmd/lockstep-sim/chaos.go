@@ -187,7 +187,8 @@ func writeReal(w io.Writer, j *judge.Judged) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := j.Result.World
 	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.Settled.Round(100*time.Millisecond), r.Entries)
-	fmt.Fprintf(w, "callers got %d leases, %d of them over HTTP\n\n", j.Counts.Leases, j.Counts.OverHTTP)
+	fmt.Fprintf(w, "callers got %d leases, %d of them over HTTP\n", j.Counts.Leases, j.Counts.OverHTTP)
+	fmt.Fprintf(w, "callers of the Redis ports got their keys %d times\n\n", j.Counts.OverRedis)
 	fmt.Fprintln(t, "FAULT\tPLANNED\tFIRED\tMISSED")
 	for _, f := range r.Faults {
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\n", f.Kind, f.Planned, f.Fired, f.Missed+f.Unable)

@@ -30,6 +30,8 @@ const (
 	EngineTimeStoodStill
 	EngineClaimedALease
 	EngineAbandonedALease
+	EngineRepeatedKeys
+	EngineFoundOtherKeys
 	EngineAnsweredFromAReceipt
 	EngineConvertedAfterAWait
 	EngineConversionMadeRoom
@@ -82,6 +84,7 @@ const (
 	ReplicaReadWaited
 	ReplicaIgnoredALateStamp
 	ServeProvedToBeFresh
+	ServeHandedOffAKey
 	ServeTooStale
 	ServeHeardAnOldProcess
 	ServeNotBound
@@ -217,6 +220,8 @@ var markNames = [lastMark]string{
 	EngineTimeStoodStill:             "engine: the time stamp of an entry was earlier than log time",
 	EngineClaimedALease:              "engine: a caller came back for a lease that was granted after a wait",
 	EngineAbandonedALease:            "engine: a lease ended because its caller had stopped asking",
+	EngineRepeatedKeys:               "engine: a request for keys was repeated",
+	EngineFoundOtherKeys:             "engine: a request for keys reached the log, and could not make its changes",
 	EngineAnsweredFromAReceipt:       "engine: a request for a lease was repeated after its end",
 	EngineConvertedAfterAWait:        "engine: a conversion was granted after a wait",
 	EngineConversionMadeRoom:         "engine: a conversion unblocked other requests",
@@ -269,6 +274,7 @@ var markNames = [lastMark]string{
 	ReplicaReadWaited:              "replica: a read waited until the engine had reached its index",
 	ReplicaIgnoredALateStamp:       "replica: the time stamp of an entry was ignored because it came from an earlier term",
 	ServeProvedToBeFresh:           "serve: a node proved that its state was fresh enough for a stale read",
+	ServeHandedOffAKey:             "serve: the release of a key took a poller along",
 	ServeTooStale:                  "serve: a stale read was refused because the state of the node was too old",
 	ServeHeardAnOldProcess:         "serve: a process sent a heartbeat after another process had taken over its session",
 	ServeNotBound:                  "serve: a request named a session that was not bound to its connection",

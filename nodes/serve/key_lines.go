@@ -8,6 +8,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	"lockstep/engine"
+	"lockstep/internal/probe"
 )
 
 // A key that changes hands all the time would take two log entries for each holder, and a quorum check for each failed attempt. So
@@ -91,6 +92,7 @@ func (l *keyLine) handOff(k *engine.KeyChange, successors []*keyChange) []*keyCh
 	if k.Action != engine.KeyDelete || len(l.attempts) == 0 {
 		return successors
 	}
+	probe.Reached(probe.ServeHandedOffAKey)
 	l.last, l.attempts[0], l.attempts = l.attempts[0], nil, l.attempts[1:]
 	l.last.called <- true
 	return append(successors, l.last)

@@ -20,6 +20,8 @@ type Counts struct {
 	// Leases counts the leases that callers got, and OverHTTP those of them that came from the HTTP API.
 	Leases   int `json:"leases"`
 	OverHTTP int `json:"over_http"`
+	// OverRedis counts how often callers of the Redis port got the keys that they asked for.
+	OverRedis int `json:"over_redis"`
 	// Acts counts writes to guarded resources, Stale those that a fence refused.
 	Acts  int `json:"writes"`
 	Stale int `json:"refused"`
@@ -41,6 +43,7 @@ func (c *Counts) Add(o Counts) {
 	c.Watched += o.Watched
 	c.Leases += o.Leases
 	c.OverHTTP += o.OverHTTP
+	c.OverRedis += o.OverRedis
 	c.Acts += o.Acts
 	c.Stale += o.Stale
 	c.Overlaps += o.Overlaps
@@ -49,18 +52,18 @@ func (c *Counts) Add(o Counts) {
 
 // countEvents counts the events of a history.
 func countEvents(lines []history.Line) (c Counts) {
-	overHTTP := map[uint64]bool{} // has all operations that ask for a lease
+	asking := map[uint64]history.Call{} // the operations that ask for a lease or for keys
 	for _, l := range lines {
 		switch e := l.Event.(type) {
 		case history.Call:
 			c.Operations++
 			c.Unknown++ // until it returns
-			if e.Operation == history.OpAcquireLease {
-				overHTTP[e.Op] = e.HTTP
+			if e.Operation == history.OpAcquireLease || e.Operation == history.OpTakeKeys {
+				asking[e.Op] = e
 			}
 		case history.Return:
-			if http, asked := overHTTP[e.Op]; asked && e.Outcome == history.OutcomeOK {
-				c.leased(http)
+			if call, asked := asking[e.Op]; asked && e.Outcome == history.OutcomeOK {
+				c.leased(call)
 			}
 			if e.Outcome == history.OutcomeOK || e.Outcome == history.OutcomeRefused {
 				c.Unknown--
@@ -85,9 +88,13 @@ func countEvents(lines []history.Line) (c Counts) {
 	return c
 }
 
-func (c *Counts) leased(overHTTP bool) {
+func (c *Counts) leased(call history.Call) {
+	if call.Operation == history.OpTakeKeys {
+		c.OverRedis++
+		return
+	}
 	c.Leases++
-	if overHTTP {
+	if call.HTTP {
 		c.OverHTTP++
 	}
 }

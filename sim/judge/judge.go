@@ -175,6 +175,8 @@ func (j *Judged) lacks(small bool) string {
 	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):
 		return "no lease was granted over HTTP, though callers were to ask for some"
+	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.Actions[*plan.Keys](j.Plan)) > 0:
+		return "no key was granted at a Redis port, though callers were to ask for some"
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return "no fault happened, though some were planned"
 	}

@@ -167,6 +167,14 @@ func TestRealProcessesWithoutALeaseOverHTTPAreVacuous(t *testing.T) {
 	assert.Contains(t, j.Findings[0].Says, "over HTTP")
 }
 
+func TestRealProcessesWithoutAKeyAreVacuous(t *testing.T) {
+	log, p := load(t), plan.Plan{Workers: []plan.Worker{{Steps: []plan.Step{{Do: new(plan.Keys)}}}}}
+	spoil(log, func(h *history.Header) bool { h.Target = history.TargetProcess; return true })
+	j := judge.Judge(log, p, program.RunResult{}, judge.Options{})
+	require.Equal(t, judge.Vacuous, j.Verdict)
+	assert.Contains(t, j.Findings[0].Says, "at a Redis port")
+}
+
 // stored judges a history about which nothing else is known.
 func stored(log *history.Log) *judge.Judged {
 	return judge.Judge(log, plan.Plan{}, program.RunResult{}, judge.Options{})

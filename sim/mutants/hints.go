@@ -129,6 +129,15 @@ var hints = map[string]hint{
 	"receipts-ignored":            {adjust: directed("leased")},
 	"lease-from-answer":           {adjust: directed("leased")},
 
+	// Keys.
+	"key-condition-ignored":         {adjust: directed("keys")},
+	"key-ends-early":                {adjust: directed("keys")},
+	"key-read-without-quorum-check": {adjust: directed("keys")},
+	"key-receipt-ignored":           {adjust: directed("keys")},
+	"key-repetition-unmarked":       {adjust: directed("keys")},
+	"key-reply-from-a-guess":        {adjust: directed("keys")},
+	"key-with-equal-value-is-free":  {adjust: directed("keys")},
+
 	// Rights and quotas.
 	"acquire-without-right":   {limits: kinds("rights")},
 	"further-locks-unchecked": {limits: kinds("rights")},

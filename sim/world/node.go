@@ -115,7 +115,7 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 	if !n.installed(g, process, life) {
 		return
 	}
-	err = process.Run(ctx)
+	err = process.Run(n.serveRedis(ctx, g, process, logger))
 	g.Pass()
 	switch cause := context.Cause(ctx); {
 	case errors.Is(cause, nodes.ErrAtOnce):

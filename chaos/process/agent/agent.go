@@ -126,6 +126,7 @@ func (a *agent) work(ctx context.Context) error {
 			})
 		},
 		HTTP:    overHTTP,
+		Redis:   a.dialRedis,
 		Network: network,
 		Address: func(node string) string { return a.begin.Nodes[node] },
 		Clocks:  clocks,

@@ -32,8 +32,9 @@ type Begin struct {
 	Incarnation int  `json:"incarnation"`
 	Resume      bool `json:"resume,omitzero"`
 	Healed      bool `json:"healed,omitzero"`
-	// Nodes are the addresses of all nodes, From is the address to send from.
+	// Nodes are the addresses of all nodes, and Redis those of their Redis ports. From is the address to send from.
 	Nodes   map[string]string `json:"nodes"`
+	Redis   map[string]string `json:"redis"`
 	Cluster string            `json:"cluster"`
 	From    string            `json:"from"`
 	// Transport is the one with which the process dials.

@@ -1,0 +1,30 @@
+//go:build unix
+
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+
+	"lockstep/internal/launch"
+)
+
+// dialRedis connects to the Redis port of a node. Every other process shows its certificate, and the others use no TLS.
+func (a *agent) dialRedis(ctx context.Context, node string) (net.Conn, error) {
+	from, err := net.ResolveTCPAddr("tcp", a.begin.From) // the relay knows a process by this address
+	if err != nil {
+		return nil, err
+	}
+	plain := &net.Dialer{LocalAddr: from}
+	if (a.begin.Number+uint64(a.begin.Incarnation))%2 == 0 {
+		return plain.DialContext(ctx, "tcp", a.begin.Redis[node])
+	}
+	own, err := launch.Layout{Root: a.begin.Dir}.Credentials()
+	if err != nil {
+		return nil, err
+	}
+	secure := tls.Dialer{NetDialer: plain, Config: own.ClientTLS("")}
+	secure.Config.NextProtos = nil // Redis clients name no protocol
+	return secure.DialContext(ctx, "tcp", a.begin.Redis[node])
+}

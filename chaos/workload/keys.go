@@ -1,0 +1,142 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"lockstep/chaos/plan"
+	"lockstep/client"
+	"lockstep/client/validity"
+	"lockstep/linearizability/history"
+)
+
+// keyUse is a worker's attempt to take keys, and then its Lease on them.
+type keyUse struct {
+	*worker
+	step *plan.Keys
+	// about has the keys and their value, which no other attempt has.
+	about  history.Call
+	grants []client.GrantInfo
+	span   validity.Span
+}
+
+// keys runs a keys step.
+func (w *worker) keys(ctx context.Context, a *plan.Keys) bool {
+	if w.deps.Redis == nil {
+		return false
+	}
+	if w.redis == nil {
+		w.redis = w.newRedisClient()
+	}
+	took := 0
+	for took < a.Times && w.pause(ctx, 0) && w.poll(ctx, a) {
+		took++
+	}
+	return took > 0
+}
+
+// poll takes and uses the keys once, unless the wait ends first.
+func (w *worker) poll(ctx context.Context, a *plan.Keys) bool {
+	until := w.mono.Now().Add(a.Wait)
+	for tries := 0; ; tries++ {
+		if k := w.keyUseOf(a); k.take(ctx) {
+			k.use(ctx)
+			return true
+		}
+		if !w.mono.Now().Before(until) || !w.pause(ctx, w.lately(min(tries, 6))) {
+			return false
+		}
+	}
+}
+
+func (w *worker) keyUseOf(a *plan.Keys) *keyUse {
+	locks := make([]history.LockRequest, a.Count)
+	for i := range locks {
+		locks[i] = history.LockRequest{Path: plan.KeyPath(a.First + i), Mode: history.Exclusive}
+	}
+	slices.SortFunc(locks, func(a, b history.LockRequest) int { return cmp.Compare(a.Path, b.Path) })
+	return &keyUse{worker: w, step: a, about: history.Call{
+		Worker: w.name, Path: locks[0].Path, Mode: history.Exclusive, And: history.ListOf(locks[1:]...), Data: w.unique(),
+	}}
+}
+
+// take makes one attempt. It may succeed without the tokens, and the worker then cannot act.
+func (k *keyUse) take(ctx context.Context) bool {
+	k.span = k.from(k.step.TTL)
+	told := k.send(ctx, history.OpTakeKeys, k.step.TTL)
+	if told.Outcome == history.OutcomeUnknown {
+		_ = k.Release(ctx) // as Redlock does
+	}
+	if told.Outcome != history.OutcomeOK {
+		return false
+	}
+	if told.Token == 0 && k.step.Count == 1 {
+		told = k.send(ctx, history.OpReadToken, 0)
+	}
+	for i := 0; i < k.step.Count && told.Token != 0; i++ {
+		token := client.Token(told.Part(i).Token)
+		k.grants = append(k.grants, client.GrantInfo{Token: token, Floor: token - 1}) // the resource refuses all lower tokens
+	}
+	return true
+}
+
+func (k *keyUse) use(ctx context.Context) {
+	a, t := k.step, leaseUse{Call: k.about, handle: k}
+	if a.Again && k.send(ctx, history.OpTakeKeys, a.TTL).Outcome != history.OutcomeRefused {
+		k.grants = nil // the value may now belong to other tokens
+	}
+	k.holdLease(ctx, t, a.Keep/2, a.Act)
+	if a.Extend != 0 {
+		_ = k.Extend(ctx, max(a.Extend, 0))
+	}
+	k.holdLease(ctx, t, a.Keep/2, a.Act)
+	if a.Late > 0 && k.pause(ctx, a.Late) {
+		k.writeUnder(ctx, t)
+	}
+	if !a.Abandons {
+		_ = k.Release(ctx)
+		k.askLease(t)
+	}
+}
+
+// Grants implements Lease. A Redis client does not learn the number of its lease.
+func (k *keyUse) Grants() []client.GrantInfo { return k.grants }
+
+// HeldUntil implements Lease.
+func (k *keyUse) HeldUntil() time.Time {
+	now := k.reading()
+	if left := k.span.Remaining(now); left > 0 {
+		return now.Mono.Add(left)
+	}
+	return time.Time{}
+}
+
+// Extend implements Lease; 0 means no end. The history has the outcome. A shorter TTL counts even without a reply.
+func (k *keyUse) Extend(ctx context.Context, ttl time.Duration) error {
+	next := k.from(cmp.Or(ttl, time.Hour))
+	confirmed := k.send(ctx, history.OpHoldKeys, ttl).Outcome == history.OutcomeOK
+	if now := k.reading(); confirmed {
+		k.span = next
+	} else {
+		k.span = validity.Since(now, min(next.Remaining(now), k.span.Remaining(now)))
+	}
+	return nil
+}
+
+// Release implements Lease. The history has the outcome.
+func (k *keyUse) Release(ctx context.Context) error {
+	k.span = validity.Span{}
+	k.send(ctx, history.OpDeleteKeys, 0)
+	return nil
+}
+
+// from returns the validity of a TTL that the next command asks for.
+func (k *keyUse) from(ttl time.Duration) validity.Span {
+	return validity.Since(k.reading(), validity.HoldLength(ttl))
+}
+
+func (k *keyUse) reading() validity.Reading {
+	return validity.Reading{Mono: k.mono.Now(), Boot: k.deps.Clocks.Boot(), Wall: k.deps.Clocks.Wall()}
+}

@@ -1,0 +1,89 @@
+package workload
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"time"
+
+	"lockstep/linearizability/history"
+)
+
+// keyScripts change all keys or none. ARGV has the value, and the TTL in milliseconds.
+var keyScripts = map[history.Operation]string{
+	history.OpTakeKeys: `if redis.call('exists', unpack(KEYS)) > 0 then return false end
+		local tokens = {}
+		for i, key in ipairs(KEYS) do
+			redis.call('set', key, ARGV[1], 'px', ARGV[2])
+			tokens[i] = redis.call('lockstep.token', key)
+		end
+		return tokens`,
+	history.OpHoldKeys: ifAllMine + `for _, key in ipairs(KEYS) do
+			if ARGV[2] == '0' then redis.call('persist', key) else redis.call('pexpire', key, ARGV[2]) end
+		end
+		return 1`,
+	history.OpDeleteKeys: ifAllMine + `return redis.call('del', unpack(KEYS))`,
+}
+
+const ifAllMine = "for _, key in ipairs(KEYS) do if redis.call('get', key) ~= ARGV[1] then return 0 end end\n"
+
+// send executes and records one operation on the keys.
+func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time.Duration) history.Return {
+	c := k.about
+	c.Operation, c.Hold, c.Patience = operation, wholeMs(ttl), k.step.Patience
+	if len(k.grants) > 0 {
+		c.Token = uint64(k.grants[0].Token)
+	}
+	ctx, cancel := k.within(ctx, c.Patience)
+	defer cancel()
+	command, returnsTokens := k.commandOf(c)
+	op := k.call(c)
+	reply, err := k.redis.do(ctx, op, command)
+	if err != nil || k.step.Roams {
+		k.redis.turn++
+	}
+	r := history.Return{Outcome: history.OutcomeOK}
+	switch {
+	case err != nil:
+		r.Outcome, r.Detail = outcomeOfReply(err), err.Error()
+	case reply[0] == 0 && operation == history.OpTakeKeys:
+		r.Outcome, r.Error = history.OutcomeRefused, "ErrHeld"
+	case reply[0] == 0:
+		r.Outcome, r.Error = history.OutcomeRefused, "ErrNotHeld"
+	case returnsTokens:
+		var and []history.Told
+		for _, token := range reply[1:] {
+			and = append(and, history.Told{Token: token})
+		}
+		r.Token, r.And = reply[0], history.ListOf(and...)
+	}
+	k.returned(op, r)
+	return r
+}
+
+func (k *keyUse) commandOf(c history.Call) (command []string, returnsTokens bool) {
+	ms, takes := itoa(int(c.Hold.Milliseconds())), c.Operation == history.OpTakeKeys
+	switch {
+	case c.Operation == history.OpReadToken:
+		return []string{"LOCKSTEP.TOKEN", path.Base(c.Path), c.Data}, true
+	case takes && k.step.Count == 1 && !k.step.Script:
+		return []string{"SET", path.Base(c.Path), c.Data, "NX", "PX", ms}, false
+	}
+	command = []string{"EVAL", keyScripts[c.Operation], itoa(k.step.Count)}
+	for _, part := range c.Parts() {
+		command = append(command, path.Base(part.Path))
+	}
+	return append(command, c.Data, ms), takes
+}
+
+// outcomeOfReply takes a node at its word: an error means that nothing has changed, unless it says otherwise.
+func outcomeOfReply(err error) history.Outcome {
+	switch reply, replied := errors.AsType[replyError](err); {
+	case !replied, strings.Contains(string(reply), "may have taken effect"):
+		return history.OutcomeUnknown
+	case strings.Contains(string(reply), "the keys were changed"):
+		return history.OutcomeOK
+	}
+	return history.OutcomeRefused
+}
