@@ -22,7 +22,7 @@ func (d *drawing) keys(r *rand.Rand) {
 	clients := d.plan.Clients()
 	for i := range mostLessees {
 		own := usual(new(Keys)) // nobody else wants this key, so some are granted whatever the others do
-		own.First = commonKeys + i
+		own.First, own.Again, own.Times = commonKeys+i, true, 3
 		w := Worker{Client: clients[i%len(clients)], Name: named("w", 91+i), Steps: []Step{{Do: own}}}
 		for range random.Between(r, 4, 8) {
 			w.Steps = append(w.Steps, Step{Think: logTime(r, time.Millisecond, 500*time.Millisecond), Do: drawKeys(r)})
