@@ -29,7 +29,7 @@ type Config struct {
 	// BatchBytes is the size at which an entry takes no more commands.
 	BatchBytes int
 	// Linger is the longest time that the next entry waits, after an entry that lets several clients go on, for
-	// their next commands. For 128 or more, it may wait three times as long. 0 disables the wait.
+	// their next commands. For 32 or more, it may wait up to four times as long. 0 disables the wait.
 	Linger time.Duration
 }
 
@@ -132,6 +132,7 @@ type Proposer struct {
 	enough  chan struct{} // holds one signal: the queue has reached wanted
 	arrived chan struct{} // holds one signal: the queue has got its first command, or has become urgent
 	ended   chan struct{}
+	encoded []byte // room for an entry, which is then copied once instead of growing in steps; only run uses it
 	stats   Stats
 	clock   clockwork.Clock
 	tracing *tracing.Recorder
@@ -382,11 +383,14 @@ func (p *Proposer) propose(batch []pending, buffer *[]engine.Command) *entry {
 	for _, w := range batch {
 		commands = append(commands, w.command)
 	}
-	data := replica.AppendEntry(nil, p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
+	data := replica.AppendEntry(p.encoded[:0], p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
 	if fit := p.short(data, len(batch)); fit < len(batch) {
 		p.giveBack(batch[fit:])
 		batch, commands = batch[:fit], commands[:fit]
 		data = replica.AppendEntry(data[:0], p.term, engine.Batch{Time: p.tracker.Now(), Commands: commands})
+	}
+	if cap(data) <= p.cfg.BatchBytes {
+		p.encoded, data = data, slices.Clone(data)
 	}
 	clear(commands)
 	*buffer = commands
