@@ -106,12 +106,8 @@ func (all *keyLines) disperse(path string, l *keyLine) {
 	delete(all.of, path)
 }
 
-// stand lets an attempt at one key stand in its line, if it has one. It reports whether somebody else has proposed the attempt.
-func (all *keyLines) stand(c *keyChange) (proposed bool) {
-	l := all.join(c)
-	if l == nil {
-		return false
-	}
+// await returns when an attempt leaves its line, and reports whether it is proposed.
+func (all *keyLines) await(c *keyChange, l *keyLine) (proposed bool) {
 	defer all.clock.AfterFunc(longestStand, func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
@@ -123,6 +119,7 @@ func (all *keyLines) stand(c *keyChange) (proposed bool) {
 	return <-c.called
 }
 
+// join returns nil if the key has no line. Otherwise await must follow.
 func (all *keyLines) join(c *keyChange) *keyLine {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
@@ -36,6 +37,8 @@ type keyChange struct {
 	mayStand bool
 	// called ends its stand in a line, and says whether it is proposed.
 	called chan bool
+	// checked is set if it has had its quorum check meanwhile.
+	checked atomic.Bool
 }
 
 func changeKeys(q *request) {
@@ -48,7 +51,7 @@ func changeKeys(q *request) {
 	}
 	q.beside(func() {
 		defer q.survive()
-		if c.mayStand && q.server.lines.stand(c) {
+		if c.mayStand && c.stand() {
 			return
 		}
 		if known || q.understood(engine.KindChangeKeys) {
@@ -57,10 +60,26 @@ func changeKeys(q *request) {
 	})
 }
 
+// stand lets an attempt stand in the line of its key, if that has one. It reports whether somebody else has proposed the attempt.
+func (c *keyChange) stand() (proposed bool) {
+	l := c.server.lines.join(c)
+	if l == nil {
+		return false
+	}
+	c.leadership.Confirm(false /* urgent */, func(readIndex uint64, err error) { // the next commit does it for nothing
+		if err == nil {
+			c.server.replica.WhenReached(readIndex, func() { c.checked.Store(true) })
+		}
+	})
+	return c.server.lines.await(c, l)
+}
+
 func (c *keyChange) afterQuorumCheck() {
-	if problem := c.linearizable(); problem != nil {
-		c.fail(problem)
-		return
+	if !c.checked.Load() || !c.leadership.Valid() {
+		if problem := c.linearizable(); problem != nil {
+			c.fail(problem)
+			return
+		}
 	}
 	answer, busy := c.attempt()
 	for ; busy != nil; answer, busy = c.attempt() {
