@@ -1,9 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"path"
 	"strconv"
 	"strings"
+
+	"github.com/spf13/cobra"
 
 	"lockstep/engine"
 )
@@ -24,6 +27,28 @@ func checkPath(command, name string) error {
 		hint = " (did you mean " + strconv.Quote(meant) + "?)"
 	}
 	return usage("%s: %s is not a lock path: %s%s", command, shown(name), why, hint)
+}
+
+// warnOfKeys warns of arguments that look like the lock of a Redis key, and are another lock. That one would exclude nobody.
+func (a *app) warnOfKeys(cmd *cobra.Command, args []string) {
+	if cmd.Hidden { // a shell completes a word
+		return
+	}
+	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+		args = args[:dash]
+	}
+	for _, arg := range args {
+		rest, below := strings.CutPrefix(arg, "/redis/")
+		db, key, _ := strings.Cut(rest, "/")
+		if _, err := strconv.Atoi(db); !below || err != nil {
+			continue
+		}
+		if escaped := strings.NewReplacer("/", "%2F", "%2f", "%2F", " ", "%20").Replace(key); escaped != key {
+			fmt.Fprintf(a.stderr, "lockstep: no Redis key has the lock %s: did you mean %s?\n", shown(arg), shown("/redis/"+db+"/"+escaped))
+		} else if strings.HasSuffix(key, "*") {
+			fmt.Fprintf(a.stderr, "lockstep: %s is one Redis key, not a pattern: /redis/%s covers all keys\n", shown(arg), db)
+		}
+	}
 }
 
 // shown returns the text in quotes, so that it cannot control the terminal, and shortened.

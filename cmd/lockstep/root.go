@@ -135,6 +135,7 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 		Example: `  lockstep lock /backup -- ./backup.sh
   lockstep locks
   lockstep watch / -o json`,
+		PersistentPreRun: a.warnOfKeys,
 	}
 	suggest.Root(root, a.stdout, a.stderr)
 	flags := root.PersistentFlags()

@@ -1,0 +1,24 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"lockstep/gateway/redis"
+)
+
+func TestPathsThatMissARedisKeyGetAWarning(t *testing.T) {
+	warning := func(args ...string) string {
+		var stderr strings.Builder
+		root := (&app{stderr: &stderr}).root()
+		require.NoError(t, root.ParseFlags(args))
+		root.PersistentPreRun(root, root.Flags().Args())
+		return stderr.String()
+	}
+	assert.Contains(t, warning("/redis/3/jobs/at night"), redis.Path(3, "jobs/at night"))
+	assert.Contains(t, warning("team", "/redis/0/orders:*"), "not a pattern")
+	assert.Empty(t, warning(redis.Path(0, "a/b"), "/redis/0/", "/redis/prod/a/b", "--", "/redis/0/a/b"))
+}
