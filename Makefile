@@ -396,13 +396,16 @@ bench-go: ## Go benchmarks of engine, codec, framing and proposer (RUN=regexp ch
 # default.pgo, because every build and test would then compile all packages once more.
 PROFILE := cmd/lockstepd/release.pgo
 .PHONY: profile
-profile: release ## record the profile for `make release` anew, from a cluster under load; needs curl
+profile: release ## record the profile for `make release` anew, from a cluster under load; needs curl and redis-benchmark
 	@dir=$$(mktemp -d); cp $(BIN)/release/lockstepd $$dir; export LOCKSTEP_DATA=$$dir/data; \
-	$$dir/lockstepd dev > $$dir/log 2>&1 & trap "kill $$!; wait; rm -r $$dir" EXIT; sleep 5; \
+	$$dir/lockstepd dev --redis 127.0.0.1:0 > $$dir/log 2>&1 & trap "kill $$!; wait; rm -r $$dir" EXIT; sleep 5; \
 	for admin in $$(sed -n 's/.*"admin": "\(.*\)".*/\1/p' $$dir/data/dev.json); do \
-	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=30" & recording+=($$!); \
+	  curl -fsS -o $$dir/$${admin##*:}.prof "http://$$admin/debug/pprof/profile?seconds=40" & recording+=($$!); \
 	done; \
 	$(BIN)/release/lockstep bench --clients 1,256 --each --runs 1 --duration 10s --breakdown=false; \
+	timeout 12 redis-benchmark -q -l -c 64 -r 5000 -p $$(sed -n '/"redis": /{s/.*:\([0-9]*\)".*/\1/p;q}' $$dir/data/dev.json) EVAL \
+	  'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return redis.call("set", KEYS[1], ARGV[1], "nx", "px", 9999)' \
+	  1 key:__rand_int__ holder > /dev/null || [ $$? = 124 ]; \
 	for curl in "$${recording[@]}"; do wait $$curl; done; \
 	$(GO) tool pprof -proto -output $(PROFILE) $$dir/*.prof
 
