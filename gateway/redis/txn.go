@@ -20,6 +20,11 @@ type txn struct {
 	wall time.Time
 	// tokens has the tokens of the new keys by path, once the cluster has made them.
 	tokens map[string]uint64
+	// last is the last key with its path. Most scripts use one key several times.
+	last struct {
+		db         int
+		name, path string
+	}
 
 	// The other fields belong to one run. keys holds the keys that it has used, and before their states before the present command.
 	keys, before []key
@@ -120,7 +125,12 @@ func (t *txn) spend(steps int) {
 }
 
 // key returns the key with a name in the present database. The pointer is valid until the next call.
-func (t *txn) key(name string) *key { return t.keyAt(Path(t.db, name)) }
+func (t *txn) key(name string) *key {
+	if last := &t.last; last.path == "" || last.db != t.db || last.name != name {
+		last.db, last.name, last.path = t.db, name, Path(t.db, name)
+	}
+	return t.keyAt(t.last.path)
+}
 
 func (t *txn) keyAt(path string) *key {
 	t.spend(2 + len(path)/8 + len(t.keys)/4)

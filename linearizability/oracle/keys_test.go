@@ -94,7 +94,9 @@ func TestOraclesCatchWrongKeys(t *testing.T) {
 		"an old token":         {oracle.Witness, "did not have that token", oldToken},
 		"tokens without order": {oracle.Porcupine{}.Oracle(), "cannot be true", oldToken},
 		"nobody has asked":     {oracle.Witness, "no client has sent", func(a, _ *person) { a.changeKey(99, history.KeyDelete, 0) }},
-		"another TTL":          {oracle.Witness, "something else", func(a, _ *person) { a.changeKey(a.onKey(hold, ttl), history.KeyHold, 0) }},
+		"another TTL": {oracle.Witness, "something else", func(a, _ *person) {
+			a.changeKey(a.onKey(hold, ttl), history.KeyHold, 0)
+		}},
 		"an overwritten key":   {oracle.Witness, "something else", func(a, _ *person) { a.changeKey(a.onKey(take, 0), history.KeyPut, 0) }},
 		"acting after the end": {oracle.Validity, "has ended", func(a, _ *person) { a.tickAfter(time.Second); a.actOnKey() }},
 		"another token": {oracle.Witness, "has granted token 2", func(a, _ *person) {

@@ -71,6 +71,7 @@ func (v *networks) Set(s string) error {
 	*v = read
 	return nil
 }
+
 func (v *networks) String() string {
 	return strings.ReplaceAll(strings.Trim(fmt.Sprint([]netip.Prefix(*v)), "[]"), " ", ",")
 }

@@ -82,16 +82,16 @@ func (a arguments) want(i int, typeName string, ok bool) {
 
 func (a arguments) optional(i int) value { return nth(a.values, i) }
 
-func (a arguments) value(i int) value {
-	if i >= len(a.values) {
-		a.fail(i, "value expected")
+func (a arguments) first() value {
+	if len(a.values) == 0 {
+		a.fail(0, "value expected")
 	}
-	return a.values[i]
+	return a.values[0]
 }
 
-func (a arguments) table(i int) *object {
-	a.want(i, "table", a.optional(i).isTable())
-	return a.values[i].obj
+func (a arguments) firstTable() *object {
+	a.want(0, "table", a.optional(0).isTable())
+	return a.values[0].obj
 }
 
 func (a arguments) text(i int) string {

@@ -10,14 +10,14 @@ import (
 var baseLibrary = newLibrary(builtins{
 	"assert":   baseAssert,
 	"error":    baseError,
-	"ipairs":   func(m *machine, a arguments) { m.pushAll(listIterator, value{obj: a.table(0)}, integer(0)) },
+	"ipairs":   func(m *machine, a arguments) { m.pushAll(listIterator, value{obj: a.firstTable()}, integer(0)) },
 	"next":     baseNext,
-	"pairs":    func(m *machine, a arguments) { m.pushAll(tableIterator, value{obj: a.table(0)}, value{}) },
+	"pairs":    func(m *machine, a arguments) { m.pushAll(tableIterator, value{obj: a.firstTable()}, value{}) },
 	"pcall":    basePcall,
 	"select":   baseSelect,
 	"tonumber": baseTonumber,
-	"tostring": func(m *machine, a arguments) { m.push(text(m.display(a.value(0)))) },
-	"type":     func(m *machine, a arguments) { m.push(text(a.value(0).typeName())) },
+	"tostring": func(m *machine, a arguments) { m.push(text(m.display(a.first()))) },
+	"type":     func(m *machine, a arguments) { m.push(text(a.first().typeName())) },
 	"unpack":   baseUnpack,
 }, map[string]value{"_VERSION": text("Lua 5.1")}, "" /* unsupported */)
 
@@ -25,20 +25,20 @@ var tableIterator = builtin("next", baseNext)
 
 var listIterator = builtin("ipairs", func(m *machine, a arguments) {
 	key := integer(a.integer(1) + 1)
-	if v := a.table(0).get(m, key); !v.isNil() {
+	if v := a.firstTable().get(m, key); !v.isNil() {
 		m.pushAll(key, v)
 	}
 })
 
 func baseNext(m *machine, a arguments) {
-	e := a.table(0).after(m, a.optional(1))
+	e := a.firstTable().after(m, a.optional(1))
 	if m.push(e.key); !e.key.isNil() {
 		m.push(e.value)
 	}
 }
 
 func baseAssert(m *machine, a arguments) {
-	if !a.value(0).isTrue() {
+	if !a.first().isTrue() {
 		m.failf("%s", a.textOr(1, "assertion failed!"))
 	}
 	m.pushAll(a.values...)
@@ -52,7 +52,7 @@ func baseError(m *machine, a arguments) {
 }
 
 func basePcall(m *machine, a arguments) {
-	f, top, slots, caller := a.value(0), len(m.stack), len(m.slots), m.frame
+	f, top, slots, caller := a.first(), len(m.stack), len(m.slots), m.frame
 	m.push(boolean(true))
 	m.pushAll(a.values[1:]...)
 	m.descend(4)
@@ -96,7 +96,7 @@ func baseSelect(m *machine, a arguments) {
 }
 
 func baseUnpack(m *machine, a arguments) {
-	t := a.table(0)
+	t := a.firstTable()
 	for i, last := a.integerOr(1, 1), a.integerOr(2, t.length(m)); i <= last; i++ {
 		m.pushAll(t.get(m, integer(i)))
 	}
@@ -107,7 +107,7 @@ func baseTonumber(m *machine, a arguments) {
 	var ok bool
 	switch base := a.integerOr(1, 10); {
 	case base == 10:
-		n, ok = m.toNumber(a.value(0))
+		n, ok = m.toNumber(a.first())
 	case base < 2 || base > 36:
 		a.fail(1, "base out of range")
 	default:

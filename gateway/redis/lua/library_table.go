@@ -4,14 +4,14 @@ import "strings"
 
 var tableLibrary = newLibrary(builtins{
 	"concat": tableConcat,
-	"getn":   func(m *machine, a arguments) { m.push(integer(a.table(0).length(m))) },
+	"getn":   func(m *machine, a arguments) { m.push(integer(a.firstTable().length(m))) },
 	"insert": tableInsert,
 	"remove": tableRemove,
 }, nil /* constants */, "foreach foreachi maxn setn sort")
 
 func tableConcat(m *machine, a arguments) {
 	var b strings.Builder
-	t, separator := a.table(0), a.textOr(1, "")
+	t, separator := a.firstTable(), a.textOr(1, "")
 	for i, last := a.integerOr(2, 1), a.integerOr(3, t.length(m)); i <= last; i++ {
 		v := t.get(m, integer(i))
 		s, ok := m.toString(v)
@@ -26,7 +26,7 @@ func tableConcat(m *machine, a arguments) {
 }
 
 func tableInsert(m *machine, a arguments) {
-	t := a.table(0)
+	t := a.firstTable()
 	end := t.length(m) + 1
 	at := end
 	if len(a.values) == 3 {
@@ -42,7 +42,7 @@ func tableInsert(m *machine, a arguments) {
 }
 
 func tableRemove(m *machine, a arguments) {
-	t := a.table(0)
+	t := a.firstTable()
 	last := t.length(m)
 	at := a.integerOr(1, last)
 	if at < 1 || at > last {

@@ -30,8 +30,12 @@ const (
 // A Class lowers the bounds of a run.
 type Class struct{ fewerSteps, lessDepth int }
 
-// Heavy has the full bounds. A Light run takes about 0.1 ms, and little of its goroutine's stack.
-var Heavy, Light = Class{}, Class{fewerSteps: maxSteps - 3000, lessDepth: maxDepth - 64}
+var (
+	// Heavy has the full bounds.
+	Heavy = Class{}
+	// Light lets a run take about 0.1 ms, and little of its goroutine's stack.
+	Light = Class{fewerSteps: maxSteps - 3000, lessDepth: maxDepth - 64}
+)
 
 // ErrHeavy is the error of a Light run that has reached a bound.
 var ErrHeavy = errors.New("the script needs a heavy run")

@@ -27,6 +27,12 @@ var goals = map[string]goal{
 	"4,096 clients, shared connections, of the best with fewer": {least: 0.8},
 	"1,024 clients, a connection each, of the best with fewer":  {least: 0.8},
 	"4,096 clients, a connection each, of the best with fewer":  {least: 0.8},
+
+	leaderName + ": 64 clients with a lock each, of Redis":           {least: 0.45},
+	leaderName + ": 16 poll without a pause, of Redis":               {least: 1},
+	leaderName + ": 16 poll every 1 ms, of Redis":                    {least: 1},
+	leaderName + ": 16 poll every 10 ms, of Redis":                   {least: 1},
+	leaderName + ": 16 poll every 10 ms and work for 1 ms, of Redis": {least: 1},
 }
 
 // goal has at most one bound.
