@@ -119,7 +119,7 @@ func TestSwarmThatDoesNotCoverEverythingFails(t *testing.T) {
 
 func TestSwarmInWhichTooLittleHappensFails(t *testing.T) {
 	// These seeds have few workers. Ten arbitrary ones have about as many operations as the gate requires.
-	args := append([]string{"swarm", "--seed", "2,6,7,8,10,2,6,7,8,10"}, small...)
+	args := append([]string{"swarm", "--seed", "2,7,2,7,2,7,2,7,2,7"}, small...)
 	code, says := gated(t, args...)
 	assert.Equal(t, 14, code, says)
 	assert.Regexp(t, `10 runs had \d+ operations together, which is fewer than 50 each`, says)
