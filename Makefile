@@ -382,7 +382,7 @@ bench-http: build ## what a pair costs the nodes by JSON, beside the own protoco
 
 # A module of its own: nothing of etcd or Redis gets into the product's.
 .PHONY: bench-peers
-bench-peers: release ## measure in turns with etcd and one Redis, for 8 minutes (needs redis-server; PEERS_ARGS=--help)
+bench-peers: release ## measure in turns with etcd and one Redis, for 10 minutes (needs redis-server; PEERS_ARGS=--help)
 	cd internal/tools/peers && $(GO) build -o $(abspath $(BIN))/peers .
 	$(BIN)/peers --lockstepd $(BIN)/release/lockstepd --json $(BIN)/peers.json --picture $(BIN)/peers.svg $(PEERS_ARGS)
 
