@@ -102,13 +102,15 @@ func TestU5_StalledDiskOfTheLeaderEndsItsReign(t *testing.T) {
 		p := victim.raft.Propose([]byte("perhaps"))
 		require.Contains(t, <-victim.halted, "disk is stalled")
 		require.Equal(t, raftwire.DefaultConfig().WriteDeadline, mono.Since(begun))
-		// This simulates the end of the process: the write never returns.
+		// This simulates the end of the process: the write never succeeds. Otherwise it could still commit the entry.
 		c.net.Crash(victim.name)
+		disks[victim].fail.Store(new(error(syscall.EIO)))
 		disks[victim].stall.Store(nil)
 		close(stall)
 		victim.stop()
 		_, _, err := p.Wait()
 		require.ErrorIs(t, err, raftwire.ErrUnknownOutcome)
+		disks[victim].fail.Store(nil)
 		c.propose("meanwhile")
 		victim.start()
 		c.agreed(c.propose("after"))
