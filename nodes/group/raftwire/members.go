@@ -116,6 +116,8 @@ func (r *Raft) Campaign() error {
 // Transfer transfers leadership to node. If node is empty, the most up-to-date member becomes
 // leader. It returns when this node is no longer the leader.
 func (r *Raft) Transfer(ctx context.Context, node string) error {
+	r.transport.transferring.Add(1)
+	defer r.transport.transferring.Add(-1)
 	if node == "" {
 		return r.ask(ctx, func() raft.Future { return r.raft.LeadershipTransfer() })
 	}

@@ -27,7 +27,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 		return nil, err
 	}
 	p := &pipeline{
-		t: t, out: out, failed: make(chan struct{}),
+		t: t, out: out, failed: make(chan struct{}), thrift: thrift{needed: make(chan struct{}, 1)},
 		flight: make(chan *appendFuture, pipelineDepth),
 		ready:  make(chan raft.AppendFuture, pipelineDepth),
 	}
@@ -52,11 +52,12 @@ type pipeline struct {
 	frame  []byte
 	// known is a commit index that the follower has confirmed, or 0; see rest.
 	known atomic.Uint64
+	thrift
 }
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
-// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests.
+// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests or gathers.
 //
 // It does not return errors of the stream: Raft learns of a failed request from Consumer. On an
 // error from AppendEntries, Raft would log the member without taking the member's lock
@@ -77,6 +78,8 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
 	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
 		p.out.Stream.Reset() // so that receive fails
+	} else if p.busy(request, f.start) {
+		p.gather(request.PrevLogEntry + uint64(len(request.Entries)))
 	}
 	return f, nil
 }
@@ -125,6 +128,7 @@ func (p *pipeline) await(f *appendFuture) error {
 		return err
 	}
 	p.t.stored(p.out.Node, f.request, f.response)
+	p.rank(f)
 	p.answered(f)
 	return nil
 }

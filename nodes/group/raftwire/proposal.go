@@ -53,7 +53,7 @@ func (r *Raft) Propose(data []byte, note ...byte) *Proposal {
 // such a channel, but Raft sets it only for other requests.
 func endWith(future raft.Future, ended chan struct{}) {
 	if f := reflect.ValueOf(future); f.Kind() == reflect.Pointer {
-		f.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(ended))
+		f.Elem().FieldByName("deferError").FieldByName("ShutdownCh").Set(reflect.ValueOf(ended)) // in one step, the search allocates
 	}
 }
 

@@ -70,6 +70,9 @@ func (p *pipeline) rest(request *raft.AppendEntriesRequest) bool {
 	if !onlyCommits(request) || p.known.Swap(0) != request.PrevLogEntry {
 		return false
 	}
+	if p.t.transferring.Load() > 0 {
+		return false // the transfer may be waiting for this call
+	}
 	log := p.t.gate.log
 	news := log.news.next() // before LastIndex, so that no entry slips between the two
 	if last, _ := log.LastIndex(); last > request.PrevLogEntry {

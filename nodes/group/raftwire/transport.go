@@ -40,6 +40,9 @@ type Transport struct {
 	gate         *gate
 	pool         pool
 	rhythm       rhythm
+	// commitTook is how many nanoseconds the last append took for which a commit has waited. transferring counts the calls of
+	// Raft.Transfer, during which no pipeline begins to gather or to rest.
+	commitTook, transferring atomic.Int64
 	// life is canceled by Close.
 	life context.Context
 	end  context.CancelFunc
