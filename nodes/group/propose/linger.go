@@ -9,11 +9,7 @@ import (
 
 // The answers to a burst of clients and their next requests take longer than a commit. So the proposer lingers for up to burstFactor
 // times as long.
-const burst, burstFactor = 128, 3
-
-// If many clients are awaited and keep arriving, the processors are what delays them, and an entry for only a part of them would
-// add to that. So the proposer waits again, up to maxWaits times in all, unless a wait brings hardly anybody.
-const many, maxWaits = 32, 4
+const burst, burstFactor = 32, 3
 
 // Answering tells the proposer that the entry in flight is applied, and that no client has its answer yet. The commands that
 // arrive from now on may be those that it lingers for.
@@ -46,7 +42,6 @@ func (p *Proposer) linger(wanted int, took time.Duration) {
 		return
 	}
 	p.wanted = wanted
-	queued := len(p.queue)
 	select {
 	case <-p.enough: // a leftover signal
 	default:
@@ -57,29 +52,16 @@ func (p *Proposer) linger(wanted int, took time.Duration) {
 	if wanted >= burst {
 		most *= burstFactor
 	}
-	for waits := 1; ; waits++ {
-		timedOut := p.awaitEnough(most)
-		p.mu.Lock()
-		if !timedOut || wanted < many || wanted >= burst || waits == maxWaits || len(p.queue)-queued < wanted/many {
-			p.wanted = 0
-			p.mu.Unlock()
-			return
-		}
-		queued = len(p.queue)
-		p.mu.Unlock()
-	}
-}
-
-func (p *Proposer) awaitEnough(most time.Duration) (timedOut bool) {
 	timer := p.clock.NewTimer(most)
 	defer timer.Stop()
 	select {
 	case <-p.enough:
 	case <-timer.Chan():
-		return true
 	case <-p.ended:
 	}
-	return false
+	p.mu.Lock()
+	p.wanted = 0
+	p.mu.Unlock()
 }
 
 // awaited returns how many commands are likely to follow an entry. A client whose request was queued sends nothing, and a

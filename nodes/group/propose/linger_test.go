@@ -66,7 +66,7 @@ func TestEntryWaitsForTheClientsThatCanGoOn(t *testing.T) {
 }
 
 func TestEntryWaitsLongerForABurst(t *testing.T) {
-	for clients, wait := range map[int]time.Duration{127: time.Millisecond, 128: 3 * time.Millisecond} {
+	for clients, wait := range map[int]time.Duration{31: time.Millisecond, 32: 3 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			clock := clockwork.NewFakeClock()
 			p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
@@ -82,31 +82,6 @@ func TestEntryWaitsLongerForABurst(t *testing.T) {
 				synctest.Wait()
 				require.Empty(t, l.entries)
 				clock.Advance(step)
-			}
-			synctest.Wait()
-			require.Len(t, l.entries, 1)
-			l.commit(<-l.entries, term)
-		})
-	}
-}
-
-func TestEntryWaitsAgainWhileManyClientsKeepArriving(t *testing.T) {
-	for _, arrivals := range [][]int{{2, 2, 1}, {2, 2, 2, 2}} {
-		synctest.Test(t, func(t *testing.T) {
-			clock := clockwork.NewFakeClock()
-			p, l, _ := setUpOn(t, propose.DefaultConfig(), clock)
-			submit(t, p, 1)
-			first := <-l.entries
-			submit(t, p, 64)
-			l.commit(first, term)
-			second := <-l.entries
-			clock.Advance(time.Millisecond)
-			l.commit(second, term)
-			for _, n := range arrivals {
-				synctest.Wait()
-				require.Empty(t, l.entries)
-				submit(t, p, n)
-				clock.Advance(time.Millisecond)
 			}
 			synctest.Wait()
 			require.Len(t, l.entries, 1)

@@ -29,7 +29,7 @@ type Config struct {
 	// BatchBytes is the size at which an entry takes no more commands.
 	BatchBytes int
 	// Linger is the longest time that the next entry waits, after an entry that lets several clients go on, for
-	// their next commands. For 32 or more, it may wait up to four times as long. 0 disables the wait.
+	// their next commands. For 32 or more, it may wait up to three times as long. 0 disables the wait.
 	Linger time.Duration
 }
 
