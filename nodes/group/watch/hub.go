@@ -22,8 +22,8 @@ type Hub struct {
 	cfg Config
 
 	mu sync.RWMutex
-	// ring holds the events numbered first to next-1. Its length is a power of 2.
-	ring        []engine.Event
+	// ring holds the events numbered first to next-1. A chunk is nil until its first event.
+	ring        []*[chunkEvents]engine.Event
 	first, next uint64
 	bytes       int
 	// forgotten is the position of the last event dropped. Watches can resume after it, but not
@@ -64,8 +64,8 @@ type Stats struct {
 
 var _ replica.Sink = (*Hub)(nil)
 
-// firstRing is the initial length of the ring.
-const firstRing = 64
+// chunkEvents is for how many events the ring allocates at once.
+const chunkEvents = 64
 
 // New returns a Hub for a replica that has applied nothing yet. The caller must subscribe it before
 // Raft is opened, so that the log entries replayed after a restart fill the history.
@@ -75,8 +75,8 @@ func New(cfg Config) (*Hub, error) {
 	}
 	turns := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
-		cfg: cfg, ring: make([]engine.Event, firstRing), watches: make(map[string]int),
-		turns: share.NewTurns(turns), scratches: make(chan *scratch, turns), pace: newPace(),
+		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
+		watches: make(map[string]int), turns: share.NewTurns(turns), scratches: make(chan *scratch, turns), pace: newPace(),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}
@@ -89,8 +89,11 @@ func (h *Hub) Applied(_ *engine.Engine, a *replica.Applied) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for i := range a.Outcome.Events {
-		h.clocks.Note(a.Outcome.Events[i].Time, a.ProposedAt)
-		h.add(&a.Outcome.Events[i])
+		e := &a.Outcome.Events[i]
+		if i == 0 || e.Time != a.Outcome.Events[i-1].Time {
+			h.clocks.Note(e.Time, a.ProposedAt)
+		}
+		h.add(e)
 	}
 	h.head = engine.Position{Index: a.Entry.Index}
 	if n := len(a.Outcome.Events); n > 0 {
@@ -136,12 +139,12 @@ func (h *Hub) marks() []replica.ClockMark {
 }
 
 func (h *Hub) add(e *engine.Event) {
-	if h.next-h.first == uint64(len(h.ring)) && len(h.ring) < h.cfg.Events {
-		h.grow()
-	}
 	size := sizeOf(e)
-	for h.first < h.next && (h.next-h.first >= uint64(min(h.cfg.Events, len(h.ring))) || h.bytes+size > h.cfg.Bytes) {
+	for h.first < h.next && (h.next-h.first >= uint64(h.cfg.Events) || h.bytes+size > h.cfg.Bytes) {
 		h.drop()
+	}
+	if c := h.chunk(h.next); h.ring[c] == nil {
+		h.ring[c] = new([chunkEvents]engine.Event)
 	}
 	*h.at(h.next) = *e
 	h.next++
@@ -157,15 +160,9 @@ func (h *Hub) drop() {
 	h.first++
 }
 
-func (h *Hub) grow() {
-	larger := make([]engine.Event, 2*len(h.ring))
-	for n := h.first; n < h.next; n++ {
-		larger[n&uint64(len(larger)-1)] = *h.at(n)
-	}
-	h.ring = larger
-}
+func (h *Hub) chunk(number uint64) uint64 { return number / chunkEvents % uint64(len(h.ring)) }
 
-func (h *Hub) at(number uint64) *engine.Event { return &h.ring[number&uint64(len(h.ring)-1)] }
+func (h *Hub) at(number uint64) *engine.Event { return &h.ring[h.chunk(number)][number%chunkEvents] }
 
 func sizeOf(e *engine.Event) int { return eventBytes + len(e.Path) + len(e.Name) + valueBytes(e.Value) }
 
