@@ -24,7 +24,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 		return nil, &ProblemError{refused}
 	}
 	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
-	c.inbox, in.held = in, unread(account)
+	c.inbox, in.held, in.spare = in, unread(account), &s.spareAwaited
 	context.AfterFunc(in.ctx, func() {
 		in.turn <- struct{}{} // for ever
 		c.leave()
@@ -59,16 +59,16 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 		ctx, cancel = caller.Within(ctx)
 		defer cancel()
 	}
-	id, answered := in.expect()
-	if err := caller.hand(ctx, &lockstepv1.ClientFrame{Id: id, Body: request.GetBody()}); err != nil {
-		in.collect(id)
+	a := in.expect(request)
+	if err := caller.hand(ctx, &a.request, a.room[:0]); err != nil {
+		in.collect(a)
 		return nil, err
 	}
 	select {
-	case <-answered:
+	case <-a.answered:
 	case <-ctx.Done():
 	}
-	switch answer := in.collect(id); {
+	switch answer := in.collect(a); {
 	case answer != nil && answer.GetProblem() == nil:
 		return answer, nil
 	case ctx.Err() != nil: // a problem may only be its consequence
@@ -93,13 +93,10 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
-// usualRequest is enough bytes for most requests.
-const usualRequest = 160
-
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.
-func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
-	payload, err := transport.AppendMessage(make([]byte, 0, usualRequest), f)
+func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame, room []byte) error {
+	payload, err := transport.AppendMessage(room, f)
 	if err != nil {
 		return &ProblemError{invalid("this is no request: %v", err)}
 	}
@@ -115,10 +112,8 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	if len(payload) > transport.OrdinaryFrame {
 		c.server.sleep(ctx, account.Arrive(len(payload), c.server.clocks.Mono.Now()))
 	}
-	select {
-	case c.inbox.turn <- struct{}{}:
+	if c.inbox.awaitTurn(ctx) {
 		defer func() { <-c.inbox.turn }()
-	case <-ctx.Done():
 	}
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err

@@ -28,6 +28,8 @@ type inbox struct {
 	held func(change int)
 	// deaf is set if events are dropped.
 	deaf bool
+	// spare holds values of awaited. All callers of a server share it.
+	spare *sync.Pool
 
 	mu      sync.Mutex
 	last    uint64
@@ -36,10 +38,13 @@ type inbox struct {
 	bytes   int
 }
 
-// awaited is an answer that Handle waits for. answered is closed when it is there.
+// awaited is a request whose answer Handle waits for. answered holds a signal when that is there.
 type awaited struct {
+	request  lockstepv1.ClientFrame
 	answer   *lockstepv1.NodeFrame
 	answered chan struct{}
+	// room is enough for the encoding of most requests.
+	room [256]byte
 }
 
 var (
@@ -53,22 +58,45 @@ func newInbox(peer transport.Peer) *inbox {
 	return in
 }
 
-// expect returns the ID for a request. collect must follow.
-func (in *inbox) expect() (id uint64, answered <-chan struct{}) {
+// expect gives a request its ID. collect must follow.
+func (in *inbox) expect(request *lockstepv1.ClientFrame) *awaited {
+	a, reused := in.spare.Get().(*awaited)
+	if !reused {
+		a = &awaited{answered: make(chan struct{}, 1)}
+	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.last++
-	a := &awaited{answered: make(chan struct{})}
-	in.waiting[in.last] = a
-	return in.last, a.answered
+	a.request.Id, a.request.Body, in.waiting[in.last] = in.last, request.GetBody(), a
+	return a
 }
 
-// collect returns the answer to a request, or nil. An answer that comes later is dropped.
-func (in *inbox) collect(id uint64) *lockstepv1.NodeFrame {
+// collect returns the answer to a request, or nil. An answer that comes later is dropped. a must not be used afterwards.
+func (in *inbox) collect(a *awaited) (answer *lockstepv1.NodeFrame) {
 	in.mu.Lock()
-	defer in.mu.Unlock()
-	defer delete(in.waiting, id)
-	return in.waiting[id].answer
+	delete(in.waiting, a.request.GetId())
+	in.mu.Unlock()
+	if len(a.answered) > 0 {
+		<-a.answered
+	}
+	answer, a.answer, a.request.Body = a.answer, nil, nil
+	in.spare.Put(a)
+	return answer
+}
+
+// awaitTurn reports whether the caller has got the turn before ctx has ended.
+func (in *inbox) awaitTurn(ctx context.Context) bool {
+	select {
+	case in.turn <- struct{}{}: // cheaper without a second case
+		return true
+	default:
+	}
+	select {
+	case in.turn <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // TryEnqueueMessage implements outlet.
@@ -81,7 +109,7 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 	}
 	if a := in.waiting[f.GetId()]; a != nil && a.answer == nil {
 		a.answer = f
-		close(a.answered)
+		a.answered <- struct{}{}
 	}
 	events := f.GetSessionEvents()
 	if events == nil || in.deaf {
