@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/garbage"
 	"lockstep/cmd/lockstepd/settings"
 )
 
@@ -80,7 +79,6 @@ func newLogger(s *settings.Settings, w io.Writer) *slog.Logger {
 func serve(parent context.Context, s *settings.Settings, stderr io.Writer) error {
 	ctx, hurry, release := stopping(parent)
 	defer release()
-	go garbage.Pace(ctx)
 	defer reapOrphans()()
 	go func() {
 		<-hurry // closed by the second signal

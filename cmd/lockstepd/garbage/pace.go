@@ -18,8 +18,9 @@ const (
 	smallestHeap = 4 << 20
 )
 
-// Pace steers the collector of this process until ctx ends. If $GOGC is set, it only sets the memory limit.
-func Pace(ctx context.Context) {
+// Pace steers the collector of this process until ctx ends. If $GOGC is set, it only sets the memory limit. records returns how many
+// things the node keeps for as long as its clients like.
+func Pace(ctx context.Context, records func() uint64) {
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		debug.SetMemoryLimit(memoryLimit)
 	}
@@ -27,7 +28,8 @@ func Pace(ctx context.Context) {
 		return
 	}
 	first := read()
-	p := policy{room: mostRoom, steady: mostSteady, last: first, began: first, collected: first} // a node begins with work: it reads its data
+	// A node begins with work: it reads its data.
+	p := policy{room: mostRoom, steady: mostSteady, last: first, began: first, spanBegan: first, collected: first}
 	collected, percent := nextCollection(), 0
 	for {
 		if next := int(100 * p.allowed() / max(p.last.live, smallestHeap)); next != percent {
@@ -36,7 +38,7 @@ func Pace(ctx context.Context) {
 		}
 		var due <-chan time.Time
 		if !p.settled() {
-			due = time.After(time.Until(p.began.at.Add(window)))
+			due = time.After(time.Until(p.spanBegan.at.Add(span)))
 		}
 		select {
 		case <-collected:
@@ -45,7 +47,8 @@ func Pace(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if p.note(read()) {
+		r := read()
+		if r.records = records(); p.note(r) {
 			debug.FreeOSMemory()
 			collected, p.last = nextCollection(), read()
 		}

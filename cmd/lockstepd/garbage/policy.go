@@ -9,19 +9,20 @@ const (
 	// It is at most mostRoom bytes, or one of mostParts of the live heap if that is more.
 	mostRoom  = 128 << 20
 	mostParts = 2
-	// The data grows if more than one of survivingParts of the new bytes survive a collection. The room is then at most growingRoom
-	// bytes, or one of growingParts of the live heap if that is more.
+	// The data grows if more than one of survivingParts of the new bytes survive a collection, and there are more records than before.
+	// The room is then at most growingRoom bytes, or one of growingParts of the live heap if that is more.
 	survivingParts = 10
 	growingRoom    = 2 << 20
 	growingParts   = 8
 	// mostSteady collections without growth lead from growingRoom to mostRoom.
 	mostSteady = 4
-	// workingSet is how many live bytes the same work may bring back after a rest, without counting as growth.
-	workingSet = 32 << 20
+	// The same work may bring back so many live bytes and records after a rest, without counting as growth.
+	workingSet, workingRecords = 32 << 20, 1024
 	// leastInterval is the shortest time between two collections that the policy aims at.
 	leastInterval = 2500 * time.Millisecond
-	// window is how long a node must have had less work before it loses room.
-	window = 5 * time.Second
+	// window is how long a node must have had less work before it loses room. The busiest span in it counts, because
+	// the next burst would otherwise have to get the memory from the system again.
+	window, span = 5 * time.Second, time.Second
 	// markedPerSecond is how many live bytes the collector visits with a few hundredths of a core.
 	markedPerSecond = 16 << 20
 )
@@ -31,6 +32,8 @@ type reading struct {
 	at time.Time
 	// live is the bytes that the last collection has kept, with stacks and variables. allocated counts all bytes ever.
 	live, allocated uint64
+	// records leaves out receipts and recent events. Those fill large blocks when work begins, and go by themselves.
+	records uint64
 }
 
 // interval returns the time between two collections at which they cost little.
@@ -52,33 +55,41 @@ type policy struct {
 	room uint64
 	// last is the previous reading, began the one with which the window began, and shrunk the one at which the room last shrank.
 	last, began, shrunk reading
+	// spanBegan is the reading with which the span began, and busiest the largest need of a span in the window.
+	spanBegan reading
+	busiest   uint64
 	// collected is the first reading after the last collection. steady counts the collections in a row by which the data had not grown.
 	collected reading
 	steady    int
 	// peak is the most live bytes of late. Only more than that is growth. Buffers come and go, and pools drop
 	// theirs the sooner, the smaller the room is.
-	peak uint64
+	peak, peakRecords uint64
 }
 
 // note sets the room after a reading. It reports whether the room has shrunk, so that there is memory to give back.
 func (p *policy) note(r reading) (shrunk bool) {
 	if before := p.collected; r.live != before.live {
 		p.collected, p.steady = r, min(p.steady+1, mostSteady)
-		if r.live > p.peak+(r.allocated-before.allocated)/survivingParts {
+		if r.live > p.peak+(r.allocated-before.allocated)/survivingParts && r.records > p.peakRecords {
 			p.steady = 0
 		}
-		p.peak = max(p.peak, r.live)
+		p.peak, p.peakRecords = max(p.peak, r.live), max(p.peakRecords, r.records)
 	}
 	p.room, p.last = max(p.room, r.need(p.last)), r
+	if r.at.Sub(p.spanBegan.at) < span {
+		return false
+	}
+	p.busiest, p.spanBegan = max(p.busiest, r.need(p.spanBegan)), r
 	if r.at.Sub(p.began.at) < window {
 		return false
 	}
-	need := r.need(p.began)
-	p.began = r
+	need := p.busiest
+	p.began, p.busiest = r, 0
 	if 2*need > p.room || r.at.Sub(p.shrunk.at) < p.shrunk.interval() {
 		return false
 	}
-	p.room, p.shrunk, p.steady, p.peak = need, r, 0, min(p.peak, r.live+workingSet)
+	p.room, p.shrunk, p.steady = need, r, 0
+	p.peak, p.peakRecords = min(p.peak, r.live+workingSet), min(p.peakRecords, r.records+workingRecords)
 	return true
 }
 
