@@ -33,6 +33,8 @@ var goals = map[string]goal{
 	leaderName + ": 16 poll every 1 ms, of Redis":                    {least: 1},
 	leaderName + ": 16 poll every 10 ms, of Redis":                   {least: 1},
 	leaderName + ": 16 poll every 10 ms and work for 1 ms, of Redis": {least: 1},
+
+	leaderName + ": 16 poll every 10 ms, work for 1 ms and stay away for 10 ms, of Redis": {least: 1},
 }
 
 // goal has at most one bound.

@@ -34,8 +34,9 @@ func (p *redisPort) ready(ctx context.Context) error {
 
 // habit is how clients of Redis use a lock.
 type habit struct {
-	// pause follows an attempt that fails, and work one that succeeds.
-	pause, work time.Duration
+	// pause follows an attempt that fails, and work one that succeeds. away follows a release. Without it, Redis mostly gives the
+	// lock to the same client again.
+	pause, work, away time.Duration
 }
 
 // portLoad is one load on Redis and on the ports.
@@ -51,6 +52,10 @@ var portLoads = []portLoad{
 	{"16 poll every 1 ms", waiters, 1, habit{pause: time.Millisecond}},
 	{"16 poll every 10 ms", waiters, 1, habit{pause: 10 * time.Millisecond}},
 	{"16 poll every 10 ms and work for 1 ms", waiters, 1, habit{pause: 10 * time.Millisecond, work: time.Millisecond}},
+	{
+		"16 poll every 10 ms, work for 1 ms and stay away for 10 ms", waiters, 1,
+		habit{pause: 10 * time.Millisecond, work: time.Millisecond, away: 10 * time.Millisecond},
+	},
 }
 
 func (b *bench) ports(ctx context.Context) error {

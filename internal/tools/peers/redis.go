@@ -85,6 +85,7 @@ func (l *redisLocker) acquire(ctx context.Context) (err error) {
 
 func (l *redisLocker) release(ctx context.Context) error {
 	time.Sleep(l.work)
+	defer time.Sleep(l.away)
 	return l.held.Release(ctx)
 }
 
