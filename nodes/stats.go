@@ -51,12 +51,11 @@ func (n *Node) Stats() Stats {
 	return stats
 }
 
-// Records returns how many things the node keeps for as long as its clients like. Unlike Stats, it never waits for a store.
-func (n *Node) Records() uint64 {
-	var c engine.Counts
-	n.replica.Read(func(e *engine.Engine) { c = e.Counts() })
-	direct, relayed := n.server.Connections()
-	return c.Sessions + c.Leases + c.Locks + c.Grants + c.Waiters + uint64(direct+relayed+n.hub.Stats().Watches)
+// PassingBytes estimates the memory of receipts and recent events, which later ones displace. Unlike Stats, it never waits for a store.
+func (n *Node) PassingBytes() uint64 {
+	bytes := n.hub.Stats().Bytes
+	n.replica.Read(func(e *engine.Engine) { bytes += e.ReceiptBytes() })
+	return uint64(bytes)
 }
 
 // Replica returns the node's state for test oracles. Production code does not use it.

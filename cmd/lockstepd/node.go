@@ -111,7 +111,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return &codedError{exits.Config, err}
 	}
-	go garbage.Pace(ctx, node.Records)
+	go garbage.Pace(ctx, node.PassingBytes)
 	gate.SetFollows(node.Follows)
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()

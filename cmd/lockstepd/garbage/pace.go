@@ -18,9 +18,9 @@ const (
 	smallestHeap = 4 << 20
 )
 
-// Pace steers the collector of this process until ctx ends. If $GOGC is set, it only sets the memory limit. records returns how many
-// things the node keeps for as long as its clients like.
-func Pace(ctx context.Context, records func() uint64) {
+// Pace steers the collector of this process until ctx ends. If $GOGC is set, it only sets the memory limit. passing returns about how many
+// live bytes will go by themselves.
+func Pace(ctx context.Context, passing func() uint64) {
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		debug.SetMemoryLimit(memoryLimit)
 	}
@@ -48,7 +48,7 @@ func Pace(ctx context.Context, records func() uint64) {
 			return
 		}
 		r := read()
-		if r.records = records(); p.note(r) {
+		if r.passing = passing(); p.note(r) {
 			debug.FreeOSMemory()
 			collected, p.last = nextCollection(), read()
 		}

@@ -9,15 +9,15 @@ const (
 	// It is at most mostRoom bytes, or one of mostParts of the live heap if that is more.
 	mostRoom  = 128 << 20
 	mostParts = 2
-	// The data grows if more than one of survivingParts of the new bytes survive a collection, and there are more records than before.
-	// The room is then at most growingRoom bytes, or one of growingParts of the live heap if that is more.
+	// The data grows if more than one of survivingParts of the new bytes survive a collection. The room is then at most growingRoom
+	// bytes, or one of growingParts of the live heap if that is more.
 	survivingParts = 10
 	growingRoom    = 2 << 20
 	growingParts   = 8
 	// mostSteady collections without growth lead from growingRoom to mostRoom.
 	mostSteady = 4
-	// The same work may bring back so many live bytes and records after a rest, without counting as growth.
-	workingSet, workingRecords = 32 << 20, 1024
+	// workingSet is how many live bytes the same work may bring back after a rest, without counting as growth.
+	workingSet = 32 << 20
 	// leastInterval is the shortest time between two collections that the policy aims at.
 	leastInterval = 2500 * time.Millisecond
 	// window is how long a node must have had less work before it loses room. The busiest span in it counts, because
@@ -32,14 +32,16 @@ type reading struct {
 	at time.Time
 	// live is the bytes that the last collection has kept, with stacks and variables. allocated counts all bytes ever.
 	live, allocated uint64
-	// records leaves out receipts and recent events. Those fill large blocks when work begins, and go by themselves.
-	records uint64
+	// passing is the part of live that goes by itself. It piles up whenever work begins, and keeps no pages for ever.
+	passing uint64
 }
 
 // interval returns the time between two collections at which they cost little.
 func (r reading) interval() time.Duration {
 	return max(leastInterval, time.Duration(r.live/markedPerSecond)*time.Second)
 }
+
+func (r reading) lasting() uint64 { return r.live - min(r.live, r.passing) }
 
 func (r reading) least() uint64 { return max(leastRoom, r.live/leastParts) }
 
@@ -61,19 +63,19 @@ type policy struct {
 	// collected is the first reading after the last collection. steady counts the collections in a row by which the data had not grown.
 	collected reading
 	steady    int
-	// peak is the most live bytes of late. Only more than that is growth. Buffers come and go, and pools drop
+	// peak is the most lasting bytes of late. Only more than that is growth. Buffers come and go, and pools drop
 	// theirs the sooner, the smaller the room is.
-	peak, peakRecords uint64
+	peak uint64
 }
 
 // note sets the room after a reading. It reports whether the room has shrunk, so that there is memory to give back.
 func (p *policy) note(r reading) (shrunk bool) {
 	if before := p.collected; r.live != before.live {
 		p.collected, p.steady = r, min(p.steady+1, mostSteady)
-		if r.live > p.peak+(r.allocated-before.allocated)/survivingParts && r.records > p.peakRecords {
+		if r.lasting() > p.peak+(r.allocated-before.allocated)/survivingParts {
 			p.steady = 0
 		}
-		p.peak, p.peakRecords = max(p.peak, r.live), max(p.peakRecords, r.records)
+		p.peak = max(p.peak, r.lasting())
 	}
 	p.room, p.last = max(p.room, r.need(p.last)), r
 	if r.at.Sub(p.spanBegan.at) < span {
@@ -88,8 +90,7 @@ func (p *policy) note(r reading) (shrunk bool) {
 	if 2*need > p.room || r.at.Sub(p.shrunk.at) < p.shrunk.interval() {
 		return false
 	}
-	p.room, p.shrunk, p.steady = need, r, 0
-	p.peak, p.peakRecords = min(p.peak, r.live+workingSet), min(p.peakRecords, r.records+workingRecords)
+	p.room, p.shrunk, p.steady, p.peak = need, r, 0, min(p.peak, r.lasting()+workingSet)
 	return true
 }
 

@@ -48,7 +48,7 @@ func TestBurstsKeepTheirRoom(t *testing.T) {
 
 func TestGrowingDataGetsLittleRoom(t *testing.T) {
 	p := policy{room: mostRoom}
-	p.note(reading{live: 40 << 20, allocated: 100 << 20, records: 1000})
+	p.note(reading{live: 40 << 20, allocated: 100 << 20})
 	require.EqualValues(t, 5<<20, p.allowed())
 	for _, room := range []uint64{5, 20, 80, 128, 128} {
 		p.note(reading{live: p.last.live + 1, allocated: p.last.allocated + p.allowed()})
@@ -59,16 +59,16 @@ func TestGrowingDataGetsLittleRoom(t *testing.T) {
 func TestBuffersThatComeAndGoAreNoGrowth(t *testing.T) {
 	p := policy{room: mostRoom}
 	for i := range uint64(10) {
-		p.note(reading{live: (25 + i%2*4) << 20, allocated: p.last.allocated + p.allowed(), records: i})
+		p.note(reading{live: (25 + i%2*4) << 20, allocated: p.last.allocated + p.allowed()})
 	}
 	require.EqualValues(t, mostRoom, p.allowed())
 }
 
-func TestOnlyNewRecordsAreGrowth(t *testing.T) {
-	for more, room := range map[uint64]uint64{0: mostRoom, 1000: 25 << 20} {
+func TestBytesThatPassAreNoGrowth(t *testing.T) {
+	for more, room := range map[uint64]uint64{18 << 20: mostRoom, 10 << 20: 25 << 20} {
 		p := policy{room: mostRoom}
 		for i := range uint64(10) {
-			p.note(reading{live: p.last.live + 20<<20, allocated: p.last.allocated + 40<<20, records: i%2*64 + i*more})
+			p.note(reading{live: p.last.live + 20<<20, allocated: p.last.allocated + 40<<20, passing: (i + 1) * more})
 		}
 		require.Equal(t, room, p.allowed())
 	}
