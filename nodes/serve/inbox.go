@@ -80,6 +80,7 @@ func (in *inbox) collect(a *awaited) (answer *lockstepv1.NodeFrame) {
 		<-a.answered
 	}
 	answer, a.answer, a.request.Body = a.answer, nil, nil
+	clear(a.room[:]) // it may hold a secret
 	in.spare.Put(a)
 	return answer
 }

@@ -6,6 +6,7 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/nodes/group/leadership"
 )
 
 // Redis clients poll, so most of their attempts fail. The leader proposes only those that its state lets succeed, and of several for
@@ -84,6 +85,10 @@ func (c *keyChange) afterQuorumCheck() {
 	answer, busy := c.attempt()
 	for ; busy != nil; answer, busy = c.attempt() {
 		<-busy // every proposal has an outcome
+	}
+	if answer != nil && !c.leadership.Valid() { // its clock says nothing about the entries of a successor
+		c.request.Failed(leadership.ErrOver)
+		return
 	}
 	if keys, is := answer.(*engine.Keys); is {
 		keys.Time = max(keys.Time, c.leadership.Now())
