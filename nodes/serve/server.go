@@ -40,6 +40,7 @@ type Raft interface {
 	Leading() bool
 	Leader() (node, address string)
 	CommitIndex() uint64
+	Prompt()
 	Voters() []raftwire.Server
 	Stats() raftwire.Stats
 }

@@ -61,7 +61,7 @@ func options(s *Settings) *pflag.FlagSet {
 		"time that a candidate waits for votes; at least the heartbeat timeout")
 	f.Var((*duration)(&s.Raft.LeaderLease), "raft-leader-lease",
 		"time after which a leader without a quorum steps down; at most the heartbeat timeout")
-	f.Var((*duration)(&s.Raft.CommitTimeout), "raft-commit-timeout", "maximum delay before followers learn of a commit")
+	f.Var((*duration)(&s.Raft.CommitTimeout), "raft-commit-timeout", "roughly how late followers may learn of a commit")
 	f.Var((*count)(&s.Raft.SnapshotThreshold), "raft-snapshot-threshold",
 		"number of log entries since the last snapshot that trigger a new one")
 	f.Var((*duration)(&s.Raft.SnapshotInterval), "raft-snapshot-interval", "how often to check the snapshot threshold")

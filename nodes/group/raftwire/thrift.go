@@ -20,8 +20,8 @@ const (
 	longestLag = 25 * time.Millisecond
 	// A leader is busy after busyAfter entries that came at a rate of at least one in that time.
 	busyAfter = 16
-	// shortestCheck is the least time between two looks at the commits of the others.
-	shortestCheck = 2 * time.Millisecond
+	// checkEvery is the time between two looks at the commits of the others.
+	checkEvery = 2 * time.Millisecond
 )
 
 // thrift is what a pipeline knows about the use of its follower.
@@ -64,25 +64,35 @@ func (p *pipeline) rank(f *appendFuture) {
 }
 
 // gather holds Raft's goroutine while the others commit without this follower, which has got the entries up to sent. Raft then puts all
-// later entries into one request. If an entry stays uncommitted from one check to the next, one of the others has become slow.
+// later entries into one request. If an entry waits twice as long as the last one did, one of the others has become slow.
 func (p *pipeline) gather(sent uint64) {
 	if !p.spare.Load() {
 		return
 	}
 	probe.Reached(probe.RaftEntriesGathered)
-	running := p.t.gate.log.changes.running.Load()
-	every := max(2*time.Duration(p.t.commitTook.Load()), shortestCheck)
-	for seen := sent; p.t.transferring.Load() == 0 && p.sleep(min(every, p.t.lag()-p.t.clock.Since(p.sentAt))); {
-		if running.CommitIndex() < seen {
+	t, running := p.t, p.t.gate.log.changes.running.Load()
+	watched, since := sent, p.sentAt
+	for seen := sent; t.mayGather() && p.sleep(min(checkEvery, t.lag()-t.clock.Since(p.sentAt))); {
+		last := running.LastIndex()
+		if running.CommitIndex() >= watched {
+			watched, since = last, t.clock.Now()
+		} else if t.clock.Since(since) >= 2*time.Duration(t.commitTook.Load()) {
 			probe.Reached(probe.RaftSpareFollowerCalled)
 			return
 		}
-		last := running.LastIndex()
-		if last+(last-seen) >= sent+uint64(p.t.cfg.MaxAppendEntries) { // at the next check, they would not fit into a request
+		if last+(last-seen) >= sent+uint64(t.cfg.MaxAppendEntries) { // at the next check, they would not fit into a request
 			return
 		}
 		seen = last
 	}
+}
+
+// Prompt tells a leader that a follower waits for its entries. No entries gather for the next 25 ms.
+func (r *Raft) Prompt() { r.transport.prompted.Store(new(r.transport.clock.Now())) }
+
+func (t *Transport) mayGather() bool {
+	at := t.prompted.Load()
+	return t.transferring.Load() == 0 && (at == nil || t.clock.Since(*at) >= longestLag)
 }
 
 // sleep reports whether a positive time has passed, and the follower is still spare.

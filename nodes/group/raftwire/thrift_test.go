@@ -113,3 +113,26 @@ func TestSpareFollowerGetsTheLeadershipSoon(t *testing.T) {
 		require.Less(t, mono.Since(began), 10*time.Millisecond)
 	})
 }
+
+func TestPromptedLeaderSendsEachEntryToAll(t *testing.T) {
+	withBusyLeader(t, 3, func(t *testing.T, leader *node, others []*node) {
+		leader.raft.Prompt()
+		drive(leader, others, 6, 0)
+		_, writes := drive(leader, others, 30, 0)
+		require.InDelta(t, 30, writes[1], 1)
+		_, writes = drive(leader, others, 1000, 0)
+		require.Less(t, writes[1], 100)
+	})
+}
+
+func TestGatheredEntriesFitIntoARequestAfterASlowCommit(t *testing.T) {
+	withBusyLeader(t, 3, func(t *testing.T, leader *node, others []*node) {
+		leader.slowLog().usual.Store(int64(12 * time.Millisecond))
+		drive(leader, others, 1, 0)
+		leader.slowLog().usual.Store(0)
+		for range 200 {
+			drive(leader, others, 1, 0)
+			require.LessOrEqual(t, int(leader.durable()-others[1].durable()), leader.config().MaxAppendEntries+1)
+		}
+	})
+}

@@ -43,6 +43,8 @@ type Transport struct {
 	// commitTook is how many nanoseconds the last append took for which a commit has waited. transferring counts the calls of
 	// Raft.Transfer, during which no pipeline begins to gather or to rest.
 	commitTook, transferring atomic.Int64
+	// prompted is the time of the last Raft.Prompt, or nil.
+	prompted atomic.Pointer[time.Time]
 	// life is canceled by Close.
 	life context.Context
 	end  context.CancelFunc
