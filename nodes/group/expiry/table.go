@@ -293,12 +293,25 @@ func (t *Table) smallestTTL() time.Duration {
 // Plan returns when to call Advance next, or false if nothing is pending. It remembers the time to
 // detect a late call.
 func (t *Table) Plan() (Instant, bool) {
-	if len(t.due) == 0 || t.due[0].wake == never {
+	if len(t.due) == 0 || t.due[0].wake == Never {
 		t.hasPlanned = false
 		return 0, false
 	}
 	t.planned, t.hasPlanned = t.due[0].wake, true
 	return t.planned, true
+}
+
+// Next is Plan without an effect. It returns Never if nothing is pending.
+func (t *Table) Next() Instant {
+	if len(t.due) == 0 {
+		return Never
+	}
+	return t.due[0].wake
+}
+
+// AsPlanned reports whether Plan would return the same again.
+func (t *Table) AsPlanned() bool {
+	return t.hasPlanned && t.Next() == t.planned || !t.hasPlanned && t.Next() == Never
 }
 
 // Sessions returns the number of sessions in the table.
@@ -307,11 +320,12 @@ func (t *Table) Sessions() int { return len(t.rows) }
 // step returns how much silence is recorded at once.
 func (row *lease) step() time.Duration { return max(row.ttl/silenceParts, MinSilenceStep) }
 
-const never = Instant(1<<63 - 1)
+// Never is later than all other instants.
+const Never = Instant(1<<63 - 1)
 
 func (row *lease) next() Instant {
 	if row.expiring {
-		return never
+		return Never
 	}
 	return min(row.deadline, max(row.counted+row.step(), row.postponed))
 }

@@ -44,24 +44,24 @@ func (t *Leadership) watchDeadlines() {
 func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := t.instant()
-	at, pending := t.expiries.Plan()
-	earlier := func(instant expiry.Instant) {
-		if !pending || instant < at {
-			at, pending = instant, true
-		}
-	}
-	if len(t.refused) > 0 {
-		earlier(t.pause)
-	}
-	if t.hasDue && !t.ticking {
-		earlier(max(t.tickAt(), t.pause))
-	}
-	if !pending {
+	t.expiries.Plan()
+	if t.wakesAt = t.deadline(); t.wakesAt == expiry.Never {
 		return nil, nil
 	}
-	timer := t.tracker.clocks.Mono.NewTimer(max(at-now, 0))
+	timer := t.tracker.clocks.Mono.NewTimer(max(t.wakesAt-t.instant(), 0))
 	return timer, timer.Chan()
+}
+
+// deadline returns when there is something to propose, or expiry.Never.
+func (t *Leadership) deadline() expiry.Instant {
+	at := t.expiries.Next()
+	if len(t.refused) > 0 {
+		at = min(at, t.pause)
+	}
+	if t.hasDue && !t.ticking {
+		at = min(at, max(t.tickAt(), t.pause))
+	}
+	return at
 }
 
 // tickAt returns when to propose the next Tick: when an engine deadline is due, but no later than

@@ -56,6 +56,8 @@ type Leadership struct {
 	hasDue  bool
 	stamped engine.LogTime
 	ticking bool
+	// wakesAt is when watchDeadlines goes on by itself.
+	wakesAt expiry.Instant
 }
 
 // Term returns the Raft term of the leadership.
@@ -144,7 +146,9 @@ func (t *Leadership) follow(e *engine.Engine, events []engine.Event) {
 	}
 	t.due, t.hasDue = e.NextDue()
 	t.stamped = e.Time()
-	t.ping()
+	if !t.expiries.AsPlanned() || t.deadline() < t.wakesAt {
+		t.ping()
+	}
 }
 
 func (t *Leadership) ping() {
