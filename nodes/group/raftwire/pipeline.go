@@ -75,10 +75,12 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 		return nil, context.Cause(p.life)
 	}
 	note(p.t.tracing, tracing.Sending, request.Entries)
-	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
+	sent, busy := *request, p.busy(request, f.start)
+	sent.LeaderCommitIndex = p.commitToTell(request.LeaderCommitIndex, busy)
+	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), &sent))
 	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
 		p.out.Stream.Reset() // so that receive fails
-	} else if p.busy(request, f.start) {
+	} else if busy {
 		p.gather(request.PrevLogEntry + uint64(len(request.Entries)))
 	}
 	return f, nil

@@ -13,7 +13,7 @@ import (
 // once for many entries. The field calls this thrifty (Moraru, Andersen, Kaminsky: "There Is More Consensus in Egalitarian
 // Parliaments").
 //
-// It only delays requests, as any network may. Safety does not depend on this file.
+// It only delays requests and the news of commits, as any network may. Safety does not depend on this file.
 
 const (
 	// longestLag bounds the delay. So does CommitTimeout.
@@ -33,6 +33,9 @@ type thrift struct {
 	// Only Raft's goroutine uses the other fields. streak counts up to busyAfter, and sentAt is the time of the last request.
 	streak int
 	sentAt time.Time
+	// told is the commit index that the follower has got at toldAt.
+	told   uint64
+	toldAt time.Time
 }
 
 func (t *Transport) lag() time.Duration { return min(t.cfg.CommitTimeout, longestLag) }
@@ -46,6 +49,15 @@ func (p *pipeline) busy(request *raft.AppendEntriesRequest, now time.Time) bool 
 	}
 	p.sentAt = now
 	return p.streak == busyAfter && n < p.t.cfg.MaxAppendEntries
+}
+
+// commitToTell returns the commit index for the request that busy has just counted. A follower that commits wait for gets a new one
+// only now and then. It applies many entries at once faster than each between two appends.
+func (p *pipeline) commitToTell(commit uint64, busy bool) uint64 {
+	if !busy || p.spare.Load() || !p.t.mayGather() || p.sentAt.Sub(p.toldAt) >= p.t.lag() {
+		p.told, p.toldAt = commit, p.sentAt
+	}
+	return p.told
 }
 
 // rank notes whether a commit has waited for a response. It must see the response before Raft does.
@@ -87,7 +99,7 @@ func (p *pipeline) gather(sent uint64) {
 	}
 }
 
-// Prompt tells a leader that a follower waits for its entries. No entries gather for the next 25 ms.
+// Prompt tells a leader that a follower waits for its entries. Nothing is held back for the next 25 ms.
 func (r *Raft) Prompt() { r.transport.prompted.Store(new(r.transport.clock.Now())) }
 
 func (t *Transport) mayGather() bool {

@@ -136,3 +136,19 @@ func TestGatheredEntriesFitIntoARequestAfterASlowCommit(t *testing.T) {
 		}
 	})
 }
+
+func TestNeededFollowerAppliesManyEntriesAtOnceUnlessItPrompts(t *testing.T) {
+	withBusyLeader(t, 2, func(t *testing.T, leader *node, others []*node) {
+		steps := func() int {
+			applied := map[uint64]bool{}
+			for range 30 {
+				drive(leader, others, 1, 0)
+				applied[others[0].machine.last()] = true
+			}
+			return len(applied)
+		}
+		require.LessOrEqual(t, steps(), 2)
+		leader.raft.Prompt()
+		require.Equal(t, 30, steps())
+	})
+}
