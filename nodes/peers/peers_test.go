@@ -69,6 +69,7 @@ func TestLostConnectionCancelsItsStreamsAndIsReplaced(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		a := w.node("a")
 		b := w.node("b")
+		w.net.SetLatency("a", "b", time.Millisecond) // or the next connection may take over before b has seen the reset
 		w.acquaint()
 		cancelled := make(chan error, 1)
 		b.mu.Lock()
