@@ -25,11 +25,28 @@ type clientSet struct {
 	service     service
 	connections []connection
 	lockers     []locker
+	// turns is nil unless all clients have the same lock.
+	turns *turns
+}
+
+// turns counts the grants of one lock, and those that go to its last holder.
+type turns struct{ last, all, again atomic.Int64 }
+
+func (t *turns) note(client int) {
+	if t == nil {
+		return
+	}
+	if t.all.Add(1); t.last.Swap(int64(client)) == int64(client) {
+		t.again.Add(1)
+	}
 }
 
 // gather connects a set of clients. The caller must call leave, unless there is an error.
 func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 	c := &clientSet{service: s, connections: make([]connection, of.connections), lockers: make([]locker, of.clients)}
+	if of.locks == 1 && of.clients > 1 {
+		c.turns = new(turns)
+	}
 	dials := make([]func() error, of.connections)
 	for i := range dials {
 		dials[i] = sync.OnceValue(func() (err error) {
@@ -91,8 +108,8 @@ func (c *clientSet) load(ctx context.Context, warmup, duration time.Duration) (s
 	var counting, over atomic.Bool
 	times, errs := make([][]time.Duration, len(c.lockers)), make([]error, len(c.lockers))
 	var all sync.WaitGroup
-	for i, l := range c.lockers {
-		all.Go(func() { times[i], errs[i] = work(ctx, l, &counting, &over) })
+	for i := range c.lockers {
+		all.Go(func() { times[i], errs[i] = c.work(ctx, i, &counting, &over) })
 	}
 	sleep(ctx, warmup)
 	servers, own, began := c.service.computed(), cpuTime(os.Getpid()), time.Now()
@@ -113,14 +130,19 @@ func (c *clientSet) load(ctx context.Context, warmup, duration time.Duration) (s
 		fmt.Fprintf(os.Stderr, "%d requests failed, such as: %v\n", len(errs), errs[0])
 	}
 	slices.Sort(acquires)
-	return sample{
+	s := sample{
 		pairs: float64(n) / took.Seconds(), p50: acquires[n/2].Seconds() * 1e3, p99: acquires[n*99/100].Seconds() * 1e3,
 		serverCPU: servers.Seconds() * 1e6 / float64(n), clientCPU: own.Seconds() * 1e6 / float64(n), failed: float64(len(errs)),
-	}, nil
+	}
+	if c.turns != nil {
+		s[again] = 100 * float64(c.turns.again.Load()) / float64(c.turns.all.Load())
+	}
+	return s, nil
 }
 
-// work returns how long the counted acquires took.
-func work(ctx context.Context, l locker, counting, over *atomic.Bool) (acquires []time.Duration, err error) {
+// work returns how long the counted acquires of a client took.
+func (c *clientSet) work(ctx context.Context, client int, counting, over *atomic.Bool) (acquires []time.Duration, err error) {
+	l := c.lockers[client]
 	ctx, cancel := context.WithCancel(ctx) // or all clients would contend for the mutex of one context
 	defer cancel()
 	for !over.Load() {
@@ -129,6 +151,7 @@ func work(ctx context.Context, l locker, counting, over *atomic.Bool) (acquires 
 			return acquires, err
 		}
 		took := time.Since(began)
+		c.turns.note(client)
 		if err := l.release(ctx); err != nil {
 			return acquires, err
 		}

@@ -72,6 +72,7 @@ func markdown(all results, o options) string {
 	r.besideEtcd()
 	r.ofTheBest()
 	r.ofPorts()
+	r.ofPollers()
 	if r.has(rowPairs) {
 		r.table("pairs a second", rowPairs, o.clients, compared, pairs)
 		r.table("acquire p50; p99, ms", rowPairs, o.clients, compared, p50, p99)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -84,5 +86,22 @@ func (r *report) ofPorts() {
 				r.ratio(c.Service+": "+l.what+", of Redis", cell{l.what, l.clients, c}, cell{l.what, l.clients, redisEach})
 			}
 		}
+	}
+}
+
+// ofPollers adds the table that shows whether pollers take turns.
+func (r *report) ofPollers() {
+	polling := slices.DeleteFunc(slices.Clone(portLoads), func(l portLoad) bool { return l.locks > 1 || !r.has(l.what) })
+	if len(polling) == 0 {
+		return
+	}
+	r.head("grants to the last holder, %; acquire p99, ms", leaderName, redisName)
+	for _, l := range polling {
+		fields := []string{l.what}
+		for _, c := range []column{leaderPort, redisEach} {
+			of := cell{l.what, l.clients, c}
+			fields = append(fields, fmt.Sprintf("%.0f; %s", r.of(of, again).median(), number(r.of(of, p99).median())))
+		}
+		r.line(fields...)
 	}
 }

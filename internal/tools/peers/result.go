@@ -15,6 +15,7 @@ const (
 	pairs         quantity = "pairs_per_second"
 	p50           quantity = "acquire_p50_ms"
 	p99           quantity = "acquire_p99_ms"
+	again         quantity = "percent_to_the_same_client_again"
 	serverCPU     quantity = "server_us_per_pair"
 	clientCPU     quantity = "client_us_per_pair"
 	core          quantity = "percent_of_a_core"
