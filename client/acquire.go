@@ -201,7 +201,8 @@ func (a *acquire) disposedLocked(err error) {
 	case err != nil:
 		a.failure = err
 	}
-	if a.disposing--; a.disposing == 0 {
+	a.disposing--
+	if a.disposing == 0 {
 		a.tellLocked(cmp.Or[error](a.failure, a.withdrawn()))
 	}
 }

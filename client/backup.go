@@ -94,11 +94,13 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 		err = c.noteWelcome(welcome)
 	}
 	for err == nil {
-		if err = ch.stream.SetReadDeadline(c.mono().Now().Add(backupSilence)); err != nil {
+		err = ch.stream.SetReadDeadline(c.mono().Now().Add(backupSilence))
+		if err != nil {
 			break
 		}
 		f := new(lockstepv1.BackupFrame)
-		if err = transport.ReadMessage(ch.frames, f); err != nil {
+		err = transport.ReadMessage(ch.frames, f)
+		if err != nil {
 			err = fmt.Errorf("%s stopped sending the backup: %w", n.node(), err)
 			break
 		}

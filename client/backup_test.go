@@ -60,7 +60,8 @@ type full struct{ free int }
 var errFull = errors.New("no space left")
 
 func (f *full) Write(p []byte) (int, error) {
-	if f.free -= len(p); f.free < 0 {
+	f.free -= len(p)
+	if f.free < 0 {
 		return 0, errFull
 	}
 	return len(p), nil

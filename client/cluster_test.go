@@ -265,7 +265,8 @@ func TestClusterWatchHasNoGapsAndNoDuplicates(t *testing.T) {
 				assert.Positive(t, e.Position.Compare(last), "%v after %v", e.Position, last)
 				last = e.Position
 				if e.Kind == client.EventGranted {
-					if tokens = append(tokens, e.Token); len(tokens) == rounds {
+					tokens = append(tokens, e.Token)
+					if len(tokens) == rounds {
 						return
 					}
 				}

@@ -179,7 +179,8 @@ func (s *service) release(x *fakeSession, m *lockstepv1.Release) *lockstepv1.Nod
 	if g == nil || g.GetSession() != x.info.GetSession() || g.GetOwner() != m.GetOwner() {
 		return refusal(lockstepv1.Reason_REASON_NOT_HOLDER)
 	}
-	if g.Count--; g.GetCount() == 0 {
+	g.Count--
+	if g.GetCount() == 0 {
 		s.endGrant(g, lockstepv1.EndReason_END_REASON_RELEASED)
 	} else {
 		x.grantsAt = s.at()

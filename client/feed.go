@@ -91,7 +91,8 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 	h, r := s.grants.at(OwnerID(e.GetOwner()), e.GetPath()), s.window.open[e.GetSequence()]
 	switch e.GetKind() { //nolint:exhaustive // answers report the other changes, or the client does not act on them
 	case lockstepv1.EventKind_EVENT_KIND_GRANTED:
-		if h = s.grants.adopt(s, eventInfo(e)); !h.holdKnown {
+		h = s.grants.adopt(s, eventInfo(e))
+		if !h.holdKnown {
 			h.askForHoldLocked()
 		}
 		r.grantEventLocked(e)

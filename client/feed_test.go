@@ -166,7 +166,8 @@ func TestRefusedChoresAreRepeated(t *testing.T) {
 				} else if !asksForTheState(f) {
 					return false
 				}
-				if *count++; *count > 1 {
+				*count++
+				if *count > 1 {
 					return false
 				}
 				s.mute = false

@@ -74,7 +74,8 @@ func (g *Grants) Context() context.Context {
 	defer g.mu.Unlock()
 	each := make([]context.Context, len(g.grants))
 	for i, one := range g.grants {
-		if each[i] = one.Context(); each[i].Err() != nil {
+		each[i] = one.Context()
+		if each[i].Err() != nil {
 			return each[i]
 		}
 	}

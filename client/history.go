@@ -132,7 +132,8 @@ func (a *Admin) History(ctx context.Context, q HistoryQuery) (*History, error) {
 			return nil, &Error{Op: op, Path: q.Prefix, Err: ErrInvalid, Reason: ReasonVersion, Detail: "a record cannot be read", Cause: err}
 		}
 		m.Before = page.GetNext()
-		if all.More = m.GetBefore() != nil; !all.More || len(all.Records) >= q.Limit {
+		all.More = m.GetBefore() != nil
+		if !all.More || len(all.Records) >= q.Limit {
 			return all, nil
 		}
 	}

@@ -403,7 +403,8 @@ type busyNetwork struct {
 }
 
 func (n *busyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	if n.busy--; n.busy >= 0 {
+	n.busy--
+	if n.busy >= 0 {
 		return nil, transport.ErrBusy
 	}
 	return n.Network.Dial(ctx, address)
@@ -440,7 +441,8 @@ func TestListingsGoOnPageByPage(t *testing.T) {
 		assert.True(t, list.Read().Linearizable)
 		n := 0
 		for range c.ListLocks(t.Context(), "/", ReadStale(time.Second)).All() {
-			if n++; n == 3 {
+			n++
+			if n == 3 {
 				break
 			}
 		}

@@ -35,7 +35,8 @@ type Locks struct {
 // service; Acquire reports invalid arguments.
 func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	l := &Locks{session: s}
-	if l.refusal = CheckRequests(requested); l.refusal != nil {
+	l.refusal = CheckRequests(requested)
+	if l.refusal != nil {
 		return l
 	}
 	requested = slices.SortedFunc(slices.Values(requested), func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })

@@ -135,7 +135,8 @@ const modeWithPermits = "a mode and permits are asked for: a semaphore has no mo
 // as valid for slightly less. Acquiring again while holding does not extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
 	return ofLock("WithHold", func(o *lockOptions) {
-		if o.hold = d; d <= 0 {
+		o.hold = d
+		if d <= 0 {
 			o.wrong = fmt.Sprintf("the hold is %v, not positive: leave WithHold out to hold without a limit", d)
 		}
 	})
@@ -162,7 +163,8 @@ func WithPersistence() LockOption {
 // owner can wait for one request at a time. It is also what deadlock schemes compare: give one owner to all locks of one transaction.
 func WithOwner(id OwnerID) LockOption {
 	return ofLock("WithOwner", func(o *lockOptions) {
-		if o.owner = id; id == 0 {
+		o.owner = id
+		if id == 0 {
 			o.wrong = "the owner is 0: choose a number from 1"
 		}
 	})
@@ -182,7 +184,8 @@ func WithPriority(n uint32) LockOption { return func(o *lockOptions) { o.priorit
 // Without this option Acquire waits until its context ends.
 func WithWait(d time.Duration) LockOption {
 	return func(o *lockOptions) {
-		if o.wait = d; d < 0 {
+		o.wait = d
+		if d < 0 {
 			o.wrong = fmt.Sprintf("the wait is %v, negative: leave WithWait out to wait without a limit", d)
 		}
 	}
@@ -207,7 +210,8 @@ const AnyAge time.Duration = -1
 // old, or whatever its age is with AnyAge. The default is a linearizable read.
 func ReadStale(bound time.Duration) ReadOption {
 	return func(o *readOptions) {
-		if o.stale = &bound; bound < 0 && bound != AnyAge {
+		o.stale = &bound
+		if bound < 0 && bound != AnyAge {
 			o.wrong = fmt.Sprintf("the age is %v, negative: use AnyAge for no bound", bound)
 		}
 	}
@@ -217,7 +221,8 @@ func ReadStale(bound time.Duration) ReadOption {
 // separate read.
 func ReadPageSize(n int) ReadOption {
 	return func(o *readOptions) {
-		if o.page = uint32(n); n < 1 || n > MaxPageSize {
+		o.page = uint32(n)
+		if n < 1 || n > MaxPageSize {
 			o.wrong = fmt.Sprintf("the page size is %d, not within 1 to %d", n, MaxPageSize)
 		}
 	}

@@ -43,7 +43,8 @@ func TestClientAsksForTheEndpointsAgain(t *testing.T) {
 		cl, err := client.New(t.Context(), client.DefaultConfig("gone:1"), client.Deps{
 			Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(7, 1)),
 			Endpoints: func() []string {
-				if asked++; asked == 1 {
+				asked++
+				if asked == 1 {
 					return nil // the file is being written
 				}
 				return c.Addresses()

@@ -64,7 +64,8 @@ func (a *Admin) IssuePassword(ctx context.Context, principal, note string, limit
 func (a *Admin) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
 	const op = "limit password"
 	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
-		if p, err = now.password(op, id); err != nil {
+		p, err = now.password(op, id)
+		if err != nil {
 			return nil, err
 		}
 		edit(&p.PasswordLimits)

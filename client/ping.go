@@ -74,7 +74,8 @@ func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
 		p.waiting = true
 		return false, owes
 	}
-	if p.silence += passed; owes && passed == busySweepInterval { // it owed at the last sweep, too
+	p.silence += passed
+	if owes && passed == busySweepInterval { // it owed at the last sweep, too
 		p.owed += passed
 	}
 	if owes && p.silence >= pingAfter+2*p.lag || quiet > 0 && p.silence >= quiet {

@@ -251,7 +251,8 @@ func (r *request) waitEndedLocked(reason EndReason) {
 
 // failLocked ends a request without a decision by the service.
 func (r *request) failLocked(err error) {
-	if err = cmp.Or(r.session.cause, err); r.session.cause != nil || errors.Is(err, ErrSessionExpired) {
+	err = cmp.Or(r.session.cause, err)
+	if r.session.cause != nil || errors.Is(err, ErrSessionExpired) {
 		r.decideLocked(decision{err: ofSession(r.op, r.path, err)})
 		return
 	}

@@ -19,7 +19,8 @@ func (l *link) sweepLoop() {
 	for {
 		select {
 		case <-timer.Chan():
-			if interval = l.sweep(interval); interval == sweepInterval {
+			interval = l.sweep(interval)
+			if interval == sweepInterval {
 				timer.Reset(untilSweep(l.client.deps.Clocks.Wall()))
 			} else {
 				timer.Reset(interval)

@@ -134,7 +134,8 @@ func TestWatchFromAPosition(t *testing.T) {
 		var got []Token
 		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(point.At(7, 1))), WatchExact()) {
 			require.NoError(t, err)
-			if got = append(got, e.Token); len(got) == 3 {
+			got = append(got, e.Token)
+			if len(got) == 3 {
 				break
 			}
 		}
@@ -174,7 +175,8 @@ func TestWatchBehindTheHistoryStartsOverWithAListing(t *testing.T) {
 		c := s.connect(t, "c")
 		n := 0
 		for e, err := range c.Watch(t.Context(), "/", WatchAfter(Position(point.At(3, 1)))) {
-			if n++; n == 1 {
+			n++
+			if n == 1 {
 				var gone *CompactedError
 				require.ErrorAs(t, err, &gone)
 				assert.Equal(t, Position(point.At(10, 1)), gone.Oldest)

@@ -105,7 +105,8 @@ func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFra
 	}
 	var answer *A
 	r.decider = deciderFunc(func(d decision) {
-		if answer = get(d.answer); d.err == nil && answer == nil {
+		answer = get(d.answer)
+		if d.err == nil && answer == nil {
 			d.err = unexpected(r.op, r.path, d.answer)
 		}
 		r.tellLocked(d.err)

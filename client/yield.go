@@ -22,7 +22,8 @@ type yielding struct {
 // revocation.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
 	return ofLock("WithYield", func(o *lockOptions) {
-		if o.yield = (yielding{within, do}); do == nil {
+		o.yield = (yielding{within, do})
+		if do == nil {
 			o.wrong = "WithYield has no function to call"
 		}
 	})

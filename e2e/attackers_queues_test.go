@@ -55,7 +55,8 @@ func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) 
 		return nil, err
 	}
 	r := &raid{address: address, conn: conn, acknowledges: true}
-	if r.stream, err = h.open(conn, transport.PurposeOps); err != nil {
+	r.stream, err = h.open(conn, transport.PurposeOps)
+	if err != nil {
 		return nil, err
 	}
 	opened := make(chan uint64, 1)
@@ -69,7 +70,8 @@ func (h *hostile) raid(address string, outers ...*lockstepv1.OpenSession_Outer) 
 		if err != nil {
 			return nil, err
 		}
-		if r.session = <-opened; r.session == 0 {
+		r.session = <-opened
+		if r.session == 0 {
 			time.Sleep(100 * time.Millisecond) // refused: there are enough sessions
 		}
 		if conn.Context().Err() != nil {
@@ -247,7 +249,8 @@ func (r *raid) link(i int) string { return fmt.Sprintf("/hostile/%d/%04d", r.ses
 func (r *raid) chain(length int) (last uint64, err error) {
 	const first = 1 << 32
 	for i := 0; i < length && err == nil; i++ {
-		if err = r.ask(first+uint64(i), r.link(i)); i > 0 && err == nil {
+		err = r.ask(first+uint64(i), r.link(i))
+		if i > 0 && err == nil {
 			err = r.ask(first+uint64(i-1), r.link(i))
 		}
 		time.Sleep(7 * time.Millisecond)

@@ -228,7 +228,8 @@ func (h *hostile) flood(address string, request *lockstepv1.ClientFrame, reads b
 				go func() { _, _ = io.Copy(io.Discard, stream) }() // until the node ends the stream
 			}
 			for err == nil {
-				if _, err = stream.Write(frames); request == nil {
+				_, err = stream.Write(frames)
+				if request == nil {
 					break // the next stream begins another request
 				}
 			}

@@ -134,7 +134,8 @@ func clientsFindWhatGoFinds(t *testing.T, all []installedClient) {
 	require.NotEmpty(t, edited)
 	settings, rng := make([]clientSetting, 500), rand.New(rand.NewPCG(1, 0))
 	for i := range settings {
-		if settings[i] = drawClientSetting(rng, dir); i < len(edited) {
+		settings[i] = drawClientSetting(rng, dir)
+		if i < len(edited) {
 			settings[i] = clientSetting{Dir: dir, Env: map[string]string{locate.EnvConfig: edited[i]}}
 		}
 	}

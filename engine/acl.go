@@ -128,13 +128,15 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 			}
 		}
 	case *Convert:
-		if path = c.Path; e.weakens(s, c) {
+		path = c.Path
+		if e.weakens(s, c) {
 			return nil
 		}
 	case *SetValue:
 		verb, path = rights.Value, c.Path
 	case *Revoke:
-		if verb, path = rights.Force, c.Path; e.makerOf(Left{c.Path, LeftGrant, c.Token}) == s.user {
+		verb, path = rights.Force, c.Path
+		if e.makerOf(Left{c.Path, LeftGrant, c.Token}) == s.user {
 			return nil // it gives back what it has left behind
 		}
 	case *SetRules:
@@ -142,7 +144,8 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	case *SetACL:
 		verb, path = rights.Admin, everything
 	case onLock:
-		if path, verb = c.lock(); verb == 0 {
+		path, verb = c.lock()
+		if verb == 0 {
 			return nil
 		}
 	case *Cancel, *RevocationSeen, *Shorten, *Leave, *EndSession:
@@ -198,7 +201,8 @@ func (e *Engine) review() {
 			next.review.end()
 			break
 		}
-		if next.review.next = id; e.moves == 0 {
+		next.review.next = id
+		if e.moves == 0 {
 			break
 		}
 		next.review.next++

@@ -45,7 +45,8 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 		return refusal
 	}
 	w.age = e.ageOf(s, c.Owner, c.Age)
-	if w.places = e.places(w.places[:0], w.requested); len(w.places) > MaxPlaces && e.level >= LevelShares {
+	w.places = e.places(w.places[:0], w.requested)
+	if len(w.places) > MaxPlaces && e.level >= LevelShares {
 		refusal := e.exhausted(limitPlaces)
 		refusal.RetryAfter = 0 // it would be refused again
 		return refusal
@@ -53,7 +54,8 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	w.key = e.keyOf(w, c.Wait)
 	at := e.blocked(s, w)
 	if at >= 0 {
-		if w.inside = e.insideOf(s, w); w.inside > 0 {
+		w.inside = e.insideOf(s, w)
+		if w.inside > 0 {
 			at = e.blocked(s, w)
 		}
 	}

@@ -36,12 +36,14 @@ func DecodeBatch(data []byte) (Batch, error) {
 	}
 	var b Batch
 	var n int
-	if x = x.logTime(&b.Time).count(&n, minCommandBytes); n > MaxBatchCommands {
+	x = x.logTime(&b.Time).count(&n, minCommandBytes)
+	if n > MaxBatchCommands {
 		return Batch{}, fmt.Errorf("%w: batch of %d commands", ErrCorrupt, n)
 	}
 	b.Commands = make([]Command, 0, n)
 	for i := range n {
-		if x = x.byte(&kind); x.failed() {
+		x = x.byte(&kind)
+		if x.failed() {
 			break
 		}
 		if int(kind) >= len(newCommand) || newCommand[kind] == nil {
@@ -83,7 +85,8 @@ func (x codec) lengthOf(c *OpenSession) codec {
 	}
 	x = x.duration(&ttl)
 	if !x.writes() {
-		if c.TTL = ttl; ttl >= outersFollow {
+		c.TTL = ttl
+		if ttl >= outersFollow {
 			c.TTL, c.Outers = ttl-outersFollow, make([]Outer, 1) // until outersOf reads them
 		}
 	}
@@ -123,7 +126,8 @@ func (x codec) revoke(c *Revoke) codec {
 func (x codec) acquire(c *Acquire) codec {
 	x = x.owner(&c.Owner).string(&c.Path).byte((*byte)(&c.Mode)).int((*int64)(&c.Wait)).duration(&c.Hold).duration(&c.Delay)
 	special := c.special()
-	if x = x.bool(&special); !special {
+	x = x.bool(&special)
+	if !special {
 		return x // most requests
 	}
 	x = x.bool(&c.Persistent).uint32(&c.Permits).uint32(&c.Of).uint32(&c.Priority).uint(&c.Age).requested(&c.And)

@@ -183,7 +183,8 @@ func (x codec) position(v *Position) codec { return x.uint(&v.Index).uint32(&v.N
 // elements encodes the length of a list. The caller encodes the elements.
 func elements[T any](x codec, list *[]T, size int) codec {
 	n := len(*list)
-	if x = x.count(&n, size); x.short == 0 && n > 0 {
+	x = x.count(&n, size)
+	if x.short == 0 && n > 0 {
 		*list = make([]T, n)
 	}
 	return x
@@ -210,7 +211,8 @@ func (x codec) anyUint(v *uint64) codec {
 
 func (x codec) anyUpTo(v *int64, limit int64) codec {
 	u := uint64(*v)
-	if x = x.anyUint(&u); x.short != 0 {
+	x = x.anyUint(&u)
+	if x.short != 0 {
 		return x
 	}
 	if u > uint64(limit) {
@@ -222,7 +224,8 @@ func (x codec) anyUpTo(v *int64, limit int64) codec {
 
 func (x codec) anyUint32(v *uint32) codec {
 	u := int64(*v)
-	if x = x.anyUpTo(&u, 1<<32-1); x.short == 0 {
+	x = x.anyUpTo(&u, 1<<32-1)
+	if x.short == 0 {
 		*v = uint32(u)
 	}
 	return x
@@ -230,7 +233,8 @@ func (x codec) anyUint32(v *uint32) codec {
 
 func (x codec) anyCount(n *int, size int) codec {
 	u := uint64(*n)
-	if x = x.anyUint(&u); x.short != 0 {
+	x = x.anyUint(&u)
+	if x.short != 0 {
 		return x
 	}
 	if u > uint64(len(x.data)/size) { // more than the remaining bytes can hold
@@ -253,7 +257,8 @@ func (x codec) anyInt(v *int64) codec {
 
 func (x codec) anyBool(v *bool) codec {
 	b := byte(1)
-	if x = x.byte(&b); x.short == 0 {
+	x = x.byte(&b)
+	if x.short == 0 {
 		*v = b == 1
 	}
 	return x.must(b <= 1)

@@ -53,7 +53,8 @@ func (x codec) grants(first *Grant, and *[]Grant) codec {
 
 // grant encodes a grant within an answer. The zero Grant takes one byte.
 func (x codec) grant(g *Grant) codec {
-	if x = x.string(&g.Path); g.Path == "" {
+	x = x.string(&g.Path)
+	if g.Path == "" {
 		return x
 	}
 	more := g.First != 0 || g.Permits != 0 || g.Revocation != 0 || g.Persistent
@@ -72,14 +73,16 @@ func (x codec) someGrant(g **Grant) codec {
 	if *g != nil {
 		some = **g
 	}
-	if x = x.grant(&some); !x.writes() && some.Path != "" {
+	x = x.grant(&some)
+	if !x.writes() && some.Path != "" {
 		*g = &some
 	}
 	return x
 }
 
 func (x codec) mode(m *Mode) codec {
-	if x = x.byte((*byte)(m)); !x.writes() && !m.Valid() {
+	x = x.byte((*byte)(m))
+	if !x.writes() && !m.Valid() {
 		*m, x.data = 0, nil
 	}
 	return x

@@ -182,7 +182,8 @@ func (x codec) sessionRecord(s *session) codec {
 	if s.lease != nil {
 		incarnation = 0 // which no session has
 	}
-	if x = x.session(&s.id).uint32(&incarnation); incarnation == 0 {
+	x = x.session(&s.id).uint32(&incarnation)
+	if incarnation == 0 {
 		return x.leaseRecord(s)
 	}
 	x = x.byte((*byte)(&s.state)).bool(&s.ended).bool(&s.left)
@@ -284,7 +285,8 @@ func (x codec) holders(l *lock) codec {
 	before := Token(0)
 	for range n {
 		var g grant
-		if x = x.holder(&g); x.failed() || g.token <= before {
+		x = x.holder(&g)
+		if x.failed() || g.token <= before {
 			return x.must(false) // the mode may be invalid
 		}
 		before = g.token
@@ -331,7 +333,8 @@ func (x codec) anyValue(v **Value) codec {
 	if *v != nil {
 		data = (*v).Data
 	}
-	if x = x.string(&data); data == "" {
+	x = x.string(&data)
+	if data == "" {
 		return x
 	}
 	if !x.writes() {
@@ -353,7 +356,8 @@ func (x codec) anyLockDelays(l *lock) codec {
 	if l.line != nil {
 		n = l.line.lockDelays.Len()
 	}
-	if x = x.count(&n, minLockDelayBytes); n == 0 {
+	x = x.count(&n, minLockDelayBytes)
+	if n == 0 {
 		return x
 	}
 	if x.writes() {

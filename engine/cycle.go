@@ -13,7 +13,8 @@ import (
 func (g *graph) serve() {
 	var free []int32
 	unblock := func(i int32) {
-		if g.nodes[i].blocks--; g.nodes[i].blocks == 0 {
+		g.nodes[i].blocks--
+		if g.nodes[i].blocks == 0 {
 			free = append(free, i)
 		}
 	}
@@ -138,7 +139,8 @@ func (g *graph) spell(way []int32, victim int32) (links []Link, length uint32) {
 	first := slices.IndexFunc(way, func(k int32) bool { return g.edges[k].from == victim })
 	for _, k := range slices.Concat(way[first:], way[:first]) {
 		if n := &g.nodes[g.edges[k].from]; n.waiter != nil {
-			if length++; length <= MaxLinks {
+			length++
+			if length <= MaxLinks {
 				links = append(links, Link{Session: n.session, Owner: n.owner, Path: n.path(), Mode: n.mode()})
 			}
 		}

@@ -54,7 +54,8 @@ const glances = 8
 // then be examined again in a later entry.
 func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
 	if e.level < LevelShares {
-		if how = searchWhole; w.since.Compare(e.rulesSet) < 0 {
+		how = searchWhole
+		if w.since.Compare(e.rulesSet) < 0 {
 			how = searchAfterRules
 		}
 	}
@@ -130,7 +131,8 @@ func (e *Engine) awaitedFor(o Outer) bool {
 		if k.owner != o.Owner {
 			return false
 		}
-		if grants++; grants > grantsLookedAt || !e.lookFor(depth(k.path)) {
+		grants++
+		if grants > grantsLookedAt || !e.lookFor(depth(k.path)) {
 			return true
 		}
 		l, _ := e.findLock(k.path)

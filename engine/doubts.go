@@ -209,7 +209,8 @@ func (e *Engine) examineOne(w *waiter, how search, since *uint64) (sure bool) {
 		return true
 	}
 	e.graph.stuck = false
-	if _, sure = e.breakDeadlock(w, how); e.graph.stuck {
+	_, sure = e.breakDeadlock(w, how)
+	if e.graph.stuck {
 		*since = e.visits
 	}
 	return sure

@@ -168,7 +168,8 @@ func (e *Engine) lockDelaysInTheWay(w *waiter, tell func(InTheWay) bool) {
 		}
 		looks := 0
 		for path, l := range e.locks.From(want.Path + "/") {
-			if looks++; looks > maxLooks || !within(path, want.Path) || !at(l, 0, want.Mode, true) {
+			looks++
+			if looks > maxLooks || !within(path, want.Path) || !at(l, 0, want.Mode, true) {
 				break
 			}
 		}

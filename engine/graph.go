@@ -156,7 +156,8 @@ func (g *graph) follow(i int32) {
 			continue
 		}
 		if w.inside > 0 {
-			if others, own = g.apart(l, s, w.owner); hasAlready(own, p.mode) {
+			others, own = g.apart(l, s, w.owner)
+			if hasAlready(own, p.mode) {
 				continue
 			}
 		}

@@ -71,7 +71,8 @@ func (e *Engine) putKey(u *user, c *ChangeKeys, k *KeyChange) {
 
 func (e *Engine) holdKey(k *KeyChange) {
 	s, until := e.touchSession(e.recordOfKey(k.Path)), LogTime(0)
-	if s.ttl = k.Hold; k.Hold != 0 {
+	s.ttl = k.Hold
+	if k.Hold != 0 {
 		until = logtime.Add(e.time, k.Hold)
 	}
 	l, _ := e.findLock(k.Path)

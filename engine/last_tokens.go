@@ -57,7 +57,8 @@ func (t *lastTokens) set(m Mode, token Token) {
 
 func (t *lastTokens) setAll(all [mode.Last]Token) {
 	if t.long == nil {
-		if t.exclusive, t.inherited = all[Exclusive-1], all[IntentExclusive-1]; t.all() == all {
+		t.exclusive, t.inherited = all[Exclusive-1], all[IntentExclusive-1]
+		if t.all() == all {
 			return
 		}
 		t.long = new([mode.Last]Token)

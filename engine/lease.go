@@ -152,7 +152,8 @@ func (e *Engine) setClaim(s *session, by LogTime) {
 		e.due.Delete(0, s.claimKey())
 		s.user.unclaimed--
 	}
-	if s.lease.claimBy = by; by != 0 {
+	s.lease.claimBy = by
+	if by != 0 {
 		e.due.Insert(0, s.claimKey(), dueItem{kind: dueClaim})
 		s.user.unclaimed++
 	}

@@ -81,7 +81,8 @@ func (g *graph) unfinished(o Outer) (n int32, waits bool) {
 	if n, known := g.groups[of]; known {
 		return n, true
 	}
-	switch g.found = g.waitsOf(o, g.found[:0]); len(g.found) {
+	g.found = g.waitsOf(o, g.found[:0])
+	switch len(g.found) {
 	case 0:
 		return 0, false
 	case 1:

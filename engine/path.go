@@ -33,7 +33,8 @@ func CheckPath(path string) error {
 	}
 	n := 0
 	for segment := range strings.SplitSeq(path[1:], "/") {
-		switch n++; segment {
+		n++
+		switch segment {
 		case "":
 			return fmt.Errorf("%w: segment %d is empty", ErrPath, n)
 		case ".", "..":

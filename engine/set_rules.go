@@ -208,7 +208,8 @@ func (e *Engine) requeue(moves int) {
 			e.doubted.from(1)
 			break
 		}
-		if e.requeued.next = id; e.moves <= least {
+		e.requeued.next = id
+		if e.moves <= least {
 			break
 		}
 		e.requeued.next++

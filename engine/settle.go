@@ -125,7 +125,8 @@ func (e *Engine) nextOf(l *lock) (best *waiter) {
 				}
 				continue
 			}
-			if front = false; !e.admits(l, s, w, line.mode) {
+			front = false
+			if !e.admits(l, s, w, line.mode) {
 				break // the same blocker also blocks all requests behind it
 			}
 			at := e.blocked(s, w)

@@ -272,7 +272,8 @@ func reseal(data []byte) []byte {
 				st.level = LastLevel
 			}
 			reader(rec).header(&st, &counts)
-			if seed = seedLeft; (data[len(snapshotMagic)]-snapshotVersion)&withACL != 0 {
+			seed = seedLeft
+			if (data[len(snapshotMagic)]-snapshotVersion)&withACL != 0 {
 				seed = seedACL
 			}
 		case seedACL:

@@ -80,7 +80,8 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 			e.charge(u, -shareOf(l.path), 0)
 		}
 	}
-	if l.value = v; v != nil {
+	l.value = v
+	if v != nil {
 		e.leftBy(Left{Path: l.path, Kind: LeftValue}, writer)
 		e.countValue(l)
 	}

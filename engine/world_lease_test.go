@@ -17,7 +17,8 @@ func (w *world) leaseOne(t *rapid.T) Command {
 		if c.Mode == Exclusive {
 			c.Data = "val"[:pick(t, 4, "bytes")]
 		}
-		if w.leases = append(w.leases, c); pick(t, 10, "late") != 9 {
+		w.leases = append(w.leases, c)
+		if pick(t, 10, "late") != 9 {
 			return &c
 		}
 	}

@@ -143,7 +143,8 @@ func work(ctx context.Context, c *nodestest.Cluster, cl *client.Client, w *exclu
 	for ctx.Err() == nil {
 		if session == nil || session.State() == client.StateExpired {
 			var err error
-			if session, err = cl.NewSession(ctx, client.WithTTL(chaosTTL)); err != nil {
+			session, err = cl.NewSession(ctx, client.WithTTL(chaosTTL))
+			if err != nil {
 				sleep(c, 50*time.Millisecond)
 				continue
 			}

@@ -34,7 +34,8 @@ func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 		}
 		committed = raft.CommitIndex()
 		now := n.deps.Clocks.Mono.Now()
-		if pace.spent = now.Sub(saved); pace.spent >= rememberEvery {
+		pace.spent = now.Sub(saved)
+		if pace.spent >= rememberEvery {
 			n.identity.Load().Save()
 			saved, pace.spent = now, 0
 		}

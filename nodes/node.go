@@ -120,7 +120,8 @@ func (n *Node) build() error {
 	n.rand = rand.New(rand.NewPCG(deps.Rand.Uint64(), deps.Rand.Uint64()))
 	var err error
 	unreadable := func(reason string) { deps.Halt(errors.New(reason)) }
-	if n.replica, err = replica.New(cfg.engine(), deps.Logger, unreadable); err != nil {
+	n.replica, err = replica.New(cfg.engine(), deps.Logger, unreadable)
+	if err != nil {
 		return err
 	}
 	if deps.Applied != nil {
@@ -152,7 +153,8 @@ func (n *Node) build() error {
 	if deps.Audit != nil {
 		n.replica.Subscribe(deps.Audit)
 	}
-	if n.hub, err = watch.New(cfg.Watches); err != nil {
+	n.hub, err = watch.New(cfg.Watches)
+	if err != nil {
 		return err
 	}
 	n.replica.Subscribe(n.hub)

@@ -137,7 +137,8 @@ func (s *storm) handle(f *lockstepv1.ClientFrame) {
 	defer cancel()
 	if s.handled == nil || s.IntN(10) == 0 {
 		var err error
-		if s.handled, err = s.c.Node(s.c.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.name}); err != nil {
+		s.handled, err = s.c.Node(s.c.Names()[s.IntN(3)]).Admit(transport.Peer{Principal: s.name})
+		if err != nil {
 			return
 		}
 	}

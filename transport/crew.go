@@ -85,7 +85,8 @@ func (c *Crew) work() {
 // take removes the oldest task. After the last one, tasks is empty.
 func (c *Crew) take() func() {
 	task := c.tasks[c.next]
-	if c.next++; 2*c.next >= len(c.tasks) {
+	c.next++
+	if 2*c.next >= len(c.tasks) {
 		left := copy(c.tasks, c.tasks[c.next:])
 		clear(c.tasks[left:])
 		c.tasks, c.next = c.tasks[:left], 0

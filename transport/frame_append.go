@@ -30,7 +30,8 @@ func AppendMessage(dst []byte, m proto.Message) ([]byte, error) {
 	framed, done := lockstepv1.AppendFrequent(begun, m)
 	if !done {
 		var err error
-		if framed, err = (proto.MarshalOptions{}).MarshalAppend(begun, m); err != nil {
+		framed, err = (proto.MarshalOptions{}).MarshalAppend(begun, m)
+		if err != nil {
 			return dst, fmt.Errorf("transport: encode %s: %w", m.ProtoReflect().Descriptor().Name(), err)
 		}
 	}

@@ -154,7 +154,8 @@ func (f *FrameReader) fill(n int) error {
 		f.pending = err
 		f.wantLarger = read == len(space)
 		if read == 0 && err == nil {
-			if empty++; empty == maxEmptyReads {
+			empty++
+			if empty == maxEmptyReads {
 				return io.ErrNoProgress
 			}
 			continue

@@ -39,7 +39,8 @@ var successorKinds = []Kind{
 
 // rivals returns the leader and the other voters.
 func (in *Injection) rivals() (leader string, others []string, err error) {
-	if leader, err = in.aim(aimLeader, in.voters()); err != nil {
+	leader, err = in.aim(aimLeader, in.voters())
+	if err != nil {
 		return "", nil, err
 	}
 	others = except(in.voters(), leader)

@@ -65,7 +65,8 @@ func (e *events) wait(ctx context.Context, target fault.Time, until time.Duratio
 	ctx, wake := context.WithCancelCause(ctx)
 	defer wake(nil)
 	e.mu.Lock()
-	if e.wake = wake; len(e.due) > 0 {
+	e.wake = wake
+	if len(e.due) > 0 {
 		wake(errEvent)
 	}
 	e.mu.Unlock()

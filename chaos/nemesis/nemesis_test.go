@@ -290,7 +290,8 @@ func playDrawn(t *testing.T, p plan.Plan) (o outcome) {
 			}
 		}
 		var err error
-		if o.core, err = n.Heal(context.Background()); err != nil {
+		o.core, err = n.Heal(context.Background())
+		if err != nil {
 			wrong("heal: %v", err)
 		}
 	})

@@ -46,7 +46,8 @@ func (n *Nemesis) Run(ctx context.Context, settle func(context.Context, *Outcome
 		return o, err
 	}
 	o.Core, err = n.Heal(ctx)
-	if o.Faults = n.Tallies(); err != nil {
+	o.Faults = n.Tallies()
+	if err != nil {
 		return o, err
 	}
 	core := o.Core

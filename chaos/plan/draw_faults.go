@@ -53,7 +53,8 @@ func (d *drawing) postpone(late time.Duration) {
 	for i := range d.plan.Faults {
 		d.plan.Faults[i].At += late
 	}
-	if s.Duration += late; s.OldVoters > 0 {
+	s.Duration += late
+	if s.OldVoters > 0 {
 		s.UpgradeAt += late
 	}
 }

@@ -56,7 +56,8 @@ func drawKeys(r *rand.Rand) *Keys {
 // drawRival draws a step that gets in the way of keys: with a grant, a wait, a lock delay, or by force.
 func drawRival(r *rand.Rand) Action {
 	a := usual(new(Acquire))
-	if a.Path = KeyPath(r.IntN(commonKeys)); random.OneIn(r, 6) {
+	a.Path = KeyPath(r.IntN(commonKeys))
+	if random.OneIn(r, 6) {
 		return &Revoke{Path: a.Path, Now: random.OneIn(r, 2)}
 	}
 	a.Keep, a.Wait = logTime(r, time.Millisecond, 200*time.Millisecond), logTime(r, 20*time.Millisecond, 2*time.Second)

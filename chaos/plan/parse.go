@@ -73,7 +73,8 @@ func parseOnto(s Settings, text string) (Plan, error) {
 	for lines.Scan() {
 		in.number++
 		text, _, _ := strings.Cut(lines.Text(), "#")
-		if in.words = strings.FieldsFunc(text, blank); len(in.words) == 0 {
+		in.words = strings.FieldsFunc(text, blank)
+		if len(in.words) == 0 {
 			continue
 		}
 		if err := in.line(); err != nil {
@@ -143,7 +144,8 @@ func (in *reader) line() error {
 		kinds := slices.Sorted(maps.Keys(lineKinds))
 		return in.fail(kind, "no line begins so; there are %s%s", strings.Join(kinds, ", "), field.Near(kind, kinds))
 	}
-	if in.count++; in.count > MaxDecisions {
+	in.count++
+	if in.count > MaxDecisions {
 		return in.fail(kind, "a plan has at most %d lines", MaxDecisions)
 	}
 	if err := read(in); err != nil {
@@ -241,7 +243,8 @@ func (in *reader) readStep() error {
 		return err
 	}
 	word := in.next()
-	if s.Do = newAction(word); s.Do == nil {
+	s.Do = newAction(word)
+	if s.Do == nil {
 		return in.fail(word, "no step is called so; there are %s%s", strings.Join(actionNames(), ", "), field.Near(word, actionNames()))
 	}
 	if err := in.values(s.Do.fields()); err != nil {
@@ -268,7 +271,8 @@ func (in *reader) readFault() error {
 	if slices.ContainsFunc(kindNames(), func(name string) bool { return strings.HasPrefix(name, word+" ") }) {
 		word = strings.TrimSpace(word + " " + in.next())
 	}
-	if f.What = fault.New(word); f.What == nil {
+	f.What = fault.New(word)
+	if f.What == nil {
 		return in.fail(word, "no kind of fault is called so%s", field.Near(word, kindNames()))
 	}
 	if f.For == unsaid {

@@ -83,7 +83,8 @@ func TestProp_DecisionsAreLines(t *testing.T) {
 		dropped := map[int]bool{}
 		var kept []string
 		for i, line := range lines {
-			if dropped[i] = rapid.Bool().Draw(t, "drop"); !dropped[i] {
+			dropped[i] = rapid.Bool().Draw(t, "drop")
+			if !dropped[i] {
 				kept = append(kept, line)
 			}
 		}

@@ -136,7 +136,8 @@ func (s *shrinking) groupNames() []string {
 	all := s.best.decisions()
 	for _, d := range all {
 		for _, g := range groupsOf(d) {
-			if sizes[g]++; sizes[g] == 2 {
+			sizes[g]++
+			if sizes[g] == 2 {
 				names = append(names, g)
 			}
 		}

@@ -89,7 +89,8 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 		}
 	}
 	var err error
-	if w.block, err = freeBlock(); err != nil {
+	w.block, err = freeBlock()
+	if err != nil {
 		return nil, err
 	}
 	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, 0))

@@ -100,7 +100,8 @@ func (m *machine) run(p procgroup.Program, ended func(code int, stopping bool)) 
 		return fmt.Errorf("process: %w", err)
 	}
 	defer log.Close()
-	if m.logged, err = log.Seek(0, io.SeekEnd); err != nil {
+	m.logged, err = log.Seek(0, io.SeekEnd)
+	if err != nil {
 		return fmt.Errorf("process: %w", err)
 	}
 	w.tell(m.name, history.ProcessStarted, "")

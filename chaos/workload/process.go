@@ -189,7 +189,8 @@ func (p *process) hire(specs []plan.Worker) []*worker {
 		if s.Shares != "" {
 			// A worker gets its own slot if the worker it should share with does not exist, or
 			// shares a slot itself.
-			if w.slot = slots[s.Shares]; w.slot == nil {
+			w.slot = slots[s.Shares]
+			if w.slot == nil {
 				w.slot = newSlot(p, w.name)
 				p.slots = append(p.slots, w.slot)
 			}

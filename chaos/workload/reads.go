@@ -55,7 +55,8 @@ func pages[T any](w *worker, call history.Call, size int, rows *client.List[T], 
 			return false
 		}
 		call.After = add(&page, row)
-		if n++; n == size && rows.Read().More {
+		n++
+		if n == size && rows.Read().More {
 			w.returnPage(op, rows.Read(), page)
 			page, n = history.View{}, 0
 			op = w.call(call)

@@ -174,7 +174,8 @@ func (r *raw) send(requests ...proto.Message) error {
 	var frames []byte
 	for _, m := range requests {
 		var err error
-		if frames, err = transport.AppendMessage(frames, m); err != nil {
+		frames, err = transport.AppendMessage(frames, m)
+		if err != nil {
 			return err
 		}
 	}

@@ -167,7 +167,8 @@ func (b *validities) sample(g stater) (now time.Time, st client.GrantState, left
 		if st.HeldUntil.IsZero() {
 			return now, st, 0
 		}
-		if left = st.HeldUntil.Sub(now); !stopped {
+		left = st.HeldUntil.Sub(now)
+		if !stopped {
 			return now, st, max(left, 0)
 		}
 	}
@@ -234,7 +235,8 @@ func (b *validities) run(ctx context.Context) {
 	for {
 		wait := seldomPoll
 		if next, due := b.next(); next != nil {
-			if wait = due.Sub(b.p.mono.Now()); wait <= 0 {
+			wait = due.Sub(b.p.mono.Now())
+			if wait <= 0 {
 				b.again(next)
 				continue
 			}

@@ -51,7 +51,8 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 		}
 		in.follow(e)
 		if in.grant == nil {
-			if in.grant, err = s.Lock(d.path, client.WithMode(client.ModeShared)).Acquire(ctx); err != nil {
+			in.grant, err = s.Lock(d.path, client.WithMode(client.ModeShared)).Acquire(ctx)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -30,7 +30,8 @@ func observed(ctx context.Context, t *testing.T, c *client.Client, n int) <-chan
 			if seen == nil {
 				close(began)
 			}
-			if seen = append(seen, string(l.Proclamation)); len(seen) == n {
+			seen = append(seen, string(l.Proclamation))
+			if len(seen) == n {
 				break
 			}
 		}

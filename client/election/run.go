@@ -38,7 +38,8 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 		if err == nil {
 			tries = 0
 			var led bool
-			if led, err = term(ctx, grant, name, lead); led {
+			led, err = term(ctx, grant, name, lead)
+			if led {
 				return err
 			}
 		}

@@ -146,7 +146,8 @@ func (l *locks) lock(ctx context.Context, name string) (unlock func(), err error
 	leave := func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if e.wanted--; e.wanted == 0 {
+		e.wanted--
+		if e.wanted == 0 {
 			delete(l.held, name)
 		}
 	}

@@ -63,7 +63,8 @@ func Add(directory, series string, at time.Time, write func(io.Writer) error) (S
 	return save(filepath.Join(directory, Name(series, at)), write, func(temporary string) (file string, err error) {
 		for next := at; ; next = next.Add(time.Second) {
 			file = filepath.Join(directory, Name(series, next))
-			if err = place(temporary, file, false /* replace */); !errors.Is(err, ErrExists) {
+			err = place(temporary, file, false /* replace */)
+			if !errors.Is(err, ErrExists) {
 				return file, err
 			}
 		}
@@ -81,10 +82,12 @@ func save(file string, write func(io.Writer) error, name func(temporary string) 
 	}
 	defer os.Remove(f.Name()) //nolint:errcheck // it has its name by then, or its directory is unusable
 	saved, err := fill(f, write)
-	if err = errors.Join(err, f.Close()); err != nil {
+	err = errors.Join(err, f.Close())
+	if err != nil {
 		return Saved{}, err
 	}
-	if saved.File, err = name(f.Name()); err != nil {
+	saved.File, err = name(f.Name())
+	if err != nil {
 		return Saved{}, err
 	}
 	return saved, disk.SyncDir(filepath.Dir(file))
@@ -116,7 +119,8 @@ func fill(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
 	if err := errors.Join(to.Flush(), f.Sync()); err != nil {
 		return saved, err
 	}
-	if saved.Bytes, err = f.Seek(0, io.SeekEnd); err != nil {
+	saved.Bytes, err = f.Seek(0, io.SeekEnd)
+	if err != nil {
 		return saved, err
 	}
 	saved.Backup, err = backup.Check(io.NewSectionReader(f, 0, saved.Bytes))

@@ -27,7 +27,8 @@ type sparing struct {
 }
 
 func (s *sparing) Write(p []byte) (int, error) {
-	if s.left -= len(p); s.left < 0 {
+	s.left -= len(p)
+	if s.left < 0 {
 		free, err := disk.Free(s.directory)
 		if err != nil {
 			return 0, err

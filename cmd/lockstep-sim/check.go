@@ -110,13 +110,15 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 func readHistory(file string) (log *history.Log, name string, err error) {
 	in, name := os.Stdin, "standard input"
 	if file != standardInput {
-		if in, err = os.Open(file); err != nil {
+		in, err = os.Open(file)
+		if err != nil {
 			return nil, "", err
 		}
 		defer in.Close()
 		name = file
 	}
-	if log, err = history.ReadAll(in); err != nil {
+	log, err = history.ReadAll(in)
+	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", name, err)
 	}
 	return log, name, nil

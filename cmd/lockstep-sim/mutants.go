@@ -70,10 +70,12 @@ keeps the fastest run that catches the mutant.
 			return usage("%s: --only is empty: want hunt, canary or oracles", cmd.CommandPath())
 		}
 		var err error
-		if cfg.Bugs, err = chosen(m.run); err != nil {
+		cfg.Bugs, err = chosen(m.run)
+		if err != nil {
 			return usage("%s: --run: %w", cmd.CommandPath(), err)
 		}
-		if cfg.Known, err = mutants.TheKnown(); err != nil {
+		cfg.Known, err = mutants.TheKnown()
+		if err != nil {
 			return err
 		}
 		before := cfg.Known
@@ -112,7 +114,8 @@ func (m hunting) hunt(cmd *cobra.Command, cfg mutants.Config, before mutants.Kno
 	if err == nil && slices.Contains(m.only, catalog.Canary) && m.run == "" {
 		fmt.Fprintln(out, "swarm with the canary:")
 		var canary mutants.Trial
-		if canary, err = mutants.Canary(cmd.Context(), cfg, m.app.deps(play, out)); err == nil {
+		canary, err = mutants.Canary(cmd.Context(), cfg, m.app.deps(play, out))
+		if err == nil {
 			r.Canary = &canary
 			fmt.Fprintln(out, canary.Line())
 		}

@@ -70,7 +70,8 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	}
 	if r.scene != "" {
 		var err error
-		if l.Scene, err = plan.ParseScene(r.scene); err != nil {
+		l.Scene, err = plan.ParseScene(r.scene)
+		if err != nil {
 			return swarm.Recipe{}, usage("%s: --scene: %w", cmd.CommandPath(), err)
 		}
 	}

@@ -71,7 +71,8 @@ func (a *app) chooseSeeds(ctx context.Context, seeds []uint64, count int, write 
 			fmt.Fprint(a.stderr, swarm.Told(*f, cfg.Command(f.Seed)))
 			worst = slices.MinFunc([]judge.Verdict{worst, f.Verdict}, judge.Compare)
 		}
-		if runs++; runs%20 == 0 {
+		runs++
+		if runs%20 == 0 {
 			fmt.Fprintf(a.stderr, "%d runs done\n", runs)
 		}
 	}
@@ -82,7 +83,8 @@ func (a *app) chooseSeeds(ctx context.Context, seeds []uint64, count int, write 
 			return err
 		}
 		candidates = append(candidates, more...)
-		if sure, err = swarm.Confirm(ctx, cfg, exact, sure, candidates, count, tell); err != nil {
+		sure, err = swarm.Confirm(ctx, cfg, exact, sure, candidates, count, tell)
+		if err != nil {
 			return err
 		}
 		chosen := swarm.Choose(sure, count)

@@ -68,7 +68,8 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 		if err != nil {
 			return err
 		}
-		if cfg.Recipe, err = recipe.recipe(cmd); err != nil {
+		cfg.Recipe, err = recipe.recipe(cmd)
+		if err != nil {
 			return err
 		}
 		if seeds.count < 1 {

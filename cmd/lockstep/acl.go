@@ -121,7 +121,8 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 		switch {
 		case len(args) == 3:
 			var err error
-			if rule.Rights, err = client.ParseRights(args[2]); err != nil {
+			rule.Rights, err = client.ParseRights(args[2])
+			if err != nil {
 				return usage("lockstep acl allow: %w", err)
 			}
 		case rule.Path == "/":
@@ -313,7 +314,8 @@ func (a *app) changeACL(ctx context.Context, flags *aclFlags, change func(now *c
 				AddedQuotas: missing(next.Quotas, now.Quotas), RemovedQuotas: missing(now.Quotas, next.Quotas),
 				Revoked: access.Readmitted(next, now.ACL), Readmitted: access.Readmitted(now.ACL, next),
 			}
-			if out.Losses, err = losses(ctx, c, now.ACL, next); err != nil {
+			out.Losses, err = losses(ctx, c, now.ACL, next)
+			if err != nil {
 				return err
 			}
 			if flags.dryRun {

@@ -119,7 +119,8 @@ it has a new one, so that needs --yes.`,
 		all := []client.RevokedCertificate{r}
 		if node, is := strings.CutPrefix(r.Principal, ofNodes); is && serial == "" && before == "" && !undo {
 			var err error
-			if all, err = a.unusedCertificates(cmd.Context(), node); err != nil {
+			all, err = a.unusedCertificates(cmd.Context(), node)
+			if err != nil {
 				return err
 			}
 		}

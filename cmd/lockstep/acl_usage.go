@@ -71,7 +71,8 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 			var remover *client.Session
 			if free {
 				var err error
-				if remover, err = c.NewSession(ctx, client.WithLabel(label("acl left"))); err != nil {
+				remover, err = c.NewSession(ctx, client.WithLabel(label("acl left")))
+				if err != nil {
 					return err
 				}
 				defer a.end(remover)
@@ -112,7 +113,8 @@ func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) er
 			if x := &all[i]; x.Kind == kind {
 				freeing.Go(func() error {
 					err := admin.Free(ctx, x.Left)
-					if x.Freed = err == nil; err != nil {
+					x.Freed = err == nil
+					if err != nil {
 						x.Problem = plain(err)
 					}
 					return nil

@@ -89,7 +89,8 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		var cluster string
 		var write func(io.Writer) error
 		if f.from != "" {
-			if cluster, write, err = stoppedNode(f.from); err != nil {
+			cluster, write, err = stoppedNode(f.from)
+			if err != nil {
 				return err
 			}
 		} else {

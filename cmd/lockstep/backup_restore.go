@@ -72,13 +72,15 @@ With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl loa
 // readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
 func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
 	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
-		if file, err = backups.Newest(file); err != nil {
+		file, err = backups.Newest(file)
+		if err != nil {
 			return saved, s, err
 		}
 	}
 	in := os.Stdin
 	if file != "-" {
-		if in, err = os.Open(file); err != nil {
+		in, err = os.Open(file)
+		if err != nil {
 			return saved, s, err
 		}
 		defer in.Close()
@@ -229,7 +231,8 @@ data directory. Then name the highest token that any resource has seen with --ab
 				Backup    backup.Header `json:"backup"`
 			}{begun, s.Node, s.Data, h})
 		}
-		if err = render.Say(a.stdout, "%s", render.Lines(restoredText(s, h, begun, members))); err == nil && missing != nil && os.Geteuid() == 0 {
+		err = render.Say(a.stdout, "%s", render.Lines(restoredText(s, h, begun, members)))
+		if err == nil && missing != nil && os.Geteuid() == 0 {
 			err = render.Say(a.stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
 		}
 		return err

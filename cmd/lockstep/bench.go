@@ -102,7 +102,8 @@ func (a *app) bench(ctx context.Context, f *benchFlags) error {
 		return err
 	}
 	if f.breakdown {
-		if m.Acquire, err = a.breakDown(ctx, f.cfg.Prefix); err != nil {
+		m.Acquire, err = a.breakDown(ctx, f.cfg.Prefix)
+		if err != nil {
 			// Report the rows that were measured even if the breakdown fails.
 			fmt.Fprintf(a.stderr, "cannot break down the latency of an acquire: %s\n", plain(err))
 		}

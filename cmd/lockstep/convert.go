@@ -100,7 +100,8 @@ func (a *app) control(ctx context.Context, q socket.Request, format render.Forma
 	named := namedPaths()
 	for i, now := range append([]socket.HeldLock{answer.HeldLock}, answer.And...) {
 		if len(named) > 0 { // after --reentrant, the command has other locks than the process that answers
-			if i = slices.Index(named, now.Path); i < 0 {
+			i = slices.Index(named, now.Path)
+			if i < 0 {
 				continue
 			}
 		}

@@ -117,7 +117,8 @@ func around(
 		if len(all) == mostAround {
 			break
 		}
-		if looked++; looked == mostLooked {
+		looked++
+		if looked == mostLooked {
 			whole = false
 			break
 		}

@@ -183,13 +183,16 @@ served. AHEAD is how many requests are served before this one.` + staleHelp,
 	cmd.RunE = a.connected(func(ctx context.Context, c *client.Client, args []string) error {
 		var l render.Waiters
 		var err error
-		if l.Waiters, err = collect(c.ListWaiters(ctx, prefixOf(args), flags.options()...), &l.Read); err != nil {
+		l.Waiters, err = collect(c.ListWaiters(ctx, prefixOf(args), flags.options()...), &l.Read)
+		if err != nil {
 			return err
 		}
-		if l.Now, err = logTime(ctx, c, prefixOf(args), flags); err != nil {
+		l.Now, err = logTime(ctx, c, prefixOf(args), flags)
+		if err != nil {
 			return err
 		}
-		if l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.options()...); err != nil {
+		l.Sessions, err = c.FindSessions(ctx, render.Involved(nil, l.Waiters), flags.options()...)
+		if err != nil {
 			return err
 		}
 		return render.WriteWaiters(a.stdout, *flags.format, l, prefixOf(args))
@@ -222,7 +225,8 @@ func (a *app) with(ctx context.Context, fn func(context.Context, *client.Client)
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	if err = fn(ctx, c); a.upToDate && errors.Is(err, client.ErrUnavailable) {
+	err = fn(ctx, c)
+	if a.upToDate && errors.Is(err, client.ErrUnavailable) {
 		return fmt.Errorf("%w: %w", errUpToDate, err)
 	}
 	return err

@@ -235,7 +235,8 @@ func (a *app) lock(ctx context.Context, asked []client.LockRequest, command []st
 	var borrowed map[string]socket.HeldLock
 	if f.reentrant {
 		borrowed, err = a.borrow(ctx, asked, f)
-		if f.unsure = errors.Is(err, socket.ErrOtherUser); err != nil && !f.unsure {
+		f.unsure = errors.Is(err, socket.ErrOtherUser)
+		if err != nil && !f.unsure {
 			return err
 		}
 	}

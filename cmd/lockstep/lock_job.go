@@ -42,13 +42,15 @@ type job struct {
 // take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
 func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
 	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
-	if j.all, j.refused = j.acquire(ctx, j.client, j.session, locks, j.flags, yield); j.refused != nil {
+	j.all, j.refused = j.acquire(ctx, j.client, j.session, locks, j.flags, yield)
+	if j.refused != nil {
 		return j.refused
 	}
 	for _, l := range locks {
 		j.held = append(j.held, j.all.At(l.Path))
 	}
-	if j.numbers, j.refused = j.permitNumbers(ctx, j.client, j.all, locks, j.flags, yield); j.refused != nil {
+	j.numbers, j.refused = j.permitNumbers(ctx, j.client, j.all, locks, j.flags, yield)
+	if j.refused != nil {
 		return j.refused
 	}
 	if j.flags.proclaim == nil {

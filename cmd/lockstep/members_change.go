@@ -116,10 +116,12 @@ func (a *app) changeCommand(
 				Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`",
 			}
 		}
-		if members, err = change(c.Admin(), ctx, args[0]); err != nil {
+		members, err = change(c.Admin(), ctx, args[0])
+		if err != nil {
 			return changeError(err)
 		}
-		if err = render.Say(a.stdout, done, args[0], c.Cluster()); err != nil {
+		err = render.Say(a.stdout, done, args[0], c.Cluster())
+		if err != nil {
 			return err
 		}
 		return a.hint(members)

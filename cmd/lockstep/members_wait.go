@@ -112,7 +112,8 @@ func (a *app) await(ctx context.Context, c *client.Client, node string, g goal, 
 			return context.Cause(ctx)
 		}
 		var err error
-		if members, err = c.Admin().ListMembers(ctx); err != nil {
+		members, err = c.Admin().ListMembers(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -22,7 +22,8 @@ func (a *app) sayOutages(ctx context.Context, serves func(context.Context) bool)
 		case ctx.Err() != nil:
 			return
 		case !well:
-			if missed++; missed == 2 {
+			missed++
+			if missed == 2 {
 				say(a.stderr,
 					"the service has no leader, or does not answer; waiting for it: no event will be missing. To see which nodes answer: lockstep status")
 			}

@@ -30,7 +30,8 @@ func limitsPassword(cmd *cobra.Command) *passwordFlags {
 // parse returns the limits. It refuses an empty value, because a variable that is not set must not lift a limit.
 func (f *passwordFlags) parse(now time.Time) (limits client.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
-		if limits.Expires = expiryOf(f.expires, now); !limits.Expires.After(now) {
+		limits.Expires = expiryOf(f.expires, now)
+		if !limits.Expires.After(now) {
 			return limits, usage("%s: --expires %s: want a time in the future, such as 90d, 2030-01-31 or 2030-01-31T12:00:00Z, or never",
 				f.cmd.CommandPath(), f.expires)
 		}

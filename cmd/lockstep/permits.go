@@ -41,7 +41,8 @@ func (a *app) permitNumbers(
 	}
 	byPath := map[string]string{}
 	for _, l := range locks {
-		if l = f.completed(l); !hasNumbers(l) {
+		l = f.completed(l)
+		if !hasNumbers(l) {
 			continue
 		}
 		if f.persistent {

@@ -87,7 +87,8 @@ nothing in the namespace is locked.
 				}
 			}
 			var l render.Rules
-			if l.Rules, err = collect(c.ListRules(ctx, path, read.options()...), &l.Read); err != nil {
+			l.Rules, err = collect(c.ListRules(ctx, path, read.options()...), &l.Read)
+			if err != nil {
 				return err
 			}
 			return render.WriteRules(a.stdout, *read.format, l)

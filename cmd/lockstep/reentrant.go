@@ -47,7 +47,8 @@ func (a *app) borrow(ctx context.Context, locks []client.LockRequest, f lockFlag
 		return nil, err
 	}
 	// It may run on as a daemon, and must not outlive the locks on which it relies.
-	if now, err = askAbove(ctx, socket.Request{Stays: true, Outers: outers}); err != nil || len(now.Above) <= outers {
+	now, err = askAbove(ctx, socket.Request{Stays: true, Outers: outers})
+	if err != nil || len(now.Above) <= outers {
 		return nil, nil //nolint:nilerr // it has become one already
 	}
 	return borrowed, nil

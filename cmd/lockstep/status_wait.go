@@ -28,7 +28,8 @@ func settled(ctx context.Context, c *client.Client, within, patience time.Durati
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}
-			if missing = behind(cluster, goal); cluster.Quorum && len(missing) == 0 {
+			missing = behind(cluster, goal)
+			if cluster.Quorum && len(missing) == 0 {
 				return cluster, nil, nil
 			}
 		}

@@ -125,7 +125,8 @@ version given by --if-version; 76 the token's grant has ended.`,
 		data := []byte(args[1])
 		if args[1] == "-" {
 			var err error
-			if data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValue+1)); err != nil {
+			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValue+1))
+			if err != nil {
 				return fmt.Errorf("reading the value: %w", err)
 			}
 		}

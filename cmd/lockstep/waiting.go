@@ -236,11 +236,13 @@ func (w *patience) forItself(ctx context.Context, x *client.Explanation, waiter 
 		is := func(w client.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
 		if !slices.ContainsFunc(x.Waiters, is) { // it waits above or below this lock
 			var err error
-			if x, err = w.client.Explain(ctx, ahead.Path, client.MaxExplained); err != nil {
+			x, err = w.client.Explain(ctx, ahead.Path, client.MaxExplained)
+			if err != nil {
 				return ""
 			}
 		}
-		if i = slices.IndexFunc(x.Waiters, is); i < 0 {
+		i = slices.IndexFunc(x.Waiters, is)
+		if i < 0 {
 			return ""
 		}
 		waiter = &x.Waiters[i]

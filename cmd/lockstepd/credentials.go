@@ -34,7 +34,8 @@ func credentials(s *settings.Settings) (*certs.Credentials, error) {
 }
 
 func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
-	if files, err = s.TLS.Read(); err != nil {
+	files, err = s.TLS.Read()
+	if err != nil {
 		return files, coded(exits.Config, "%w", withRemedy(err, "to issue a certificate: `lockstepd certs node "+s.Node+"`"))
 	}
 	return files, nil

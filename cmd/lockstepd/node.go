@@ -220,22 +220,26 @@ type ports struct {
 func listen(s *settings.Settings) (*ports, error) {
 	p := &ports{address: s.Listen}
 	var err error
-	if p.udp, err = quic.UDP(s.Listen); err != nil {
+	p.udp, err = quic.UDP(s.Listen)
+	if err != nil {
 		return nil, portError("listen", s.Listen, err)
 	}
-	if p.tcp, err = p.System.Listen(s.Listen); err != nil {
+	p.tcp, err = p.System.Listen(s.Listen)
+	if err != nil {
 		p.Close()
 		return nil, portError("listen", s.Listen+" (TCP)", err)
 	}
 	p.From = p.tcp.Addr().(*net.TCPAddr).AddrPort().Addr().Unmap() // firewalls see the same source address as with QUIC
 	if s.Admin.Listen != "" {
-		if p.admin, err = net.Listen("tcp", s.Admin.Listen); err != nil {
+		p.admin, err = net.Listen("tcp", s.Admin.Listen)
+		if err != nil {
 			p.Close()
 			return nil, portError("admin.listen", s.Admin.Listen, err)
 		}
 	}
 	if s.Redis.Listen != "" {
-		if p.redis, err = p.System.Listen(s.Redis.Listen); err != nil {
+		p.redis, err = p.System.Listen(s.Redis.Listen)
+		if err != nil {
 			p.Close()
 			return nil, portError("redis.listen", s.Redis.Listen, err)
 		}

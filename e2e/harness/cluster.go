@@ -101,7 +101,8 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	for i, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.layout().Serve(m.Node)}
 		if o.Relayed {
-			if n.Behind = FreeAddress(t); o.OwnHosts {
+			n.Behind = FreeAddress(t)
+			if o.OwnHosts {
 				n.Behind = OwnHost(t, c.Relay, n.Name, i).String()
 			}
 			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Behind))

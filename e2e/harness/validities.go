@@ -44,7 +44,8 @@ func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held
 		if u := g.HeldUntil(); !u.IsZero() {
 			until = u
 		}
-		if held = g.Held(); !held {
+		held = g.Held()
+		if !held {
 			break
 		}
 	}

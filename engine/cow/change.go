@@ -116,7 +116,8 @@ func (t *Tree[K, V]) Delete(generation uint64, key K) {
 	t.root = n
 	n.delete(t.cmp, generation, key)
 	if len(n.items) == 0 {
-		if t.root = n.kid(0); t.root == nil {
+		t.root = n.kid(0)
+		if t.root == nil {
 			t.spare = n
 		}
 	}

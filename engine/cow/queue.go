@@ -39,7 +39,8 @@ func (q *Queue[T]) Oldest() *T { return q.At(q.first) }
 
 // Pop removes the first item of a queue that is not empty.
 func (q *Queue[T]) Pop() {
-	if q.first++; q.first%chunkItems == 0 {
+	q.first++
+	if q.first%chunkItems == 0 {
 		q.chunks = slices.Clone(q.chunks[1:]) // the old array would keep the chunk alive
 	}
 }

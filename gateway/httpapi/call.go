@@ -61,7 +61,8 @@ func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.
 		if !lost && code == 0 {
 			return answer, err
 		}
-		if doubtful = doubtful || lost; giveUp.IsZero() {
+		doubtful = doubtful || lost
+		if giveUp.IsZero() {
 			giveUp = c.visit.clock.Now().Add(min(leaderWithin, answerWithin-c.visit.clock.Since(began)))
 		}
 		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && c.visit.clock.Now().Before(giveUp) && c.pause(ctx, repeatAfter) {
@@ -79,7 +80,8 @@ func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 	from := c.charged
 	if from.Ended() {
 		var err error
-		if from, err = c.visit.caller(c.peer); err != nil {
+		from, err = c.visit.caller(c.peer)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -89,7 +89,8 @@ func (l *lane) next() *http.Request {
 	head := buffered[:end+4]
 	r := l.heads[string(head)]
 	if r == nil {
-		if r = l.parse(head); r == nil {
+		r = l.parse(head)
+		if r == nil {
 			return nil
 		}
 		if len(l.heads) == headsKept {

@@ -129,7 +129,8 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 			return nil, 0, err
 		}
 		lease = answer.GetLeased()
-		if first = cmp.Or(first, lease); lease.GetWaiter() == 0 {
+		first = cmp.Or(first, lease)
+		if lease.GetWaiter() == 0 {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
 		}
 		if l, is := c.out.ResponseWriter.(*lane); is && first == lease {

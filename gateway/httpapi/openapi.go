@@ -150,7 +150,8 @@ func comments() map[string]string {
 				all[scope+names[1]+names[2]] = strings.TrimSpace(comment)
 				scope += names[1] + "."
 			}
-			if comment = ""; strings.HasSuffix(line, "{") {
+			comment = ""
+			if strings.HasSuffix(line, "{") {
 				scopes = append(scopes, scope)
 			} else if line == "}" {
 				scopes = scopes[:len(scopes)-1]

@@ -157,7 +157,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	case to.takesDirectly(r):
 		to.serveDirectly(c, r)
 	default:
-		if r = r.WithContext(c); !to.talks {
+		r = r.WithContext(c)
+		if !to.talks {
 			r.Body = io.NopCloser(bytes.NewReader(c.body))
 		}
 		to.ServeHTTP(&c.out, r)
@@ -173,10 +174,12 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if to.streams {
 		err = c.count()
 	}
-	if err = cmp.Or(err, c.hold(int(size)+overhead)); err != nil || to.talks {
+	err = cmp.Or(err, c.hold(int(size)+overhead))
+	if err != nil || to.talks {
 		return err
 	}
-	if c.body, err = readBody(r); err != nil {
+	c.body, err = readBody(r)
+	if err != nil {
 		return err
 	}
 	c.charged.Decoding(c, len(c.body))

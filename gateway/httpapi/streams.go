@@ -72,7 +72,8 @@ func follow(ctx context.Context, own *serve.Caller, s session, send sender) erro
 	err = send(&lockstepv1.FollowResponse{Body: &lockstepv1.FollowResponse_SessionState{SessionState: state}})
 	for over := false; err == nil && !over; {
 		var next *lockstepv1.SessionEvents
-		if next, err = own.Next(ctx); err != nil {
+		next, err = own.Next(ctx)
+		if err != nil {
 			return err
 		}
 		if next.GetInterrupted() {

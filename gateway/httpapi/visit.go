@@ -103,7 +103,8 @@ func (v *visit) identify(r *http.Request) (transport.Peer, error) {
 	}
 	if !basic {
 		var scheme string
-		if scheme, password, _ = strings.Cut(authorization, " "); !strings.EqualFold(scheme, "Bearer") {
+		scheme, password, _ = strings.Cut(authorization, " ")
+		if !strings.EqualFold(scheme, "Bearer") {
 			return transport.Peer{}, unauthenticated("the header Authorization is malformed: send a password as Basic or as Bearer")
 		}
 	}

@@ -99,7 +99,8 @@ func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 			change = new(lockstepv1.KeyChange)
 		}
 		*change = lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
-		if r.message.Keys = append(r.message.Keys, change); changes {
+		r.message.Keys = append(r.message.Keys, change)
+		if changes {
 			change.Action, change.Data, change.HoldNs, change.Forced = k.action, []byte(k.data), int64(k.hold), k.forced
 		}
 	}
@@ -133,7 +134,8 @@ func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
 	done := slices.Clone(t.keys)
 	t.tokens = map[string]uint64{}
 	for i, m := range answer.GetKeys() {
-		if done[i].sure = true; m.GetMade() {
+		done[i].sure = true
+		if m.GetMade() {
 			t.tokens[done[i].path] = m.GetToken()
 		}
 	}

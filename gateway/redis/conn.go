@@ -139,7 +139,8 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 		var wrong error
 		for most := c.work + littleWork; more && len(calls) < maxBatch && c.work < most; {
 			var args []string
-			if args, in, more, wrong = c.parse(in); len(args) > 0 {
+			args, in, more, wrong = c.parse(in)
+			if len(args) > 0 {
 				calls = append(calls, callOf(args))
 			}
 		}
@@ -148,7 +149,8 @@ func (c *conn) executeAll(in []byte) (rest []byte) {
 			c.settle()
 		}
 		c.settle() // for empty lines
-		if c.calls = emptied(calls); wrong != nil && c.goesOn() {
+		c.calls = emptied(calls)
+		if wrong != nil && c.goesOn() {
 			c.leave(wrong)
 		}
 	}

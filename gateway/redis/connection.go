@@ -29,7 +29,8 @@ func (c *conn) hello(args []string) {
 func (c *conn) negotiate(args []string) (err error) {
 	resp3 := c.out.resp3
 	if len(args) > 0 {
-		if resp3 = args[0] == "3"; !resp3 && args[0] != "2" {
+		resp3 = args[0] == "3"
+		if !resp3 && args[0] != "2" {
 			return errors.New("NOPROTO unsupported protocol version")
 		}
 		args = args[1:]

@@ -62,7 +62,8 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 	t.spend(used.Steps)
 	t.conn.work += workOfByte * time.Duration(max(used.Bytes-2*usualBytes, 0)) // for new pages, and for the collector
 	if t.restore(mark, err); err != nil {
-		if t.fenced = fenced; errors.Is(err, lua.ErrHeavy) {
+		t.fenced = fenced
+		if errors.Is(err, lua.ErrHeavy) {
 			return null, err
 		} else if t.sealed {
 			err, t.early = errAfterToken, true // the script's own error may have the placeholder in it

@@ -21,7 +21,8 @@ func (t *txn) span(command, end, amount string) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if ms = max(ms, 0); end == "ex" || end == "exat" {
+	ms = max(ms, 0)
+	if end == "ex" || end == "exat" {
 		ms = min(ms, math.MaxInt64/1000) * 1000
 	}
 	if end == "exat" || end == "pxat" {

@@ -64,7 +64,8 @@ func (k *key) value() string {
 
 // get returns the value to a client, which can then know whether the key is its own.
 func (k *key) get() reply {
-	if k.compared = true; !k.exists() {
+	k.compared = true
+	if !k.exists() {
 		return null
 	}
 	return bulk(k.value())
@@ -93,7 +94,8 @@ func (k *key) expire(d time.Duration) error {
 	if k.was.blocked {
 		return errBlocked(k.path)
 	}
-	if k.hold = d; k.action != put {
+	k.hold = d
+	if k.action != put {
 		k.action = hold
 	}
 	return nil

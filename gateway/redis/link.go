@@ -55,7 +55,8 @@ func (all *links) join(peer transport.Peer) *link {
 func (all *links) leave(l *link) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if l.users--; l.users > 0 {
+	l.users--
+	if l.users > 0 {
 		return
 	}
 	if all.of[l.peer] == l {

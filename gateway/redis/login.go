@@ -57,7 +57,8 @@ func (c *conn) greet() {
 
 // toleratesStranger replies to a command that needs a login, or returns true.
 func (c *conn) toleratesStranger(first call) bool {
-	if c.strange++; c.strange > maxStrange {
+	c.strange++
+	if c.strange > maxStrange {
 		c.dismiss()
 	} else if !first.open {
 		c.out.reply(failure(c.unknown))
@@ -92,7 +93,8 @@ func (c *conn) authenticate(user, password string) error {
 	for began := s.clocks.Mono.Now(); ; {
 		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
 		if err == nil {
-			if err = c.logIn(peer); err == nil {
+			err = c.logIn(peer)
+			if err == nil {
 				return nil
 			}
 		}
@@ -107,7 +109,8 @@ func (c *conn) notAdmitted(refused string, err error) error {
 	p := problemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
-		if c.refused++; c.refused >= maxRefused {
+		c.refused++
+		if c.refused >= maxRefused {
 			c.leaving = true
 		}
 		return fmt.Errorf("%s %s", refused, p.GetDetail())

@@ -41,7 +41,8 @@ func (c *conn) enqueue(next call) reply {
 	case len(m.queued) == maxBatch || m.bytes+size > maxCommand:
 		err = fmt.Errorf("ERR a transaction may have %d commands and %d bytes: %s", maxBatch, maxCommand, onlyLocks)
 	default:
-		if err = c.collect(size); err == nil {
+		err = c.collect(size)
+		if err == nil {
 			m.queued = append(m.queued, next)
 		}
 	}
@@ -84,7 +85,8 @@ func (c *conn) atomically(onKeys func(*txn, []string) (reply, error)) reply {
 func (m *multi) run(t *txn, _ []string) (reply, error) {
 	for _, watched := range m.watched {
 		k := t.keyAt(watched.path)
-		if k.compared = true; k.was != watched.was {
+		k.compared = true
+		if k.was != watched.was {
 			return null, nil
 		}
 	}
@@ -93,7 +95,8 @@ func (m *multi) run(t *txn, _ []string) (reply, error) {
 		if t.steps > manySteps {
 			return null, errManySteps
 		}
-		if replies[i] = t.nested(c); t.tooLarge != nil {
+		replies[i] = t.nested(c)
+		if t.tooLarge != nil {
 			return null, t.tooLarge
 		}
 	}

@@ -54,13 +54,15 @@ func (c *conn) screen(in []byte) error {
 			if in[i] < '0' || in[i] > '9' { // for redcon, a negative number can overflow
 				return errMalformed
 			}
-			if words = 10*words + int(in[i]-'0'); words > maxArguments {
+			words = 10*words + int(in[i]-'0')
+			if words > maxArguments {
 				return fmt.Errorf("ERR Protocol error: a command has more than %d arguments: %s", maxArguments, onlyLocks)
 			}
 		}
 	default:
 		line := in[:bytes.IndexByte(in, '\n')+1]
-		if words = bytes.Count(line, []byte{' '}); words > 0 && len(line) > maxInline/words {
+		words = bytes.Count(line, []byte{' '})
+		if words > 0 && len(line) > maxInline/words {
 			return errLongInline
 		}
 		c.work += workOfByte * time.Duration(words*len(line))
@@ -76,7 +78,8 @@ func nextCommand(in []byte, room [][]byte) (complete bool, words [][]byte, rest 
 			err = errMalformed
 		}
 	}()
-	if complete, words, _, rest, err = redcon.ReadNextCommand(in, room); err != nil {
+	complete, words, _, rest, err = redcon.ReadNextCommand(in, room)
+	if err != nil {
 		err = fmt.Errorf("ERR %w", err)
 	}
 	return complete, words, rest, err

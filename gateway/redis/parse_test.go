@@ -83,7 +83,8 @@ func FuzzConnection(f *testing.F) {
 	f.Fuzz(func(t *testing.T, known bool, piece uint8, in []byte) {
 		unused, _ := net.Pipe()
 		out, principal := new(bytes.Buffer), ""
-		if runs++; known {
+		runs++
+		if known {
 			principal = fmt.Sprint("p", runs/16) // one alone would use up its share
 		}
 		s.Serve(pipe{tape{unused, bytes.NewBuffer(in), out, 1 + int(piece)*int(piece)}, principal})

@@ -27,7 +27,8 @@ func (t *txn) attempts() bool {
 // attempt is ask for the request of a transaction that attempts.
 func (c *conn) attempt(f *lockstepv1.ClientFrame, alone bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	m, path := f.GetChangeKeys(), c.txn.keys[0].path
-	if m.Polls = alone && c.polling.path == path && !c.polling.shared; m.Polls {
+	m.Polls = alone && c.polling.path == path && !c.polling.shared
+	if m.Polls {
 		c.ahead.begin()
 	}
 	answer, err := c.ask(f, true /* changes */, deadline)
@@ -38,7 +39,8 @@ func (c *conn) attempt(f *lockstepv1.ClientFrame, alone bool, deadline time.Time
 	if !m.Polls || !c.ahead.ready() {
 		return answer, err
 	}
-	if c.polling.shared = true; len(c.ahead.read) > 0 || !c.goesOn() || !keys.GetChanged() || !keys.GetKeys()[0].GetMade() {
+	c.polling.shared = true
+	if len(c.ahead.read) > 0 || !c.goesOn() || !keys.GetChanged() || !keys.GetKeys()[0].GetMade() {
 		return answer, err
 	}
 	c.txn.keys[0] = key{path: path, was: stateOf(keys.GetKeys()[0]), action: remove}

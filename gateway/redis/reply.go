@@ -100,7 +100,8 @@ func (w *writer) flush() {
 		_, w.failed = w.to.Write(w.buffer)
 	}
 	w.written += len(w.buffer)
-	if w.buffer = w.buffer[:0]; cap(w.buffer) > 2*usualBytes {
+	w.buffer = w.buffer[:0]
+	if cap(w.buffer) > 2*usualBytes {
 		w.buffer = nil
 	}
 }

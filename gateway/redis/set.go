@@ -41,7 +41,8 @@ type setting struct {
 func parseSetting(words []string) (s setting, err error) {
 	for len(words) > 0 {
 		name, value := option(words[0], "nx", "px", "ex", "xx", "ifeq", "ifne", "exat", "pxat", "keepttl", "get"), ""
-		if words = words[1:]; name != "nx" && name != "xx" && name != "keepttl" && name != "get" {
+		words = words[1:]
+		if name != "nx" && name != "xx" && name != "keepttl" && name != "get" {
 			if name == "" || len(words) == 0 {
 				return s, errSyntax
 			}
@@ -86,7 +87,8 @@ func (s setting) apply(t *txn, command, name, value string) (r reply, err error)
 	var d time.Duration
 	ends := s.end != "" && s.end != "keepttl"
 	if ends {
-		if d, err = t.span(command, s.end, s.amount); err != nil {
+		d, err = t.span(command, s.end, s.amount)
+		if err != nil {
 			return null, err
 		} else if s.amount[0] == '0' || s.amount[0] == '-' {
 			return null, errExpiry(command)

@@ -52,7 +52,8 @@ func (c *conn) settle() {
 	if c.borrowed > 0 {
 		c.hold(-c.borrowed)
 	}
-	switch c.debt = (debt{work: c.work + c.out.work()}); {
+	c.debt = (debt{work: c.work + c.out.work()})
+	switch {
 	case c.work < littleWork:
 	case c.login != nil:
 		c.out.flush() // the time of a lock runs already
@@ -65,7 +66,8 @@ func (c *conn) settle() {
 // borrow lets the principal hold so many bytes in all until settle.
 func (c *conn) borrow(bytes int) (err error) {
 	if bytes > max(c.borrowed, usualBytes) {
-		if err = c.login.hold(bytes - c.borrowed); err == nil {
+		err = c.login.hold(bytes - c.borrowed)
+		if err == nil {
 			c.borrowed = bytes
 		}
 	}

@@ -39,7 +39,8 @@ func Change(name string) (*Edit, error) {
 		return nil, fmt.Errorf("cannot read the configuration file: %w", err)
 	}
 	// The file keeps its permissions, and a link to it stays a link.
-	if e.target, err = filepath.EvalSymlinks(name); err != nil {
+	e.target, err = filepath.EvalSymlinks(name)
+	if err != nil {
 		return nil, err
 	}
 	info, err := os.Stat(name)
@@ -51,7 +52,8 @@ func Change(name string) (*Edit, error) {
 		e.document.HeadComment = comments
 		return e, nil
 	}
-	if e.file, err = Parse(name, data); err != nil {
+	e.file, err = Parse(name, data)
+	if err != nil {
 		return nil, err
 	}
 	e.document = new(yaml.Node)
@@ -66,7 +68,8 @@ func Change(name string) (*Edit, error) {
 func onlyComments(s string) (comments string, only bool) {
 	var lines []string
 	for line := range strings.Lines(s) {
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		if !strings.HasPrefix(line, "#") {

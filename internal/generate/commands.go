@@ -27,7 +27,8 @@ func (p *goPackage) numbered(verb string) (all []numbered) {
 			continue
 		}
 		n := numbered{name: d.of.Name(), number: number, fields: fieldsIn(d.of.Type())}
-		if n.request = n.fields[0].Name() == "Request"; n.request {
+		n.request = n.fields[0].Name() == "Request"
+		if n.request {
 			n.fields = n.fields[1:]
 		}
 		all = append(all, n)

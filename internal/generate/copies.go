@@ -167,7 +167,8 @@ func sourceOf(from types.Type, name string) (value string, typ types.Type) {
 		case matches:
 			return "in." + f.Name(), f.Type()
 		case f.Embedded():
-			if value, typ = sourceOf(f.Type(), name); typ != nil {
+			value, typ = sourceOf(f.Type(), name)
+			if typ != nil {
 				return value, typ
 			}
 		}

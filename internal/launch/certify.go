@@ -65,7 +65,8 @@ func (l Layout) Credentials() (*certs.Credentials, error) {
 	var files [3][]byte
 	for i, name := range []string{pki.CAFile, pki.ClientFile, pki.ClientKeyFile} {
 		var err error
-		if files[i], err = os.ReadFile(filepath.Join(l.ClientDir(), name)); err != nil {
+		files[i], err = os.ReadFile(filepath.Join(l.ClientDir(), name))
+		if err != nil {
 			return nil, err
 		}
 	}

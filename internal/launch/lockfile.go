@@ -33,7 +33,8 @@ func (l Layout) Claim() (*os.File, error) {
 		}
 		return nil, fmt.Errorf("data directory: %s is %w by %s: use that cluster, or start another one with --data", l.Root, ErrBusy, who)
 	}
-	if err = f.Truncate(0); err == nil {
+	err = f.Truncate(0)
+	if err == nil {
 		_, err = fmt.Fprintln(f, os.Getpid())
 	}
 	if err != nil {

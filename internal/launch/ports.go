@@ -43,7 +43,8 @@ func pick(n int, from Ports) (*Plan, error) {
 func freeAddresses(n int, host string, first int, picked []string) (free []string, err error) {
 	for port := first; port < first+maxTries; port++ {
 		if address := net.JoinHostPort(host, strconv.Itoa(port)); !slices.Contains(picked, address) && Free(address) {
-			if free = append(free, address); len(free) == n {
+			free = append(free, address)
+			if len(free) == n {
 				return free, nil
 			}
 		}

@@ -16,7 +16,8 @@ func (f *Found) Read() (p PEM, err error) {
 		name Value
 		into *[]byte
 	}{{"authority", f.CA, &p.CA}, {"certificate", f.Cert, &p.Cert}, {"key", f.Key, &p.Key}} {
-		if *file.into, err = configfile.Read(file.name.Value); err != nil {
+		*file.into, err = configfile.Read(file.name.Value)
+		if err != nil {
 			return PEM{}, fmt.Errorf("cannot read the %s that %s names: %w", file.is, file.name.From, err)
 		}
 	}

@@ -298,7 +298,8 @@ func (f *finder) directory(dir string) error {
 func clean(values []string) []string {
 	var out []string
 	for _, v := range values {
-		if v = strings.TrimSpace(v); v != "" {
+		v = strings.TrimSpace(v)
+		if v != "" {
 			out = append(out, v)
 		}
 	}

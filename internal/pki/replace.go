@@ -102,7 +102,8 @@ func Use(dir, id string) error {
 	bundle := a.Bundle()
 	chosen := bundle[len(bundle)-1]
 	if id != "" {
-		if chosen, err = find(a, id); err != nil {
+		chosen, err = find(a, id)
+		if err != nil {
 			return err
 		}
 	}

@@ -76,7 +76,8 @@ func (p *Process) run(out *os.File, line func([]byte), started chan<- error) {
 	defer close(p.ended)
 	defer out.Close()
 	var err error
-	if p.stdin, err = p.cmd.StdinPipe(); err == nil {
+	p.stdin, err = p.cmd.StdinPipe()
+	if err == nil {
 		err = p.cmd.Start()
 	}
 	if failed, is := errors.AsType[*os.PathError](err); is {

@@ -73,7 +73,8 @@ func (s *Service) proceed(p *pass, least int, turn func(w *waiter)) bool {
 		if w.id < p.next || !s.waitsStill(w) {
 			continue
 		}
-		if p.next = w.id; s.moves <= least {
+		p.next = w.id
+		if s.moves <= least {
 			return false
 		}
 		p.next++
@@ -81,7 +82,8 @@ func (s *Service) proceed(p *pass, least int, turn func(w *waiter)) bool {
 		turn(w)
 	}
 	again := p.again
-	if *p = (pass{}); again {
+	*p = (pass{})
+	if again {
 		p.begin()
 	}
 	return true

@@ -32,7 +32,8 @@ func (s *Service) doubt(g *grant) {
 func (s *Service) doubtFrom(x *session, owner, id uint64) {
 	o := history.Outer{Session: x.id, Owner: owner}
 	d := cmp.Or(s.doubted[o], &doubted{Outer: o, principal: x.principal, next: id})
-	if s.doubted[o] = d; id < d.next {
+	s.doubted[o] = d
+	if id < d.next {
 		d.again = min(cmp.Or(d.again, id), id)
 	}
 }
@@ -85,7 +86,8 @@ func (s *Service) examineNext(d *doubted) {
 	switch {
 	case len(rest) > 0:
 		w := rest[0]
-		if d.next = w.id + 1; s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) {
+		d.next = w.id + 1
+		if s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) {
 			s.breakDeadlock(w)
 		}
 	case d.again != 0:

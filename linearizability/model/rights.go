@@ -73,7 +73,8 @@ func (s *Service) setACL(x *session, c *history.Command) history.Result {
 	}
 	s.acl = next
 	s.change(history.Change{Kind: history.ChangeACLSet, Path: everything, Session: x.id, Name: x.principal})
-	if s.reviewing = (pass{}); len(next.rules) > 0 {
+	s.reviewing = (pass{})
+	if len(next.rules) > 0 {
 		s.reviewing.begin()
 	}
 	s.review()

@@ -53,7 +53,8 @@ func (r register) step(op registerOp) (next register, ok bool) {
 		return r.becomes(op.value)
 	case writes:
 		if op.checked && op.expected != r.value.version {
-			if r, ok = r.becomes(content{version: op.expected}); !ok {
+			r, ok = r.becomes(content{version: op.expected})
+			if !ok {
 				return r, false
 			}
 		}

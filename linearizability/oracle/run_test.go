@@ -294,7 +294,8 @@ func spoil[E history.Event](r *run, n int, change func(*E) bool) {
 		if !is || !change(&e) {
 			continue
 		}
-		if n--; n < 0 {
+		n--
+		if n < 0 {
 			r.log.Lines[i].Event = e
 			return
 		}

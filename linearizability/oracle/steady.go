@@ -63,7 +63,8 @@ func checkSteady(log *history.Log) (v Judgement) {
 				v.keepsLeader(calm, l, e)
 			}
 			// After a long election, the first entries may be old ones, whose leadership has ended already.
-			if resumed = cmp.Or(resumed, l.At); len(faults) == 0 && l.At >= max(disturbed+aftermath, resumed+takingOver) {
+			resumed = cmp.Or(resumed, l.At)
+			if len(faults) == 0 && l.At >= max(disturbed+aftermath, resumed+takingOver) {
 				calm = l.Seq
 			}
 		}

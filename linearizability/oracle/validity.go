@@ -92,7 +92,8 @@ func Validities(log *history.Log) []*Valid {
 	var all []*Valid
 	broken, keys := map[grantID]bool{}, keysOf(log)
 	note := func(seq uint64, client string, p grantID, mode history.Mode) {
-		if p = keys.complete(p); broken[p] {
+		p = keys.complete(p)
+		if broken[p] {
 			return // the operator accepted that only fencing protects the resource
 		}
 		k := key{p, client, mode}

@@ -82,7 +82,8 @@ func (w *witness) keysExecuted(x *execution) {
 	switch {
 	case !x.result.Changed:
 	case op.change == nil:
-		if op.change = x; !w.askedFor(op, &x.command) {
+		op.change = x
+		if !w.askedFor(op, &x.command) {
 			w.broke([]uint64{op.seq, x.seq}, "%s, and entry %d makes something else of it: %s", op.call, x.index, x.command)
 		}
 		w.keysAsTold(op)

@@ -119,7 +119,8 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 		if !a.asks(&x.command) || ofLease(&x.command) && x.seq < a.first { // each repetition for a lease gets a new answer
 			continue
 		}
-		if last = x; follows(r, w.shownTo(client, r, x.result, l.Seq)) {
+		last = x
+		if follows(r, w.shownTo(client, r, x.result, l.Seq)) {
 			return
 		}
 	}

@@ -29,7 +29,8 @@ func Traces(recorder *tracing.Recorder) http.Handler {
 		var after uint64
 		if text := r.URL.Query().Get("after"); text != "" {
 			var err error
-			if after, err = strconv.ParseUint(text, 10, 64); err != nil {
+			after, err = strconv.ParseUint(text, 10, 64)
+			if err != nil {
 				http.Error(w, "after: "+strconv.Quote(text)+" is no log index", http.StatusBadRequest)
 				return
 			}

@@ -22,7 +22,8 @@ func Search(ctx context.Context, q Query, parts Parts) (Found, error) {
 		if err != nil {
 			return Found{}, err
 		}
-		if done = s.part(text); done {
+		done = s.part(text)
+		if done {
 			break
 		}
 		if ctx.Err() != nil && s.first.Action != "" && (q.Before == Position{} || s.first.Compare(q.Before) < 0) {

@@ -90,7 +90,8 @@ func TestPagesAreCompleteAndEnd(t *testing.T) {
 		found, err := audit.Search(ended, q, files)
 		require.NoError(t, err)
 		all = append(all, indexes(found)...)
-		if q.Before = found.Next; !found.More() {
+		q.Before = found.Next
+		if !found.More() {
 			break
 		}
 	}

@@ -41,7 +41,8 @@ func (s *Skim) Read(line []byte) {
 	by := field(rest, `"by":"`)
 	s.repeats = len(action) > 0 && bytes.Equal(action, s.action) && bytes.Equal(principal, s.principal) && bytes.Equal(by, s.by)
 	s.action, s.principal, s.by, s.path, s.lastParent = action, principal, by, path, parent(s.path)
-	switch s.Gap = Action(action) == Gap; {
+	s.Gap = Action(action) == Gap
+	switch {
 	case s.Gap:
 		s.Account = Account{Of: Action(field(line, `"of":"`)), Principal: string(principal)}
 	case !s.repeats && s.Account != accountOf(Action(action), string(principal), string(by)): // these strings stay on the stack

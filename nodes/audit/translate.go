@@ -62,7 +62,8 @@ func (t *Translator) record(ev *item) Record {
 	if ev.record != nil {
 		r.Reason = ev.record.Reason
 	}
-	switch r.Action = actionOf(ev.kind, ev.client); ev.kind { //nolint:exhaustive // the others have nothing else to record
+	r.Action = actionOf(ev.kind, ev.client)
+	switch ev.kind { //nolint:exhaustive // the others have nothing else to record
 	case engine.EventGrantEnded:
 		t.ended(&r, ev)
 	case engine.EventRevoking:
@@ -79,7 +80,8 @@ func (t *Translator) ended(r *Record, ev *item) {
 	case engine.EndRevoked, engine.EndWounded:
 		r.Action = Revoked
 	case engine.EndBroken:
-		if r.Action = Broken; dropped(ev.client, ev.revoker) {
+		r.Action = Broken
+		if dropped(ev.client, ev.revoker) {
 			r.Action = KeyDropped
 		}
 	case engine.EndSessionExpired, engine.EndHoldEnded, engine.EndAbandoned:

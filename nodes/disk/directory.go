@@ -51,13 +51,15 @@ func open(cfg Config, logger *slog.Logger, vfs types.VFS) (*Directory, error) {
 }
 
 func (d *Directory) fill(cfg Config, logger *slog.Logger, vfs types.VFS) (err error) {
-	if d.lock, err = lock(cfg.Directory); err != nil {
+	d.lock, err = lock(cfg.Directory)
+	if err != nil {
 		return err
 	}
 	if err := checkSpace(cfg); err != nil {
 		return err
 	}
-	if d.identity, err = claim(cfg.Directory, cfg.Identity); err != nil {
+	d.identity, err = claim(cfg.Directory, cfg.Identity)
+	if err != nil {
 		return err
 	}
 	if err := makeDirs(cfg.Directory); err != nil {

@@ -97,7 +97,8 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 			}
 			c.fault(vfs)
 			for err == nil && acknowledged < 1000 {
-				if err = d.Stores().Log.StoreLog(entry(acknowledged + 1)); err == nil {
+				err = d.Stores().Log.StoreLog(entry(acknowledged + 1))
+				if err == nil {
 					acknowledged++
 				}
 			}

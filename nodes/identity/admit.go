@@ -19,7 +19,8 @@ func (k *Keeper) Admit(node string, said *lockstepv1.Introduction) *lockstepv1.P
 	if problem == nil {
 		about, problem = node, k.remember(node, said)
 	}
-	if k.agreed[node] = problem == nil; problem == nil {
+	k.agreed[node] = problem == nil
+	if problem == nil {
 		k.heard[node], k.expelled = said, ""
 		if k.ready {
 			k.recall(node, said.GetMemory())

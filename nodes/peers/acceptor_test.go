@@ -23,7 +23,8 @@ func TestStreamCountsUntilTheTransportHasForgottenIt(t *testing.T) {
 			w.settle(time.Second)
 			require.EqualValues(t, 1, a.counts.streams.Load())
 			w.settle(time.Minute)
-			if err = stream.CloseWrite(); more == 0 {
+			err = stream.CloseWrite()
+			if more == 0 {
 				require.NoError(t, err, "a slow reader gets no reset")
 			} else {
 				require.ErrorIs(t, err, transport.ErrReset)

@@ -98,7 +98,8 @@ func (m *Manager) receive(
 	if other := l.another(ctx, said); other != nil {
 		return other, nil
 	}
-	if refused = m.identity.Admit(node, said); refused == nil {
+	refused = m.identity.Admit(node, said)
+	if refused == nil {
 		l.admitted(said)
 		m.hear(said.GetClusterId(), in.Hello.GetEpoch())
 		if !l.adopt(in.Conn, node < m.cfg.Node /* dialedByLower */) {

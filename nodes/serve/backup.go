@@ -139,7 +139,8 @@ func (b *backupStream) Write(p []byte) (n int, err error) {
 }
 
 func (b *backupStream) send(f *lockstepv1.BackupFrame) {
-	if b.frame, b.err = transport.AppendMessage(b.frame[:0], f); b.err == nil {
+	b.frame, b.err = transport.AppendMessage(b.frame[:0], f)
+	if b.err == nil {
 		_, b.err = b.out.Write(b.frame)
 	}
 }

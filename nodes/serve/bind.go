@@ -49,7 +49,8 @@ func (q *request) tryBind() (refused *engine.Refused) {
 	q.server.replica.Locked(func(e *engine.Engine) {
 		info, found := e.Session(engine.SessionID(b.GetSession()))
 		found = found && !info.Lease && !e.HidesSession(info.Principal, q.Principal())
-		if refused = q.mayBind(info, found, b); refused != nil {
+		refused = q.mayBind(info, found, b)
+		if refused != nil {
 			return
 		}
 		bound := &lockstepv1.SessionBound{TtlNs: int64(info.TTL), GraceNs: int64(info.Grace), Position: wire.Position(after(e.Index()))}

@@ -92,7 +92,8 @@ func (c *Caller) rest(ctx context.Context) {
 		c.ignored = 0
 		return
 	case c.conn.relay:
-		if c.ignored++; c.ignored == maxIgnored {
+		c.ignored++
+		if c.ignored == maxIgnored {
 			c.check(errIgnoresRefusals)
 		}
 		return

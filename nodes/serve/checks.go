@@ -21,7 +21,8 @@ func checkPath(path string) string { return complaint(engine.CheckPath(path)) }
 
 // checkPrefix accepts a path, with or without a slash at its end, "/", and "" for everything.
 func checkPrefix(p string) string {
-	if p = strings.TrimSuffix(p, "/"); p == "" {
+	p = strings.TrimSuffix(p, "/")
+	if p == "" {
 		return ""
 	}
 	return checkPath(p)

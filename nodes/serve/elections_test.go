@@ -22,7 +22,8 @@ type electing struct {
 
 func (e *electing) Leader() (node, address string) {
 	leader, asked := e.leader, e.asked
-	if e.asked = nil; asked != nil {
+	e.asked = nil
+	if asked != nil {
 		asked()
 	}
 	return leader, ""

@@ -109,7 +109,8 @@ func (s *Server) atMost(ctx context.Context, bound time.Duration) (time.Duration
 		return age, nil
 	}
 	problem := s.prove()
-	switch age, known = s.age(); {
+	age, known = s.age()
+	switch {
 	case known && age <= bound:
 		probe.Reached(probe.ServeProvedToBeFresh)
 		return age, nil

@@ -139,7 +139,8 @@ func (b *bundle) settle(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = cmp.Or(b.err, err)
-	if b.open--; b.open > 0 {
+	b.open--
+	if b.open > 0 {
 		return
 	}
 	if b.err != nil {

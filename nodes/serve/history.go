@@ -104,7 +104,8 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 		asked[node] = true
 		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
 			answer := searched{node: node, problem: r.GetProblem().GetDetail()}
-			if answer.found = audit.FromAnswer(r.GetHistory()); r.GetHistory() == nil && answer.problem == "" {
+			answer.found = audit.FromAnswer(r.GetHistory())
+			if r.GetHistory() == nil && answer.problem == "" {
 				answer.problem = "it did not answer"
 			}
 			answers <- answer

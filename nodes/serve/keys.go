@@ -104,7 +104,8 @@ func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
 		var needsLog bool
-		if answer, needsLog = e.Foresee(c.keys); needsLog {
+		answer, needsLog = e.Foresee(c.keys)
+		if needsLog {
 			successors, busy = c.server.lines.begin(c)
 		}
 		c.mayStand = c.polls && (answer != nil || busy != nil) && e.Admits(c.keys)

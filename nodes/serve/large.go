@@ -139,7 +139,8 @@ func (p patient) Write(data []byte) (written int, err error) {
 	for err == nil && written < len(data) {
 		next := data[written:min(len(data), written+patientBytes)]
 		n := 0
-		if err = p.SetWriteDeadline(p.clock.Now().Add(patience)); err == nil {
+		err = p.SetWriteDeadline(p.clock.Now().Add(patience))
+		if err == nil {
 			n, err = p.Stream.Write(next)
 		}
 		written += n

@@ -83,7 +83,8 @@ func (q *request) read() {
 	price, counted := q.price(), time.Duration(0)
 	if price == large || price == search {
 		var goesOn bool
-		if counted, goesOn = q.afford(); !goesOn {
+		counted, goesOn = q.afford()
+		if !goesOn {
 			return
 		}
 	}

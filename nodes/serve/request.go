@@ -141,7 +141,8 @@ func (q *request) route(payload []byte) (here bool) {
 	if q.row.fresh == quorumProbed || q.row.fresh == rightsKnown || q.stale != nil || q.pings() {
 		return true
 	}
-	if q.leadership = q.server.tracker.Current(); q.leadership == nil && q.row.fresh != byLeaderAtOnce {
+	q.leadership = q.server.tracker.Current()
+	if q.leadership == nil && q.row.fresh != byLeaderAtOnce {
 		q.leadership = q.server.leading(q.ctx)
 	}
 	switch {

@@ -89,7 +89,8 @@ func (c *Cache[V]) dropOldest(principal string) {
 	oldest := own.order[0]
 	delete(own.items, oldest.name)
 	own.bytes, c.bytes = own.bytes-oldest.bytes, c.bytes-oldest.bytes
-	if own.order = own.order[1:]; len(own.order) == 0 {
+	own.order = own.order[1:]
+	if len(own.order) == 0 {
 		delete(c.of, principal)
 	}
 }

@@ -156,7 +156,8 @@ func (t *Table) Enter(principal string) *Account {
 func (a *Account) Leave() {
 	a.table.mu.Lock()
 	defer a.table.mu.Unlock()
-	if a.entered--; a.entered == 0 {
+	a.entered--
+	if a.entered == 0 {
 		delete(a.table.of, a.principal)
 	}
 }

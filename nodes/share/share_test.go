@@ -66,7 +66,8 @@ func TestProp_AllTogetherNeverUseMoreThanThereIs(t *testing.T) {
 			} else if a.Take(share.Reads, n) != nil {
 				n = 0
 			}
-			if own[who] += n; own[who] == 0 {
+			own[who] += n
+			if own[who] == 0 {
 				a.Leave()
 			}
 			total := own["a"] + own["b"] + own["c"] + own["d"]

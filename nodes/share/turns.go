@@ -55,7 +55,8 @@ func (t *Turns) End() {
 	next := t.queues[0]
 	t.queues = t.queues[1:]
 	close(next.waiting[0])
-	if next.waiting = next.waiting[1:]; len(next.waiting) > 0 {
+	next.waiting = next.waiting[1:]
+	if len(next.waiting) > 0 {
 		t.queues = append(t.queues, next)
 	}
 }

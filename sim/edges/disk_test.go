@@ -160,7 +160,8 @@ func TestU8_OursHaltsAtARottenEntry(t *testing.T) {
 		halted := false
 		for range 100 { // some bytes of the files are not read, or say when an entry was appended
 			require.NotEmpty(t, n1.disk.Rot(disk.PartLog))
-			if halted = n1.startRotten(); halted {
+			halted = n1.startRotten()
+			if halted {
 				break
 			}
 			n1.crash()

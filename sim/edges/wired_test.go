@@ -216,7 +216,8 @@ func (n *wiredNode) tryStart() error {
 	})
 	require.NoError(t, err)
 	m.Identify(peerstest.Anyone(n.name))
-	if n.life, err = n.disk.Open(disk.Process{}); err != nil {
+	n.life, err = n.disk.Open(disk.Process{})
+	if err != nil {
 		return err
 	}
 	cfg := raftwire.DefaultConfig()

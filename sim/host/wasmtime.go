@@ -46,11 +46,13 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 	checksum := func(code []byte) []byte { return le.AppendUint32(id[:], crc32.ChecksumIEEE(code)) }
 	const head = sha256.Size + crc32.Size
 	if file, _ := os.ReadFile(path); cacheDir != "" && len(file) > head && bytes.Equal(file[:head], checksum(file[head:])) {
-		if c.module, err = wasmtime.NewModuleDeserialize(c.engine, file[head:]); err == nil {
+		c.module, err = wasmtime.NewModuleDeserialize(c.engine, file[head:])
+		if err == nil {
 			return c, nil
 		}
 	}
-	if c.module, err = wasmtime.NewModule(c.engine, guest); err != nil || cacheDir == "" {
+	c.module, err = wasmtime.NewModule(c.engine, guest)
+	if err != nil || cacheDir == "" {
 		return c, err
 	}
 	if code, err := c.module.Serialize(); err == nil && os.MkdirAll(cacheDir, 0o700) == nil {

@@ -32,7 +32,8 @@ func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, e
 		cfg = cfg.WithCompilationCache(cache)
 	}
 	c := &compiled{runtime: wazero.NewRuntimeWithConfig(ctx, cfg)}
-	if c.module, err = c.runtime.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), guest); err != nil {
+	c.module, err = c.runtime.CompileModule(experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0)), guest)
+	if err != nil {
 		return nil, errors.Join(err, c.close())
 	}
 	wasi := c.runtime.NewHostModuleBuilder("wasi_snapshot_preview1")
@@ -46,7 +47,8 @@ func compile(ctx context.Context, guest []byte, cacheDir string) (_ *compiled, e
 				}
 			}
 			memory, _ := m.Memory().Read(0, m.Memory().Size())
-			if stack[0] = api.EncodeI32(s.call(name, memory, stack)); s.ended {
+			stack[0] = api.EncodeI32(s.call(name, memory, stack))
+			if s.ended {
 				panic(errEnded)
 			}
 		}

@@ -88,7 +88,8 @@ func (k Known) line(words []string) error {
 	}
 	w := Reproducer{Mutant: mutant.Name, Seed: seed}
 	if len(words) == 3 {
-		if w.Until, err = time.ParseDuration(words[2]); err != nil || w.Until < time.Second {
+		w.Until, err = time.ParseDuration(words[2])
+		if err != nil || w.Until < time.Second {
 			return fmt.Errorf("%q is no time of at least 1s", words[2])
 		}
 	}

@@ -84,7 +84,8 @@ func Cover(ctx context.Context, cfg Config, play Play, tell func(Covered)) ([]Co
 // their runs to sure until there are n, and no candidate that is left has a feature that all of them lack.
 func Confirm(ctx context.Context, cfg Config, exact Play, sure, candidates []Covered, n int, tell func(Covered)) ([]Covered, error) {
 	for {
-		if cfg.Seeds = extend(sure, candidates, n); len(cfg.Seeds) == 0 {
+		cfg.Seeds = extend(sure, candidates, n)
+		if len(cfg.Seeds) == 0 {
 			return sure, nil
 		}
 		more, err := Cover(ctx, cfg, exact, tell)

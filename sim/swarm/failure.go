@@ -73,7 +73,8 @@ func (s *swarm) lookInto(ctx context.Context) {
 			if s.cfg.ShrinkRuns == 0 {
 				continue
 			}
-			if deps.Play, c.Plan = s.reproduce(ctx, c.Plan, c.Class); deps.Play == nil || ctx.Err() != nil {
+			deps.Play, c.Plan = s.reproduce(ctx, c.Plan, c.Class)
+			if deps.Play == nil || ctx.Err() != nil {
 				continue
 			}
 			c.Name += "-reproduced"

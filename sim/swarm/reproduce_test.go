@@ -39,7 +39,8 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 
 // once makes only the first run fail, as if by chance.
 func once(j *judge.Judged, play int) {
-	if j.Digest = [32]byte{}; play == 1 && crashes(j.Plan) {
+	j.Digest = [32]byte{}
+	if play == 1 && crashes(j.Plan) {
 		fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
 	}
 }
@@ -74,7 +75,8 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 // A failure that recurs only in some runs is shrunk by playing each plan several times.
 func TestFailureIsReproducedWithPatience(t *testing.T) {
 	fast := newWorld(func(j *judge.Judged, play int) {
-		if j.Digest = [32]byte{}; play%3 == 1 && crashes(j.Plan) {
+		j.Digest = [32]byte{}
+		if play%3 == 1 && crashes(j.Plan) {
 			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
 		}
 	})

@@ -217,7 +217,8 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 	dir := t.TempDir()
 	w := newWorld(func(j *judge.Judged, play int) {
-		if j.Digest = [32]byte{}; play == 1 && j.Plan.Seed == plan.Draw(2, plan.Limits{}).Seed {
+		j.Digest = [32]byte{}
+		if play == 1 && j.Plan.Seed == plan.Draw(2, plan.Limits{}).Seed {
 			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
 		}
 	})
@@ -328,7 +329,8 @@ func TestInterruptedSwarmTellsWhatItHas(t *testing.T) {
 	n := 0
 	r, err := PlayAll(ctx, Config{Seeds: SeedsFrom(1, 50), Workers: 1, Gates: true},
 		Deps{Now: clockwork.NewRealClock().Now, Play: func(ctx context.Context, p plan.Plan, o judge.Options) (*judge.Judged, error) {
-			if n++; n == 5 {
+			n++
+			if n == 5 {
 				cancel()
 			}
 			return w.play(ctx, p, o)

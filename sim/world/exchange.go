@@ -96,7 +96,8 @@ func (w *World) Intrude(s fault.Stranger) error {
 		n.id, holds, contents = s.CopyOf, history.HoldsCopy, original.disk.Copy()
 	}
 	if s.Restored {
-		if contents, err = w.restoreAgain(n, s); err != nil {
+		contents, err = w.restoreAgain(n, s)
+		if err != nil {
 			return err
 		}
 		holds = history.HoldsOwn

@@ -156,7 +156,8 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 	n.process, n.life = process, life
 	// An operator starts no earlier version once the level has risen.
 	w, s := n.world, n.world.plan.Settings
-	if n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0 && !n.upgraded; n.old {
+	n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0 && !n.upgraded
+	if n.old {
 		process.KnowOnly(engine.KindRaiseLevel - 1)
 	}
 	if secure := n.world.net.hosts[n.name].secure; secure != nil {

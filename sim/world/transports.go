@@ -51,7 +51,8 @@ func (h *host) become(who simnet.Identity) error {
 	if err != nil {
 		return err
 	}
-	if h.credentials, err = certs.Load(root.Cert, own, trueWall); err != nil {
+	h.credentials, err = certs.Load(root.Cert, own, trueWall)
+	if err != nil {
 		return err
 	}
 	h.udp.SetResetKey(h.credentials.ResetKey())

@@ -67,7 +67,8 @@ func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) 
 	for _, a := range authorities {
 		c.roots.AddCert(a)
 	}
-	if c.Principal, c.Node, err = Identity(leaf); err != nil {
+	c.Principal, c.Node, err = Identity(leaf)
+	if err != nil {
 		return nil, err
 	}
 	issuer := c.issuerOf(leaf)

@@ -154,7 +154,8 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 	}
 	go try(second)
 	if !ended {
-		if one = <-results; one.final() {
+		one = <-results
+		if one.final() {
 			return one
 		}
 	}

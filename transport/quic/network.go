@@ -89,7 +89,8 @@ func (n *Network) Listen(address string) (transport.Listener, error) {
 		return nil, err
 	}
 	l := newListener(n, s)
-	if l.quic, err = s.quic.Listen(n.serverTLS(l.ctx.Done()), n.serverConfig()); err != nil {
+	l.quic, err = s.quic.Listen(n.serverTLS(l.ctx.Done()), n.serverConfig())
+	if err != nil {
 		l.stop()
 		return nil, fmt.Errorf("transport: listen on %s: %w", address, err)
 	}

@@ -32,7 +32,8 @@ func (s *stream) Purpose() transport.Purpose { return s.purpose }
 // Read implements transport.Stream.
 func (s *stream) Read(p []byte) (int, error) {
 	n, err := s.quic.Read(p)
-	if err = streamError("read", err); errors.Is(err, transport.ErrReset) {
+	err = streamError("read", err)
+	if errors.Is(err, transport.ErrReset) {
 		s.Reset() // the peer abandoned both directions, so the stream no longer counts towards the limit
 	}
 	return n, err

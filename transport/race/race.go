@@ -128,7 +128,8 @@ func (r *race) add(l lookup) {
 	rand.Shuffle(len(l.ips), func(i, j int) { l.ips[i], l.ips[j] = l.ips[j], l.ips[i] })
 	var families [2][]netip.Addr
 	for _, ip := range append(r.ready, l.ips...) {
-		if ip = ip.Unmap(); ip.Is4() {
+		ip = ip.Unmap()
+		if ip.Is4() {
 			families[0] = append(families[0], ip)
 		} else {
 			families[1] = append(families[1], ip)

@@ -39,7 +39,8 @@ func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight 
 	a := &Arrival{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if a.began = h.begin(a.host); a.began == nil {
+	a.began = h.begin(a.host)
+	if a.began == nil {
 		if !h.waiting.Fits(a.host, int64(weight), maxWaiting) {
 			return nil, errManyHandshakes
 		}
@@ -91,7 +92,8 @@ func (a *Arrival) Proceed(giveUp <-chan struct{}) error {
 func (a *Arrival) Withdraw() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
-	if a.withdrawn = true; a.began != nil {
+	a.withdrawn = true
+	if a.began != nil {
 		a.all.drop(a.began)
 		a.all.advance(a.host)
 	}
@@ -114,7 +116,8 @@ func (a *Arrival) accept(node string) {
 func (h *handshakes) advance(host netip.Prefix) {
 	for len(h.queues[host]) > 0 {
 		next := h.queues[host][0]
-		if next.began = h.begin(host); next.began == nil {
+		next.began = h.begin(host)
+		if next.began == nil {
 			return
 		}
 		next.leaveQueue()
@@ -143,7 +146,8 @@ func (a *Arrival) leaveQueue() bool {
 	if i < 0 {
 		return false
 	}
-	if h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1); len(h.queues[a.host]) == 0 {
+	h.queues[a.host] = slices.Delete(h.queues[a.host], i, i+1)
+	if len(h.queues[a.host]) == 0 {
 		delete(h.queues, a.host)
 	}
 	h.waiting.Add(a.host, -int64(a.weight))

@@ -94,7 +94,8 @@ func (h *handshakes) succeed(s *handshake, node string) {
 	h.drop(s)
 	h.open.Add(s.host, 1)
 	h.proven.add(s.host, h.clock.Now())
-	if s.node = node; node != "" && h.begunBy(node) > maxOfNode {
+	s.node = node
+	if node != "" && h.begunBy(node) > maxOfNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}
 }

@@ -89,7 +89,8 @@ func (n *Net) arrive(p *segment) {
 	case p.kind == segmentReset:
 		n.deliver(p)
 	default:
-		if p.arrived = true; p != s.first {
+		p.arrived = true
+		if p != s.first {
 			probe.Reached(probe.SimnetTooEarly)
 		}
 		for p = s.first; p != nil && p.arrived; p = s.first {
@@ -133,7 +134,8 @@ func (s *socket) receive(p *segment) {
 	case segmentData:
 		s.unread.Write(p.data)
 	case segmentFin:
-		if s.peerEnded = true; s.local.host.paused && s.unread.Len() > 0 {
+		s.peerEnded = true
+		if s.local.host.paused && s.unread.Len() > 0 {
 			probe.Reached(probe.SimnetHeardOfTheLost)
 		}
 	case segmentReset:

@@ -73,7 +73,8 @@ func (s *socket) Write(p []byte) (written int, err error) {
 	for {
 		s.local.host.run()
 		n, err := s.write(p[written:])
-		if written += n; err != nil || written == len(p) {
+		written += n
+		if err != nil || written == len(p) {
 			return written, err
 		}
 		probe.Reached(probe.SimnetSocketFull)

@@ -61,10 +61,12 @@ func (w *way) post(p *segment, now time.Duration) {
 		w.launch(p, now)
 		return
 	}
-	if s.unsent += len(p.data); s.waiting != nil {
+	s.unsent += len(p.data)
+	if s.waiting != nil {
 		return
 	}
-	if s.waiting, w.turns = p, append(w.turns, s); len(w.turns) == 1 {
+	s.waiting, w.turns = p, append(w.turns, s)
+	if len(w.turns) == 1 {
 		w.passNext(now)
 	} else {
 		probe.Reached(probe.SimnetTookTurns)
@@ -86,7 +88,8 @@ func (w *way) passNext(now time.Duration) {
 func (w *way) departed(p *segment) {
 	s, now := p.from, w.net.agenda.Now()
 	p.passing, w.turns = false, w.turns[1:]
-	if s.waiting = p.next; s.waiting != nil && !s.vanished {
+	s.waiting = p.next
+	if s.waiting != nil && !s.vanished {
 		w.turns = append(w.turns, s)
 	}
 	s.unsent -= len(p.data)

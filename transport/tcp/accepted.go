@@ -36,7 +36,8 @@ func (a *accepted) take(from net.Addr, most int) (giveBack func()) {
 // which needs no file descriptor. full is Deps.Full.
 func (a *accepted) socket(raw net.Conn, most int, full func()) *socket {
 	s := newSocket(raw)
-	if s.closed = a.take(raw.RemoteAddr(), most); s.closed != nil {
+	s.closed = a.take(raw.RemoteAddr(), most)
+	if s.closed != nil {
 		return s
 	}
 	_ = s.Close()

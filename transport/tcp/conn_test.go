@@ -46,7 +46,8 @@ func newWire(t *testing.T) *wire {
 
 func encode(headers ...header) (b []byte) {
 	for _, h := range headers {
-		if b = h.appendTo(b); h.kind == kindData {
+		b = h.appendTo(b)
+		if h.kind == kindData {
 			b = append(b, make([]byte, h.value)...)
 		}
 	}

@@ -130,7 +130,8 @@ func (n *Network) connect(ctx context.Context, to string) (*conn, error) {
 		return nil, err
 	}
 	c := n.newConn(nil /* listener */, s, secured)
-	if err = c.receive(); err == nil && (!inTime() || ctx.Err() != nil) {
+	err = c.receive()
+	if err == nil && (!inTime() || ctx.Err() != nil) {
 		err = context.Cause(ctx)
 	}
 	if closed, is := errors.AsType[*transport.CloseError](err); is {

@@ -56,7 +56,8 @@ func (c *conn) receive() error {
 func (c *conn) receiveOwn(h header) error {
 	switch h.kind { //nolint:exhaustive // the others concern streams
 	case kindHello:
-		if c.peerWindow = int(h.value); c.peerWindow == 0 {
+		c.peerWindow = int(h.value)
+		if c.peerWindow == 0 {
 			return h.violates("a window must not be empty")
 		}
 	case kindCredit:
@@ -102,10 +103,12 @@ func (s *stream) receive(h header, payload []byte) error {
 	}
 	switch h.kind { //nolint:exhaustive // the others concern the connection
 	case kindData:
-		if s.allowed -= len(payload); s.allowed < 0 || s.peerEnded || s.reset != nil {
+		s.allowed -= len(payload)
+		if s.allowed < 0 || s.peerEnded || s.reset != nil {
 			return h.violates("the stream has ended, or its window is full")
 		}
-		if payload = s.throughTap(payload); len(payload) == 0 {
+		payload = s.throughTap(payload)
+		if len(payload) == 0 {
 			break
 		}
 		n := copy(s.into, payload)

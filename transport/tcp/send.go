@@ -26,7 +26,8 @@ func (c *conn) flush(payload []byte) {
 		}
 		buffers.Put(buffer)
 	}
-	if c.noted = c.noted[:0]; cap(c.noted) > keptBuffer {
+	c.noted = c.noted[:0]
+	if cap(c.noted) > keptBuffer {
 		c.noted = nil
 	}
 }

@@ -82,7 +82,8 @@ func (s *socket) drain() {
 		}
 		s.mu.Lock()
 		s.unwritten -= len(taken)
-		if more = s.unwritten > 0; !more && s.finish != nil {
+		more = s.unwritten > 0
+		if !more && s.finish != nil {
 			s.finish()
 		}
 		drained := s.drained
@@ -116,7 +117,8 @@ func (s *socket) closeWrite() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.finish = func() { _ = half.CloseWrite() }; s.unwritten == 0 {
+	s.finish = func() { _ = half.CloseWrite() }
+	if s.unwritten == 0 {
 		s.finish()
 	}
 }

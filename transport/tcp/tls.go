@@ -126,7 +126,8 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 func arrive(ctx context.Context, gate *secure.Gate, socket net.Conn) (*secure.Arrival, error) {
 	arrival, err := gate.Arrive(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
 	if err == nil {
-		if err = arrival.Proceed(ctx.Done()); err != nil {
+		err = arrival.Proceed(ctx.Done())
+		if err != nil {
 			arrival.End()
 		}
 	}

@@ -68,7 +68,8 @@ type blocking struct{ *socket }
 
 func (b blocking) Write(p []byte) (n int, err error) {
 	if eager, is := b.Conn.(interface{ TryWrite([]byte) (int, error) }); is {
-		if n, err = eager.TryWrite(p); n == len(p) || err != nil {
+		n, err = eager.TryWrite(p)
+		if n == len(p) || err != nil {
 			return n, err
 		}
 	}

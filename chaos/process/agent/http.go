@@ -96,7 +96,8 @@ func (c *caller) post(ctx context.Context, url string, request object, answer an
 		return err
 	}
 	defer response.Body.Close()
-	if body, err = io.ReadAll(response.Body); err != nil {
+	body, err = io.ReadAll(response.Body)
+	if err != nil {
 		return err
 	}
 	if response.StatusCode == http.StatusOK {

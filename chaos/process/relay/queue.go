@@ -40,7 +40,8 @@ func (q *queue) put(due time.Time, deliver func()) {
 		return
 	}
 	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].due.After(due) })
-	if q.waiting = slices.Insert(q.waiting, i, packet{due, deliver}); i == 0 {
+	q.waiting = slices.Insert(q.waiting, i, packet{due, deliver})
+	if i == 0 {
 		select {
 		case q.poke <- struct{}{}:
 		default:

@@ -102,13 +102,16 @@ func (r *Relay) Serve(name, at, behind string) error {
 		return fmt.Errorf("relay: %w", err)
 	}
 	f := &front{relay: r, name: name, flows: map[netip.AddrPort]*flow{}}
-	if f.behind, err = net.ResolveUDPAddr("udp", behind); err != nil {
+	f.behind, err = net.ResolveUDPAddr("udp", behind)
+	if err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
-	if f.socket, err = net.ListenUDP("udp", address); err != nil {
+	f.socket, err = net.ListenUDP("udp", address)
+	if err != nil {
 		return fmt.Errorf("relay: %w", err)
 	}
-	if f.listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(address.AddrPort())); err != nil {
+	f.listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(address.AddrPort()))
+	if err != nil {
 		f.socket.Close()
 		return fmt.Errorf("relay: %w", err)
 	}

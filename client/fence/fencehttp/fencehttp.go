@@ -87,7 +87,8 @@ func parse(sent []string) (token, floor client.Token, err error) {
 	}
 	var numbers [2]uint64
 	for i, word := range words {
-		if numbers[i], err = strconv.ParseUint(word, 10, 64); err != nil {
+		numbers[i], err = strconv.ParseUint(word, 10, 64)
+		if err != nil {
 			return 0, 0, fmt.Errorf("%s: %q is no number of a grant", Header, word)
 		}
 	}

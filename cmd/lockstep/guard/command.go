@@ -43,7 +43,8 @@ func start(path string, args []string, attr *syscall.ProcAttr) (pid int, err err
 // reap waits for the end of a child.
 func reap(pid int) (ws syscall.WaitStatus, err error) {
 	for {
-		if _, err = syscall.Wait4(pid, &ws, 0, nil); !errors.Is(err, syscall.EINTR) {
+		_, err = syscall.Wait4(pid, &ws, 0, nil)
+		if !errors.Is(err, syscall.EINTR) {
 			return ws, err
 		}
 	}

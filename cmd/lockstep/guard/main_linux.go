@@ -69,7 +69,8 @@ func (s *setup) parse(arguments []string) (rest []string, err error) {
 	}
 	var grace int
 	for i, n := range []*int{&s.orders, &s.reports, &grace} {
-		if *n, err = strconv.Atoi(arguments[i]); err != nil {
+		*n, err = strconv.Atoi(arguments[i])
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -214,7 +215,8 @@ func (g *guarding) wait() {
 
 func (g *guarding) run() int {
 	var rings chan struct{}
-	if g.alarm = newAlarm(); g.alarm != nil {
+	g.alarm = newAlarm()
+	if g.alarm != nil {
 		rings = g.alarm.rings
 	}
 	timer := time.NewTimer(0)

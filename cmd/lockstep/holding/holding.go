@@ -61,7 +61,8 @@ func Look(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if _, set := os.LookupEnv("PATH"); err != nil && !set && name != "" && !strings.Contains(name, "/") {
 		for _, dir := range defaultPath {
-			if path, err = exec.LookPath(dir + "/" + name); err == nil {
+			path, err = exec.LookPath(dir + "/" + name)
+			if err == nil {
 				break
 			}
 		}

@@ -73,7 +73,8 @@ func NewCluster(nodes []Node) Cluster {
 		if n.Status == nil {
 			continue
 		}
-		if nodes[i].Lag = furthest - indexOf(n.Status); nodes[i].Lag == 0 {
+		nodes[i].Lag = furthest - indexOf(n.Status)
+		if nodes[i].Lag == 0 {
 			for _, m := range n.Status.Members {
 				members[m.Node], replicas[m.Node] = true, !m.Voter
 			}

@@ -58,7 +58,8 @@ type Server struct {
 func Serve[G Grant](session string, grants ...G) (*Server, error) {
 	s := &Server{session: session, admitted: make(chan struct{})}
 	var err error
-	if s.listener, s.dir, err = listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp"); err != nil {
+	s.listener, s.dir, err = listen(os.TempDir(), "/tmp", "/dev/shm", "/var/tmp")
+	if err != nil {
 		return s, err
 	}
 	for _, g := range grants {

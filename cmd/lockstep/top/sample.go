@@ -40,7 +40,8 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	var moreWaiters bool
 	if slices.ContainsFunc(locks, func(l client.LockInfo) bool { return l.Waiters > 0 }) {
 		// Otherwise the node would look for waiters at each of maybe a million locks.
-		if waiters, moreWaiters, err = first(s.Client.ListWaiters(ctx, s.Prefix, options...)); err != nil {
+		waiters, moreWaiters, err = first(s.Client.ListWaiters(ctx, s.Prefix, options...))
+		if err != nil {
 			return t, err
 		}
 	}
@@ -83,7 +84,8 @@ func first[T any](list *client.List[T]) (items []T, more bool, err error) {
 		if err != nil {
 			return nil, false, err
 		}
-		if items = append(items, item); len(items) == maxRead {
+		items = append(items, item)
+		if len(items) == maxRead {
 			return items, list.Read().More, nil
 		}
 	}

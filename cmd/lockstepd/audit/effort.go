@@ -24,7 +24,8 @@ func (f *files) newEffort() *effort { return &effort{rest: f.rest, began: time.N
 
 // did notes that some text has been processed, and rests if a stint is over.
 func (e *effort) did(text []byte) {
-	if e.bytes += len(text); e.bytes < stintBytes || e.err != nil {
+	e.bytes += len(text)
+	if e.bytes < stintBytes || e.err != nil {
 		return
 	}
 	e.bytes = 0

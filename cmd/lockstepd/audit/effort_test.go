@@ -12,7 +12,8 @@ func TestLongWorkRestsAfterEachStint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var rests []time.Duration
 		f := &files{rest: func(d time.Duration) error {
-			if rests = append(rests, d); len(rests) == 3 {
+			rests = append(rests, d)
+			if len(rests) == 3 {
 				return errStopped
 			}
 			time.Sleep(d)

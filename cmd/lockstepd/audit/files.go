@@ -73,7 +73,8 @@ func openFiles(cfg Config, stop chan struct{}) (*files, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.position, err = os.OpenFile(join(cfg.Directory, positionFile), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
+	f.position, err = os.OpenFile(join(cfg.Directory, positionFile), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
 		return nil, err
 	}
 	if err := f.reopen(); err != nil {

@@ -173,7 +173,8 @@ func (l *Log) flush() {
 			Time: time.Now(), Action: audit.Gap, After: &after, Lost: l.lost, Reason: "the disk did not take them", Position: l.lostThrough,
 		}
 		gap.Node, gap.N = l.cfg.Node, gap.N+1
-		if err = l.files.write(audit.AppendLine(nil, &gap)); err == nil {
+		err = l.files.write(audit.AppendLine(nil, &gap))
+		if err == nil {
 			l.lost = 0
 		}
 	}

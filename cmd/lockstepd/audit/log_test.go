@@ -50,7 +50,8 @@ func found(t *testing.T, l *Log) (numbers []string, missing []audit.Span) {
 			numbers = append(numbers, h.Reason)
 		}
 		missing = append(missing, page.Missing...)
-		if q.Before = page.Next; !page.More() {
+		q.Before = page.Next
+		if !page.More() {
 			slices.Reverse(numbers)
 			return numbers, missing
 		}

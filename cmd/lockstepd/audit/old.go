@@ -111,7 +111,8 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 			}
 			for k, b := range slices.Backward(blocksOf(file)) {
 				known, whole := f.learnt.Load(file.Name())
-				if whole = whole && b.old; whole {
+				whole = whole && b.old
+				if whole {
 					b.extent = known.(extent)
 				}
 				most := int64(maxFileBytes)
@@ -232,7 +233,8 @@ func (f *files) prune(most uint64) {
 	}
 	total := f.cfg.fileSize() // the current file
 	for _, o := range slices.Backward(old) {
-		if total += uint64(o.size); total > most {
+		total += uint64(o.size)
+		if total > most {
 			_ = f.replace([]oldFile{o}, nil) // the next call tries again
 		}
 	}

@@ -28,7 +28,8 @@ func search(t *testing.T, l *Log, q audit.Query) (records []audit.Record, missin
 			records = append(records, h.Record)
 		}
 		missing = append(missing, page.Missing...)
-		if q.Before = page.Next; !page.More() {
+		q.Before = page.Next
+		if !page.More() {
 			return records, missing
 		}
 	}

@@ -87,7 +87,8 @@ func Run(ctx context.Context, hurry <-chan struct{}, cfg Config, deps Deps) erro
 	c := newCluster(layout, plan, cfg, deps)
 	if cfg.HTTPPort != 0 {
 		var plain io.Closer
-		if c.api, plain, err = servePlain(layout, plan, int(cfg.HTTPPort)); err != nil {
+		c.api, plain, err = servePlain(layout, plan, int(cfg.HTTPPort))
+		if err != nil {
 			return err
 		}
 		defer plain.Close()

@@ -64,7 +64,8 @@ func proxy(plan *launch.Plan, cfg *tls.Config) http.Handler {
 			IdleConnTimeout: 5 * time.Second,
 			DialTLSContext: func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
 				for _, address := range plan.Addresses() {
-					if conn, err = dialer.DialContext(ctx, network, address); err == nil {
+					conn, err = dialer.DialContext(ctx, network, address)
+					if err == nil {
 						break
 					}
 				}

@@ -48,7 +48,8 @@ func Pace(ctx context.Context, passing func() uint64) {
 			return
 		}
 		r := read()
-		if r.passing = passing(); p.note(r) {
+		r.passing = passing()
+		if p.note(r) {
 			debug.FreeOSMemory()
 			collected, p.last = nextCollection(), read()
 		}

@@ -15,7 +15,8 @@ func (t TLS) Read() (files renewal.Files, err error) {
 		key, path string
 		into      *[]byte
 	}{{"tls.ca", t.CA, &files.CA}, {"tls.certificate", t.Certificate, &files.Cert}, {"tls.key", t.Key, &files.Key}} {
-		if *f.into, err = configfile.Read(f.path); err != nil {
+		*f.into, err = configfile.Read(f.path)
+		if err != nil {
 			return renewal.Files{}, fmt.Errorf("%s: %w", f.key, err)
 		}
 	}

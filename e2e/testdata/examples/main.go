@@ -20,7 +20,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	var err error
-	if opened, err = client.Open(ctx); err != nil {
+	opened, err = client.Open(ctx)
+	if err != nil {
 		log.Fatal(err)
 	}
 	defer opened.Close()

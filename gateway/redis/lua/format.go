@@ -18,7 +18,8 @@ func stringFormat(m *machine, a arguments) {
 	for format, i := a.text(0), 0; format != ""; {
 		plain, rest, found := strings.Cut(format, "%")
 		m.write(&b, plain)
-		if format = strings.TrimPrefix(rest, "%"); len(format) < len(rest) {
+		format = strings.TrimPrefix(rest, "%")
+		if len(format) < len(rest) {
 			m.write(&b, "%")
 		} else if found {
 			i++

@@ -33,7 +33,8 @@ func (p *parser) declare(names ...string) (first int) {
 		p.visible[name] = &variable{name: name, owner: s, slot: first + i, hidden: p.visible[name]}
 		s.locals = append(s.locals, p.visible[name])
 	}
-	if s.slots = max(s.slots, len(s.locals)); s.slots > maxLocals {
+	s.slots = max(s.slots, len(s.locals))
+	if s.slots > maxLocals {
 		p.failf("function has more than %d local variables", maxLocals)
 	}
 	return first
@@ -53,7 +54,8 @@ func (p *parser) upvalue(v *variable) int {
 	if i := slices.Index(s.upvalues, v); i >= 0 {
 		return i
 	}
-	if s.upvalues = append(s.upvalues, v); len(s.upvalues) > maxUpvalues {
+	s.upvalues = append(s.upvalues, v)
+	if len(s.upvalues) > maxUpvalues {
 		p.failf("function has more than %d upvalues", maxUpvalues)
 	}
 	return len(s.upvalues) - 1
@@ -102,7 +104,8 @@ func (p *parser) definition(parameters ...string) operand {
 	s := &scope{}
 	p.expect("(")
 	for more := p.kind != ")"; more; more = !s.variadic && p.accept(",") {
-		if s.variadic = p.accept("..."); !s.variadic {
+		s.variadic = p.accept("...")
+		if !s.variadic {
 			parameters = append(parameters, p.expect(nameToken))
 		}
 	}

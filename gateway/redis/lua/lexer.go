@@ -53,7 +53,8 @@ func byteAt(s string, i int) byte {
 // skip passes the first of the prefixes that is there.
 func (l *lexer) skip(prefixes ...string) (found bool) {
 	for _, prefix := range prefixes {
-		if l.rest, found = strings.CutPrefix(l.rest, prefix); found {
+		l.rest, found = strings.CutPrefix(l.rest, prefix)
+		if found {
 			break
 		}
 	}
@@ -122,7 +123,8 @@ func (l *lexer) advance() {
 	case isDigit(c) || c == '.' && isDigit(byteAt(start, 1)):
 		l.kind, l.literal = numberToken, l.number()
 	case isWord(c):
-		if l.kind = l.skipWhile(isWord); !slices.Contains(keywords, l.kind) {
+		l.kind = l.skipWhile(isWord)
+		if !slices.Contains(keywords, l.kind) {
 			l.kind = nameToken
 		}
 	case c == '"' || c == '\'':
@@ -162,7 +164,8 @@ func (l *lexer) number() value {
 		l.failf("malformed number")
 	}
 	if wasSlow(l.spelling, n) {
-		if l.extremes++; l.extremes > maxExtremes {
+		l.extremes++
+		if l.extremes > maxExtremes {
 			l.failf("script has more than %d very large, small or long numbers", maxExtremes)
 		}
 	}
@@ -173,7 +176,8 @@ func (l *lexer) quoted() value {
 	var s []byte
 	start := l.rest
 	for quote := l.take("string"); ; {
-		if l.spelling = l.since(start); isBreak(byteAt(l.rest, 0)) {
+		l.spelling = l.since(start)
+		if isBreak(byteAt(l.rest, 0)) {
 			l.failf("unfinished string")
 		}
 		switch c := l.take("string"); c {

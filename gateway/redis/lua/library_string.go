@@ -44,7 +44,8 @@ func stringChar(m *machine, a arguments) {
 	s := make([]byte, len(a.values))
 	for i := range s {
 		c := a.integer(i)
-		if s[i] = byte(c); int(s[i]) != c {
+		s[i] = byte(c)
+		if int(s[i]) != c {
 			a.fail(i, "invalid value")
 		}
 	}

@@ -68,14 +68,16 @@ func exceed(format string, bound int) {
 }
 
 func (m *machine) charge(steps int) {
-	if m.steps += steps; m.steps > maxSteps-m.fewerSteps {
+	m.steps += steps
+	if m.steps > maxSteps-m.fewerSteps {
 		exceed("takes more than %d steps", maxSteps)
 	}
 }
 
 // allocate pays for memory, and for the time that it takes to fill it.
 func (m *machine) allocate(bytes int) {
-	if m.memory += bytes; m.memory > maxMemory {
+	m.memory += bytes
+	if m.memory > maxMemory {
 		exceed("needs more than %d bytes of memory", maxMemory)
 	}
 	m.charge(1 + bytes/bytesPerStep)
@@ -83,7 +85,8 @@ func (m *machine) allocate(bytes int) {
 
 // descend pays for Go's stack. The caller restores m.depth.
 func (m *machine) descend(height int) {
-	if m.depth += height; m.depth > maxDepth-m.lessDepth {
+	m.depth += height
+	if m.depth > maxDepth-m.lessDepth {
 		exceed("nests calls, blocks and expressions more than %d deep", maxDepth)
 	}
 }

@@ -66,7 +66,8 @@ func (p *parser) forLoop() statement {
 			m.push(key)
 			m.call(iterator, "", top)
 			results := m.pop(top)
-			if key = nth(results, 0); key.isNil() {
+			key = nth(results, 0)
+			if key.isNil() {
 				return goesOn
 			}
 			m.declareAll(first, len(names), results)

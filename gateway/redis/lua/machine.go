@@ -90,7 +90,8 @@ func (m *machine) call(f value, name label, top int) {
 
 func (m *machine) newObject(typeName string) *object {
 	m.allocate(objectBytes)
-	if m.objects++; m.objects > len(m.spare) {
+	m.objects++
+	if m.objects > len(m.spare) {
 		return &object{typeName: typeName, id: m.objects}
 	}
 	o := &m.spare[m.objects-1]
@@ -164,7 +165,8 @@ func (m *machine) failUnsupported(what string) {
 // try runs f, and returns the panic of this package that ended it, or nil.
 func try(f func()) (failure any) {
 	defer func() {
-		switch failure = recover(); failure.(type) {
+		failure = recover()
+		switch failure.(type) {
 		case nil, thrown, exceeded, syntaxError:
 		default:
 			panic(failure)

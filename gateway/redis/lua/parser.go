@@ -18,7 +18,8 @@ func (p *parser) accept(kind string) bool {
 }
 
 func (p *parser) expect(kind string) (spelling string) {
-	if spelling = p.spelling; !p.accept(kind) {
+	spelling = p.spelling
+	if !p.accept(kind) {
 		p.failf("'%s' expected", kind)
 	}
 	return spelling
@@ -40,7 +41,8 @@ func (p *parser) names() []string {
 
 // enter begins a level of nesting. Its result is for leave.
 func (p *parser) enter() (outerHeight int) {
-	if p.nesting++; p.nesting > maxNesting {
+	p.nesting++
+	if p.nesting > maxNesting {
 		p.failf("chunk has too many syntax levels")
 	}
 	outerHeight, p.height = p.height, 0
@@ -55,7 +57,8 @@ func (p *parser) leave(outerHeight int) {
 
 // grow counts a Go function that calls those before it.
 func (p *parser) grow() {
-	if p.height++; p.height > maxHeight {
+	p.height++
+	if p.height > maxHeight {
 		p.failf("expression has a chain of more than %d operations", maxHeight)
 	}
 }

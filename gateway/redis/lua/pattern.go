@@ -23,7 +23,8 @@ const (
 func (x *matcher) search(from int, pattern string, anchored bool) (start, end int) {
 	for start = from; start <= len(x.subject); start++ {
 		x.captures = x.captures[:0]
-		if end = x.match(start, pattern); end != noMatch || anchored {
+		end = x.match(start, pattern)
+		if end != noMatch || anchored {
 			return start, end
 		}
 	}
@@ -58,7 +59,8 @@ func (x *matcher) move(at int, p string) (end int, rest string) {
 		x.m.failUnsupported("the pattern " + p[:2])
 	}
 	class := p[:x.classLength(p)]
-	if rest = p[len(class):]; rest != "" && strings.Contains("?*+-", rest[:1]) {
+	rest = p[len(class):]
+	if rest != "" && strings.Contains("?*+-", rest[:1]) {
 		return x.repeat(at, class, rest[0], rest[1:]), ""
 	}
 	if x.has(at, class) {

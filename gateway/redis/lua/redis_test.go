@@ -56,7 +56,8 @@ func readReply(t *testing.T, in *bufio.Reader) Reply {
 	line, err := in.ReadString('\n')
 	require.NoError(t, err)
 	r := Reply{Kind: Kind(strings.IndexByte("_:$+-*", line[0])), Text: line[1 : len(line)-2]}
-	switch r.Int, _ = strconv.ParseInt(r.Text, 10, 64); {
+	r.Int, _ = strconv.ParseInt(r.Text, 10, 64)
+	switch {
 	case r.Kind == Bulk && r.Int < 0:
 		return Reply{}
 	case r.Kind == Bulk:

@@ -75,7 +75,8 @@ func run(t *testing.T, s service, f fault) (results []result) {
 	}
 	for _, r := range w.finish() {
 		r.service, r.fault, r.failovers = s.name, f.name, failovers
-		if results = append(results, r); s.safe {
+		results = append(results, r)
+		if s.safe {
 			assert.Zero(t, r.lost, "%s has lost some of %d increments", r.library, r.increments)
 		}
 	}

@@ -52,7 +52,8 @@ func startRedislock(t *testing.T, address string) newLock {
 		c := goRedis(t, address)
 		var held *redislock.Lock
 		take := func() (_ bool, err error) {
-			if held, err = redislock.Obtain(t.Context(), c, key, ttl, nil); errors.Is(err, redislock.ErrNotObtained) {
+			held, err = redislock.Obtain(t.Context(), c, key, ttl, nil)
+			if errors.Is(err, redislock.ErrNotObtained) {
 				return false, nil
 			}
 			return err == nil, err
@@ -90,7 +91,8 @@ func program(interpreter, file string) func(*testing.T, string) newLock {
 			ask := func(words ...any) (bool, error) {
 				fmt.Fprintln(conn, words...) // if this fails, so does the read
 				answer, err := answers.ReadString('\n')
-				if answer = strings.TrimSpace(answer); err == nil && answer != "yes" && answer != "no" {
+				answer = strings.TrimSpace(answer)
+				if err == nil && answer != "yes" && answer != "no" {
 					err = errors.New(answer)
 				}
 				return answer == "yes", err

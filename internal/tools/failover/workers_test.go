@@ -45,7 +45,8 @@ func (c *counter) count(ctx context.Context, l lock) {
 	for rest := rand.N(c.work); pause(ctx, rest); {
 		asked := time.Now()
 		taken, err := l.take()
-		if rest = retryAfter; taken {
+		rest = retryAfter
+		if taken {
 			c.increment(ctx, asked)
 			rest, err = rand.N(3*c.work), l.free()
 		}

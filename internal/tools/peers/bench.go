@@ -41,7 +41,8 @@ func (b *bench) conduct(ctx context.Context, e experiment) error {
 		}
 	}
 	before := b.results
-	if err = e.conduct(b, ctx); err != nil {
+	err = e.conduct(b, ctx)
+	if err != nil {
 		b.results = before
 		b.progress("%s: %v", e.name, err)
 	}

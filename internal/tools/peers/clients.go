@@ -61,7 +61,8 @@ func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 		if broken.Load() { // or each of the others would wait for its own timeout
 			return nil
 		}
-		if err = dials[i%of.connections](); err == nil {
+		err = dials[i%of.connections]()
+		if err == nil {
 			c.lockers[i], err = c.connections[i%of.connections].open(ctx, fmt.Sprintf("/%x/%d", prefix, i%of.locks))
 		}
 		broken.CompareAndSwap(false, err != nil)
@@ -126,7 +127,8 @@ func (c *clientSet) load(ctx context.Context, warmup, duration time.Duration) (s
 	if n == 0 {
 		return nil, cmp.Or(cmp.Or(errs...), errors.New("no pair was completed"))
 	}
-	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	if len(errs) > 0 {
 		fmt.Fprintf(os.Stderr, "%d requests failed, such as: %v\n", len(errs), errs[0])
 	}
 	slices.Sort(acquires)

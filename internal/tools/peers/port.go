@@ -27,7 +27,8 @@ func startPort(dir string, o options) (service, error) {
 func (p *redisPort) ready(ctx context.Context) error {
 	var cluster struct{ Members []struct{ Redis string } }
 	text, err := os.ReadFile(filepath.Join(p.data, "dev.json"))
-	if err = errors.Join(err, json.Unmarshal(text, &cluster)); err != nil {
+	err = errors.Join(err, json.Unmarshal(text, &cluster))
+	if err != nil {
 		return err
 	}
 	p.address = cluster.Members[p.node].Redis

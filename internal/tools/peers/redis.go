@@ -77,7 +77,8 @@ type redisLocker struct {
 
 func (l *redisLocker) acquire(ctx context.Context) (err error) {
 	for ; ; time.Sleep(l.pause) {
-		if l.held, err = l.client.Obtain(ctx, l.key, ttl, nil); !errors.Is(err, redislock.ErrNotObtained) {
+		l.held, err = l.client.Obtain(ctx, l.key, ttl, nil)
+		if !errors.Is(err, redislock.ErrNotObtained) {
 			return err
 		}
 	}

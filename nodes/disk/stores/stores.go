@@ -40,10 +40,12 @@ type Stores struct {
 func Open(cfg Config) (*Stores, error) {
 	s := new(Stores)
 	var err error
-	if s.snapshots, err = openSnapshots(cfg.Files, cfg.SnapshotDir, cfg.Logger); err != nil {
+	s.snapshots, err = openSnapshots(cfg.Files, cfg.SnapshotDir, cfg.Logger)
+	if err != nil {
 		return nil, err
 	}
-	if s.log, err = openLog(cfg); err != nil {
+	s.log, err = openLog(cfg)
+	if err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -142,7 +142,8 @@ func (d *Detector) tick(worth int) {
 	default:
 		d.misses += worth
 	}
-	if d.ticks++; d.ticks%forgetAfter == 0 {
+	d.ticks++
+	if d.ticks%forgetAfter == 0 {
 		d.slowest /= 2
 	}
 	d.heard, d.agreeing = false, make(map[string]*lockstepv1.ViewReply)

@@ -33,12 +33,14 @@ func (d *Detector) Run(ctx context.Context) {
 				continue
 			}
 			d.tick(0)
-			if worth = 1; index == before {
+			worth = 1
+			if index == before {
 				worth, next = idleTicks-1, idleTicks*next
 			}
 		}
 		timer.Stop() // after a Reset, Go would still wake up at the former time
-		if watches = d.watches(); watches {
+		watches = d.watches()
+		if watches {
 			timer = d.deps.Clock.NewTimer(next)
 		}
 	}

@@ -32,7 +32,8 @@ func Read(stores raftwire.Stores, limits engine.Limits, logger *slog.Logger) (s 
 			panic(r)
 		}
 	}()
-	if end, err = raftwire.Replay(stores, machine); err != nil {
+	end, err = raftwire.Replay(stores, machine)
+	if err != nil {
 		return State{}, raftwire.End{}, err
 	}
 	if end.Index == 0 {

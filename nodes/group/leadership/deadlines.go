@@ -45,7 +45,8 @@ func (t *Leadership) nextDeadline() (clockwork.Timer, <-chan time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.expiries.Plan()
-	if t.wakesAt = t.deadline(); t.wakesAt == expiry.Never {
+	t.wakesAt = t.deadline()
+	if t.wakesAt == expiry.Never {
 		return nil, nil
 	}
 	timer := t.tracker.clocks.Mono.NewTimer(max(t.wakesAt-t.instant(), 0))

@@ -101,7 +101,8 @@ const maxRevivals = 4
 
 // revived counts an Alive that is decided. The caller holds mu.
 func (t *Leadership) revived(id engine.SessionID) {
-	if t.reviving[id]--; t.reviving[id] == 0 {
+	t.reviving[id]--
+	if t.reviving[id] == 0 {
 		delete(t.reviving, id)
 	}
 }

@@ -342,7 +342,8 @@ func (p *Proposer) cut() []pending {
 	}
 	batch := append([]pending(nil), p.queue[:n]...)
 	for i := range batch {
-		if p.waiting[batch[i].Principal]--; p.waiting[batch[i].Principal] == 0 {
+		p.waiting[batch[i].Principal]--
+		if p.waiting[batch[i].Principal] == 0 {
 			delete(p.waiting, batch[i].Principal)
 		}
 	}

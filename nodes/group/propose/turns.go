@@ -11,7 +11,8 @@ const maxExtra = 64
 func fitting(queue []pending, most int) int {
 	extra := 0
 	for i := range queue[:min(most, len(queue))] {
-		if extra += engine.Weight(queue[i].command) - 1; extra > maxExtra && i > 0 {
+		extra += engine.Weight(queue[i].command) - 1
+		if extra > maxExtra && i > 0 {
 			return i
 		}
 	}

@@ -326,7 +326,8 @@ const (
 )
 
 func (m *machine) ProposedAt(wall time.Time, _ []byte) {
-	if m.at = 0; !wall.IsZero() {
+	m.at = 0
+	if !wall.IsZero() {
 		m.at = wall.UnixNano()
 	}
 }

@@ -54,7 +54,8 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 			return nil //nolint:nilerr // the sender has given up, which is not worth a line in the log
 		}
 		noteRequest(t.tracing, tracing.Answering, request)
-		if frame, err = t.answer(in.Stream, frame[:0], answer); err != nil {
+		frame, err = t.answer(in.Stream, frame[:0], answer)
+		if err != nil {
 			return err
 		}
 	}

@@ -53,11 +53,13 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	}
 	r.log.tracing = deps.Tracing
 	var err error
-	if r.stable, err = openStable(deps.Stores.Stable, g); err != nil {
+	r.stable, err = openStable(deps.Stores.Stable, g)
+	if err != nil {
 		return nil, err
 	}
 	r.stable.beforeTerm = r.log.syncBeforeFollowing
-	if r.snapshots, err = openSnapshots(deps.Stores.Snapshots, g); err != nil {
+	r.snapshots, err = openSnapshots(deps.Stores.Snapshots, g)
+	if err != nil {
 		return nil, err
 	}
 	r.fsm.snapshots, r.fsm.agreed = r.snapshots, r.agree
@@ -78,7 +80,8 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		patience: patience{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout},
 		repeats:  repeats{bound: cfg.MaxInstalls},
 	})
-	if r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport); err != nil {
+	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
+	if err != nil {
 		r.transport.Close()
 		return nil, fmt.Errorf("raftwire: %w", err)
 	}

@@ -293,7 +293,8 @@ func (h *Hub) leave(principal string, watches int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.stats.Watches -= watches
-	if h.watches[principal] -= watches; h.watches[principal] == 0 {
+	h.watches[principal] -= watches
+	if h.watches[principal] == 0 {
 		delete(h.watches, principal)
 	}
 }

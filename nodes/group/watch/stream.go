@@ -179,7 +179,8 @@ func (p *pump) next(orders <-chan *lockstepv1.WatchRequest, progress <-chan time
 	p.endTurn()
 	select {
 	case request, open := <-orders:
-		if p.finished = !open; open {
+		p.finished = !open
+		if open {
 			do = func() { p.obey(request) }
 		}
 	case <-more:

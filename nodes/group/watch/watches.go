@@ -272,12 +272,14 @@ func (p *pump) sendTouched(through engine.Position) {
 			if len(p.out) < writeBytes {
 				continue
 			}
-			if p.broken = p.flush(); p.broken != nil {
+			p.broken = p.flush()
+			if p.broken != nil {
 				return // the next flush returns it
 			}
 		}
 		clear(w.pending)
-		if w.pending = w.pending[:0]; cap(w.pending) > keptEvents {
+		w.pending = w.pending[:0]
+		if cap(w.pending) > keptEvents {
 			w.pending = nil
 		}
 	}

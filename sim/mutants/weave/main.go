@@ -33,7 +33,8 @@ func run(out, goroot string) error {
 	if err != nil {
 		return err
 	}
-	if out, err = filepath.Abs(out); err != nil {
+	out, err = filepath.Abs(out)
+	if err != nil {
 		return err
 	}
 	if err := os.RemoveAll(out); err != nil {

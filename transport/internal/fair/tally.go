@@ -18,7 +18,8 @@ func (t *Tally[K]) Add(who K, n int64) {
 		t.Of = map[K]int64{}
 	}
 	t.All += n
-	if t.Of[who] += n; t.Of[who] == 0 {
+	t.Of[who] += n
+	if t.Of[who] == 0 {
 		delete(t.Of, who)
 	}
 }

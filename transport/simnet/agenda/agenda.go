@@ -49,7 +49,8 @@ func (a *Agenda[T]) Add(due time.Duration, what T) {
 func (a *Agenda[T]) Settle() {
 	for now := a.Now(); len(a.heap) > 0; {
 		if a.heap[0].due > now {
-			if now = a.Now(); a.heap[0].due > now {
+			now = a.Now()
+			if a.heap[0].due > now {
 				break
 			}
 		}

@@ -60,7 +60,8 @@ func (h *Host) Sockets(address string) (net.PacketConn, error) {
 	defer h.net.mu.Unlock()
 	port := uint16(number)
 	if port == 0 {
-		if port, err = h.freePort(); err != nil {
+		port, err = h.freePort()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -74,7 +75,8 @@ func (h *Host) Sockets(address string) (net.PacketConn, error) {
 
 func (h *Host) freePort() (uint16, error) {
 	for range 1<<16 - firstFreePort {
-		if h.lastPort++; h.lastPort < firstFreePort {
+		h.lastPort++
+		if h.lastPort < firstFreePort {
 			h.lastPort = firstFreePort
 		}
 		if _, taken := h.sockets[h.lastPort]; !taken {

@@ -68,7 +68,8 @@ func (s *socket) ReadFrom(p []byte) (int, net.Addr, error) {
 func (s *socket) next(p []byte) (int, net.Addr) {
 	d := s.arrived[s.at]
 	s.arrived[s.at] = datagram{}
-	if s.at++; s.at == len(s.arrived) {
+	s.at++
+	if s.at == len(s.arrived) {
 		s.arrived, s.at = s.arrived[:0], 0
 	}
 	s.size -= len(d.data)
