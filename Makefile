@@ -13,7 +13,7 @@ DATA  ?= $(or $(LOCKSTEP_DATA),./data)
 NODES ?= 3
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS := -s -w -X lockstep/cmd/version.version=$(VERSION)
+LDFLAGS := -s -w -X lockstep/internal/version.version=$(VERSION)
 
 # Binaries are built as `go test` builds, without -trimpath: the two share what the
 # compiler made, and a fresh machine compiles everything once.
@@ -184,7 +184,7 @@ $(PREVIOUS_BIN)/lockstep:
 	@rm -rf $(BIN)/previous && mkdir -p $(@D)
 	@source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(PREVIOUS) | tar -x -C "$$source"; \
 	  echo 'compiling the last released version, $(PREVIOUS)'; \
-	  $(GO) build -C "$$source" -ldflags '-s -w -X lockstep/cmd/version.version=previous' -o '$(abspath $(@D))/' ./cmd/lockstepd ./cmd/lockstep
+	  $(GO) build -C "$$source" -ldflags '-s -w -X lockstep/internal/version.version=previous' -o '$(abspath $(@D))/' ./cmd/lockstepd ./cmd/lockstep
 
 .PHONY: e2e
 e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)

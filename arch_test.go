@@ -43,6 +43,12 @@ var rules = []rule{
 	{"internal/generate", []string{"api/..."}, "it reads the packages for which it writes as text, so it runs while they do not compile"},
 	{"internal/pki", []string{"internal/configfile", "transport/certs"}, "it keeps certificates in files"},
 	{"internal/launch", []string{"internal/pki", "internal/configfile", "transport/..."}, "it lays out a cluster, and starts nothing"},
+	{"internal/backups", []string{"internal/...", "nodes/backup", "engine/..."}, "it keeps backups in files, and reaches no cluster"},
+	{"internal/manual", []string{}, "it writes the manual of any command"},
+	{"internal/quote", []string{}, "it escapes any string"},
+	{"internal/span", []string{}, "it parses durations"},
+	{"internal/suggest", []string{}, "it corrects the spelling of any command"},
+	{"internal/version", []string{}, "it reads the build information"},
 	{"internal/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{
 		"chaos/...", "client/...", "transport/...", "api/...", "internal/probe", "linearizability/...", "internal/procgroup", "internal/launch",

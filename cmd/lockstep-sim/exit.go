@@ -8,7 +8,7 @@ import (
 	"io/fs"
 
 	"lockstep/chaos/plan"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/suggest"
 	"lockstep/linearizability/history"
 	"lockstep/sim/judge"
 	"lockstep/sim/regression"

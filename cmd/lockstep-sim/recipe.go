@@ -8,7 +8,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/chaos/plan"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/suggest"
 	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"

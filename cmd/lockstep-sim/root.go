@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/suggest"
-	"lockstep/cmd/version"
+	"lockstep/internal/suggest"
+	"lockstep/internal/version"
 )
 
 // app holds the global flags and the output streams of all commands.

@@ -14,9 +14,9 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/quote"
-	"lockstep/cmd/suggest"
 	"lockstep/internal/configfile"
+	"lockstep/internal/quote"
+	"lockstep/internal/suggest"
 )
 
 var (

@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/backups"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/backups"
+	"lockstep/internal/suggest"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk/offline"
 )

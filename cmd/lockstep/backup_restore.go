@@ -22,11 +22,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/backups"
 	"lockstep/cmd/lockstep/render"
 	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/cmd/lockstepd/survivors"
+	"lockstep/internal/backups"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"

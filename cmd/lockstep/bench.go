@@ -16,8 +16,8 @@ import (
 	"lockstep/cmd/lockstep/bench"
 	"lockstep/cmd/lockstep/latency"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/version"
 	"lockstep/internal/procgroup"
+	"lockstep/internal/version"
 )
 
 // startTimeout bounds how long a cluster started for a measurement may take to elect a leader.

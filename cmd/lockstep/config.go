@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/suggest"
 	"lockstep/internal/locate"
+	"lockstep/internal/suggest"
 	"lockstep/transport/certs"
 )
 

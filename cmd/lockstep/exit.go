@@ -18,9 +18,9 @@ import (
 	"lockstep/cmd/lockstep/holding"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/lockstep/socket"
-	"lockstep/cmd/quote"
-	"lockstep/cmd/suggest"
 	"lockstep/internal/clientfile"
+	"lockstep/internal/quote"
+	"lockstep/internal/suggest"
 	"lockstep/nodes/backup"
 	"lockstep/transport/certs"
 )

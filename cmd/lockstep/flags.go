@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/cmd/suggest"
+	"lockstep/internal/suggest"
 )
 
 // ofFlock maps flags of flock(1) to those of lockstep lock.

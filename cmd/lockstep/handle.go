@@ -18,8 +18,8 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
 	"lockstep/cmd/lockstep/socket"
-	"lockstep/cmd/quote"
 	"lockstep/internal/configfile"
+	"lockstep/internal/quote"
 )
 
 // handleVariable names the handle that renew and release use if none is given.

@@ -12,8 +12,8 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/span"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/span"
+	"lockstep/internal/suggest"
 	"lockstep/nodes/audit"
 )
 

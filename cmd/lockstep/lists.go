@@ -13,7 +13,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/suggest"
 )
 
 // errUpToDate is returned if a node answers, and the cluster does not.

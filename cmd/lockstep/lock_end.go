@@ -7,7 +7,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // sayRevoker tells who took a lock away, if an operator did.

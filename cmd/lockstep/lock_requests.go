@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // lockRequests parses the paths to lock. A mode or permits can stand before each, with a colon, where no path can have them:

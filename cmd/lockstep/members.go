@@ -10,7 +10,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/suggest"
 )
 
 var (

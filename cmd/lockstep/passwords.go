@@ -11,8 +11,8 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/quote"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/quote"
+	"lockstep/internal/suggest"
 	"lockstep/transport/password"
 )
 

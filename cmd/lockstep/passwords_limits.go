@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/span"
+	"lockstep/internal/span"
 )
 
 // passwordFlags are the limits of a password on a command line.

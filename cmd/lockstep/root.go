@@ -18,10 +18,10 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/manual"
-	"lockstep/cmd/span"
-	"lockstep/cmd/suggest"
-	"lockstep/cmd/version"
+	"lockstep/internal/manual"
+	"lockstep/internal/span"
+	"lockstep/internal/suggest"
+	"lockstep/internal/version"
 )
 
 // defaultTimeout is that of --timeout.

@@ -11,7 +11,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // errWriteHeld is returned together with client.ErrHeld when a value could not be written.

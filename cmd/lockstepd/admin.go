@@ -12,7 +12,7 @@ import (
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/metrics"
 	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/version"
+	"lockstep/internal/version"
 	"lockstep/nodes"
 	"lockstep/nodes/admin"
 	"lockstep/nodes/disk"

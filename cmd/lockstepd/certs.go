@@ -13,9 +13,9 @@ import (
 
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/suggest"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/pki"
+	"lockstep/internal/suggest"
 	"lockstep/transport/certs"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/suggest"
 	"lockstep/internal/pki"
+	"lockstep/internal/suggest"
 	"lockstep/transport/certs"
 )
 

@@ -18,8 +18,8 @@ import (
 	"lockstep/client"
 	"lockstep/cmd/lockstepd/dev"
 	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/version"
 	"lockstep/internal/launch"
+	"lockstep/internal/version"
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {

@@ -14,10 +14,10 @@ import (
 
 	"lockstep/cmd/lockstepd/exits"
 	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/manual"
-	"lockstep/cmd/span"
-	"lockstep/cmd/suggest"
-	"lockstep/cmd/version"
+	"lockstep/internal/manual"
+	"lockstep/internal/span"
+	"lockstep/internal/suggest"
+	"lockstep/internal/version"
 )
 
 func main() {

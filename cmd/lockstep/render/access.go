@@ -8,7 +8,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // Access is the output of `lockstep acl`.

@@ -15,8 +15,8 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/quote"
+	"lockstep/internal/suggest"
 )
 
 // Format is an output format.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // HistoryView says how to print a history.

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // hostile is the name of everything here. It clears the screen, begins a line, runs a command if a shell sees it

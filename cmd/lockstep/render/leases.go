@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // kindOf returns the word for what has the number of a session.

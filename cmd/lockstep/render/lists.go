@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // Locks is the output of `lockstep locks`.

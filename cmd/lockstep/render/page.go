@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // Lines is a text of several lines whose parts Say has made, or that this program has made itself.

@@ -9,7 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/access"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // PasswordState says whether nodes accept a password.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // teller builds the sentences of an explanation.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // Released is a grant that `lockstep release` revoked.

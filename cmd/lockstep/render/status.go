@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
 	"lockstep/internal/point"
+	"lockstep/internal/quote"
 )
 
 // checkPorts is the advice for nodes that answer this client, but not each other. Clients prefer TCP, and nodes UDP.

@@ -9,7 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // none is the text of an empty cell.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 // TopOrder is the order of the locks in `lockstep top`.

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v4"
 
-	"lockstep/cmd/suggest"
 	"lockstep/internal/configfile"
+	"lockstep/internal/suggest"
 )
 
 // ErrSettings is wrapped by every error of this package: the configuration cannot be used, and

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/cmd/span"
-	"lockstep/cmd/suggest"
+	"lockstep/internal/span"
+	"lockstep/internal/suggest"
 )
 
 type boolean bool

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/cmd/version"
+	"lockstep/internal/version"
 	"lockstep/nodes/peers"
 	"lockstep/transport"
 	"lockstep/transport/certs"

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/manual"
+	"lockstep/internal/manual"
 )
 
 func TestPages(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/quote"
+	"lockstep/internal/quote"
 )
 
 func TestText(t *testing.T) {
