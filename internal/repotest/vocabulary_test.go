@@ -1,4 +1,4 @@
-package lockstep_test
+package repotest
 
 import (
 	"bytes"
@@ -50,8 +50,8 @@ var notNames = map[string]string{
 
 // keeps lists the files that may use such a word, and why.
 var keeps = map[string]string{
-	"vocabulary_test.go":   "it lists the words",
-	"nodes/disk/config.go": "data directories have had this JSON field since the first version",
+	"internal/repotest/vocabulary_test.go": "it lists the words",
+	"nodes/disk/config.go":                 "data directories have had this JSON field since the first version",
 }
 
 func TestWordsAreTheFieldsOwn(t *testing.T) {
