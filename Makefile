@@ -377,7 +377,7 @@ bench: build ## acquire-release pairs a second of a cluster with syncs on, as a 
 	@$(MAKE) -o build bench-http
 
 .PHONY: bench-http
-bench-http: build ## what a pair costs the nodes by JSON, beside the own protocol (Linux; part of make bench)
+bench-http: build ## what a pair costs the nodes by JSON, beside the native protocol (Linux; part of make bench)
 	LOCKSTEP_E2E_BIN=$(abspath $(BIN)) $(GO) test -run '^$$' -bench HTTPCost -benchtime $(COUNT)x ./e2e
 
 # A module of its own: nothing of etcd or Redis gets into the product's.

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// barredAfter is for how long most nodes must refuse this client before it ends what would otherwise wait for ever. A node
+// barredAfter is for how long most nodes must refuse this client before it ends what would otherwise wait forever. A node
 // may learn late that they accept a certificate again.
 const barredAfter = 2 * time.Second
 

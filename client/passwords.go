@@ -76,7 +76,7 @@ func (a *Admin) LimitPassword(ctx context.Context, id string, edit func(*Passwor
 	return p, err
 }
 
-// RevokePassword removes a password for ever, and returns its description. Its callers are cut off. Their sessions and leases
+// RevokePassword removes a password forever, and returns its description. Its callers are cut off. Their sessions and leases
 // go on until their time ends. Errors are those of LimitPassword.
 func (a *Admin) RevokePassword(ctx context.Context, id string) (p Password, err error) {
 	const op = "revoke password"

@@ -79,7 +79,7 @@ func TestTakeOverHasWhatIsGrantedMeanwhile(t *testing.T) {
 }
 
 // A process may take over its own session. If the event is lost, nobody tells the old Session that
-// it is over, and its waiting requests would wait for ever.
+// it is over, and its waiting requests would wait forever.
 func TestTakeOverInTheSameProcess(t *testing.T) {
 	run(t, func(t *testing.T) {
 		s := newService(t, "n1")
@@ -96,7 +96,7 @@ func TestTakeOverInTheSameProcess(t *testing.T) {
 		case o := <-stuck:
 			require.ErrorIs(t, o.err, ReasonTakenOver)
 		default:
-			require.Fail(t, "it waits for ever")
+			require.Fail(t, "it waits forever")
 		}
 		assert.Equal(t, StateExpired, old.State())
 		assert.False(t, g.Held())
@@ -107,7 +107,7 @@ func TestTakeOverInTheSameProcess(t *testing.T) {
 }
 
 // An abandoned take-over must not keep the session alive. Otherwise a session that nobody has a
-// handle on would hold its locks for ever.
+// handle on would hold its locks forever.
 func TestTakeOverThatNobodyWaitedFor(t *testing.T) {
 	for name, lost := range map[string]func(*lockstepv1.NodeFrame) bool{
 		"the answer is late": func(f *lockstepv1.NodeFrame) bool { return f.GetSessionTakenOver() != nil },

@@ -73,7 +73,7 @@ func TestYoungerOwnerLosesItsPlace(t *testing.T) {
 	})
 }
 
-// An owner that gave way keeps its age, so later owners cannot go first for ever. In this test
+// An owner that gave way keeps its age, so later owners cannot go first forever. In this test
 // there is always a new owner that would.
 func TestOwnerThatGaveWayHasItsTurn(t *testing.T) {
 	const rounds = 5

@@ -27,7 +27,7 @@ import (
 const envAttack = "LOCKSTEP_E2E_ATTACK"
 
 // BenchmarkAttacks measures what each attack costs others: a client that takes and releases locks in a namespace of its
-// own, once during the attack and once in a new cluster, beside a harmless program that uses as much processor time as the
+// own, once during the attack and once in a new cluster, beside a harmless program that uses as much CPU time as the
 // attackers. It fails if a node ends, if one of the client's requests fails, or if others cannot do everything right afterwards.
 //
 // The host of a virtual machine takes its processors away for seconds at a time, which triples the 99th percentile on whichever
@@ -167,7 +167,7 @@ func measure(b *testing.B, c *harness.Cluster, others *client.Client, span, quie
 	return s
 }
 
-// mostStolen is how much processor time the host may take away in a second that counts as undisturbed.
+// mostStolen is how much CPU time the host may take away in a second that counts as undisturbed.
 const mostStolen = 40 * time.Millisecond
 
 // stolen returns for how long the processors of a virtual machine have waited for its host: the steal time of proc_stat(5).
@@ -230,7 +230,7 @@ func memoryOf(b *testing.B, pid int) uint64 {
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// burn uses as much processor time as the given number of cores.
+// burn uses as much CPU time as the given number of cores.
 func burn(cores float64) {
 	const period = 10 * time.Millisecond
 	var all sync.WaitGroup

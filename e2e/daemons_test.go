@@ -149,7 +149,7 @@ func permitsHaveNumbers(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// The command of a persistent lock succeeds, but lockstep gets no processor time until its session has ended.
+// The command of a persistent lock succeeds, but lockstep gets no CPU time until its session has ended.
 func freesAfterALateSuccess(t *testing.T, c *harness.Cluster) {
 	p := c.CLI(t, "lock", "/cli/late", "--ttl", "3s", "--persistent", "--", "sh", "-c", "echo begun; kill -STOP $PPID")
 	p.Line(t, "begun")

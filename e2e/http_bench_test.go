@@ -23,7 +23,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// BenchmarkHTTPCost compares the processor time of all nodes for an acquire and a release: by JSON over HTTP/1.1, and by the own
+// BenchmarkHTTPCost compares the CPU time of all nodes for an acquire and a release: by JSON over HTTP/1.1, and by the own
 // protocol. Each client has its own connection to the leader and its own lock. Each protocol has its own cluster, so that neither
 // pays for what the other has left. They take turns, once in each iteration. The figures are medians. The last rows take dearer ways.
 func BenchmarkHTTPCost(b *testing.B) {
@@ -66,7 +66,7 @@ func BenchmarkHTTPCost(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleLeases measures the processor time of all nodes while nobody sends a request, with more and more leases.
+// BenchmarkIdleLeases measures the CPU time of all nodes while nobody sends a request, with more and more leases.
 func BenchmarkIdleLeases(b *testing.B) {
 	c := harness.StartCluster(b, harness.Options{})
 	leader, held := c.WaitLeader(b), int64(0)

@@ -14,7 +14,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// BenchmarkLockCommand measures the processor time of `lockstep lock PATH -- true` with all its processes: cron starts
+// BenchmarkLockCommand measures the CPU time of `lockstep lock PATH -- true` with all its processes: cron starts
 // many of them at the same second. flock(1) runs in turns with it, since the machine may have other work.
 func BenchmarkLockCommand(b *testing.B) {
 	c := harness.StartCluster(b, harness.Options{})

@@ -70,7 +70,7 @@ var refusals = []struct {
 	{"a priority beyond the highest", "acquire a /x priority=1001", nil, ReasonInvalid},
 	{"a wait, a hold or a lock-delay out of bounds", "acquire a /x hold=1ns", nil, ReasonInvalid},
 	{
-		"to wait where that would be for ever",
+		"to wait where that would be forever",
 		"rules a / deadlocks=detect; acquire b /y; acquire a /x; acquire b /x wait=forever; acquire a /y wait=forever", nil, ReasonDeadlock,
 	},
 	{"to wait for an older owner, under wait-die", "rules a / deadlocks=wait-die; acquire b /x; acquire a /x wait=forever", nil, ReasonDied},

@@ -384,7 +384,7 @@ func TestWorstCommandsAreBounded(t *testing.T) {
 					c.enter(next)
 					next = c.follows()
 					require.Less(t, *compared-before, bound, "%s, entry %d", what, entries)
-					require.Less(t, entries, n, "%s goes on for ever", what)
+					require.Less(t, entries, n, "%s goes on forever", what)
 				}
 				require.NoError(t, c.e.CheckInvariants(), what)
 			}

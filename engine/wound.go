@@ -82,7 +82,7 @@ func (e *Engine) yields(to seniority, o blocker) bool {
 }
 
 // prevails reports whether an owner may make a younger one of another session give way at a lock. Between
-// principals, only the right to take locks away allows that. Otherwise the owner that keeps any lock for ever
+// principals, only the right to take locks away allows that. Otherwise the owner that keeps any lock forever
 // would become older than all others, and could take everything from them.
 func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 	if e.level < LevelShares || elder == younger {

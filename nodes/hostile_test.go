@@ -163,7 +163,7 @@ func TestHostileClientLeavesRoomForOthers(t *testing.T) {
 				var refused *lockstepv1.Problem
 				taken := 0
 				for ; refused == nil; taken++ {
-					require.LessOrEqual(t, taken, row.most, "it can take for ever")
+					require.LessOrEqual(t, taken, row.most, "it can take forever")
 					refused = row.take(hostile, taken)
 				}
 				assert.Greater(t, taken, row.most/2, "honest clients need more")
@@ -255,7 +255,7 @@ func percentile99(g *guest) time.Duration {
 }
 
 // While one principal sends as many commands and reads as it can, the others wait at most twice as long as
-// before. Time is virtual here, so the test shows what waits in queues, not what takes processor time. See
+// before. Time is virtual here, so the test shows what waits in queues, not what takes CPU time. See
 // BenchmarkAttacks in e2e for that.
 func TestHostileClientDoesNotDelayOthers(t *testing.T) {
 	tune := func(cfg *nodes.Config) { cfg.Batches.BatchCommands = 16 }

@@ -50,7 +50,7 @@ func TestClientThatReadsNothingIsCutOffAndHurtsNobody(t *testing.T) {
 			if _, err := stream.Write(frame); err != nil {
 				break // cut off
 			}
-			require.Less(t, id, uint64(100_000), "it may ask for ever")
+			require.Less(t, id, uint64(100_000), "it may ask forever")
 			if id%100 == 0 {
 				sleep(c, time.Millisecond)
 			}

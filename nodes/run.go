@@ -158,7 +158,7 @@ func (n *Node) followMembers(ctx context.Context, raft *raftwire.Raft) {
 		why := n.identity.Load().LeftOut()
 		if why != "" && why != leftOut {
 			n.deps.Logger.Warn("this node is not a member of its cluster", "reason", why)
-			n.peers.DropClients(why) // their watches would wait for ever
+			n.peers.DropClients(why) // their watches would wait forever
 		}
 		leftOut = why
 		if !pace.wait(ctx) {

@@ -169,7 +169,7 @@ func TestRemovedNodeIsNoNodeAnyMore(t *testing.T) {
 		sleep(c, 2*time.Second)
 		require.ErrorContains(t, c.Node(removed).Ready(), says)
 		require.NotErrorIs(t, c.Node(removed).Ready(), nodes.ErrNoLeader, "the others may have one")
-		<-relayed.Done() // its watches would wait for ever
+		<-relayed.Done() // its watches would wait forever
 		_, watch := nodestest.OpenStream(t, c.Connect(g.network, removed), transport.PurposeWatch)
 		err := transport.ReadMessage(watch, new(lockstepv1.Welcome))
 		if err == nil {

@@ -13,7 +13,7 @@
 (*                                                                         *)
 (* WHAT IT LEAVES OUT.  Several keys, other commands, and time: see Lease. *)
 (* A read after a quorum check is one step: see ReadIndex.  Receipts are   *)
-(* kept for ever.                                                          *)
+(* kept forever.                                                          *)
 (*                                                                         *)
 (* STANDS FOR.  nodes/serve, keys.go; of the engine, key_judge.go and      *)
 (* key_change.go; the transactions of gateway/redis.                       *)

@@ -38,7 +38,7 @@ CONSTANTS
     Locks,      \* each lock is the set of its own name and the names of its ancestors
     Sessions, Owners,
     Asked,      \* the modes that are requested
-    Waits,      \* how long requests may wait, besides not at all and for ever
+    Waits,      \* how long requests may wait, besides not at all and forever
     Holds,      \* hold times; 0 means until release
     Delays,     \* lock delays
     Stays,      \* whether grants outlive their sessions

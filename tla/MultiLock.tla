@@ -189,7 +189,7 @@ AllOrNothing == \A w \in waiting : \A h \in holdings : h.owner = w.owner => \A x
 
 NoWaiterForgotten == Grantable(holdings, waiting) = {}
 
-\* Every deadlock is detected: no owner waits for ever, whatever the others do.
+\* Every deadlock is detected: no owner waits forever, whatever the others do.
 NoDeadlock == ~AnyDeadlocked(holdings, waiting)
 
 \* No false deadlock is detected: in scheme "detect", every refused owner was in a

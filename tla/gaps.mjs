@@ -3,7 +3,7 @@
 
 // Gaps knows which namespaces of a log are left out. "/" stands for all of them.
 export class Gaps {
-  #out = new Map();       // by namespace: whether it is left out for ever
+  #out = new Map();       // by namespace: whether it is left out forever
   #resumed = new Map();   // by namespace: the index of the entry after which its current trace began
   #occupants = new Map(); // the namespaces of each grant, lock delay and waiter
 

@@ -74,7 +74,7 @@ const aside = new Set([
 ]);
 
 // Fields of requests that LockEngine knows. If a request has other fields, its namespace is left out
-// until it is empty. After new rules or a lasting value, it is left out for ever. trace.mjs prints how
+// until it is empty. After new rules or a lasting value, it is left out forever. trace.mjs prints how
 // many events this affects, and why.
 const known = new Set(['owner', 'path', 'mode', 'wait_ns', 'hold_ns', 'delay_ns', 'persistent', 'token']);
 export const beyond = {

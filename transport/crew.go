@@ -9,7 +9,7 @@ import (
 const maxResting = 16
 
 // Crew runs tasks as the go statement does, but reuses its goroutines, whose stacks have grown already. So a stream needs no
-// goroutine of its own while it is idle. Few goroutines run a burst of short tasks. A task may also block for ever: while tasks
+// goroutine of its own while it is idle. Few goroutines run a burst of short tasks. A task may also block forever: while tasks
 // wait, one more goroutine is always on its way.
 //
 // The zero Crew is ready for use, and Dismiss must follow. All methods may be called from any goroutine.

@@ -33,7 +33,7 @@ type FrameWriter struct {
 	// be written either.
 	err    error
 	failed bool
-	// running is set while the crew has the task, and for ever after the last write.
+	// running is set while the crew has the task, and forever after the last write.
 	running bool
 	// smallWrites counts consecutive writes for which the buffer was far too large.
 	smallWrites int

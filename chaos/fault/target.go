@@ -106,7 +106,7 @@ type LinkQuality struct {
 	Duplicate, Reorder int
 	// Bandwidth is the limit in bytes a second; 0 means that of the settings.
 	Bandwidth int
-	// ForgetAfter is how long a TCP connection may be idle before a middlebox drops its packets for good; 0 means for ever.
+	// ForgetAfter is how long a TCP connection may be idle before a middlebox drops its packets for good; 0 means forever.
 	ForgetAfter time.Duration
 	// NoUDP and NoTCP drop all packets of one protocol.
 	NoUDP, NoTCP bool

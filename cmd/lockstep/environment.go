@@ -72,7 +72,7 @@ func namedPaths() (paths []string) {
 }
 
 // inherited returns the token of the lock at path if this process runs under that lock, else 0. It
-// asks the process that holds the lock, because the environment is no proof: daemons keep it for ever, and its token is
+// asks the process that holds the lock, because the environment is no proof: daemons keep it forever, and its token is
 // outdated after a conversion.
 func inherited(ctx context.Context, path string) client.Token {
 	for i := range client.MaxLocksAtOnce {

@@ -92,7 +92,7 @@ So write ${LOCKSTEP_PERMIT:?} in scripts.
 
 These variables describe only the locks of this "lockstep lock". When you nest one "lockstep
 lock" in another, the inner CMD does not get the variables of the outer locks. They do not prove
-that a process runs under a lock, because a daemon that CMD starts keeps them for ever. With
+that a process runs under a lock, because a daemon that CMD starts keeps them forever. With
 --reentrant, CMD runs at once if this process belongs to a command that holds the lock. If it does
 not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
 variables describe the locks that you named. lockstep refuses to use the lock of an outer command
@@ -325,7 +325,7 @@ func (a *app) askFor(ctx context.Context, w *patience, lock *client.Locks, f loc
 	c := w.client
 	if f.try || f.unsure || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
 		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
-		if f.unsure && isTaken(err) { // it might wait for itself, or skip for ever
+		if f.unsure && isTaken(err) { // it might wait for itself, or skip forever
 			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), socket.ErrOtherUser)
 		}

@@ -44,7 +44,7 @@ func (a *app) keepOrRelease(ctx context.Context, c *client.Client, all *client.G
 	if all.Release(ctx) == nil {
 		return
 	}
-	if err := a.clear(ctx, c, all); err != nil { // the session may have ended while this process had no processor time
+	if err := a.clear(ctx, c, all); err != nil { // the session may have ended while this process had no CPU time
 		for _, g := range all.All() {
 			say(a.stderr, "no command has failed, but %s may stay locked: %s; to free it: lockstep release %s --force",
 				g.Path(), plain(err), quote.Arg(g.Path()))

@@ -145,7 +145,7 @@ func (a *app) revokePasswordCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "revoke ID",
 		SuggestFor: []string{"delete", "rm"},
-		Short:      "Stop accepting a password, for ever",
+		Short:      "Stop accepting a password, forever",
 		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
 refuses new ones. Their locks stay until their time is over; "lockstep release --force" frees them.
 

@@ -34,7 +34,7 @@ func TestPoliciesOrder(t *testing.T) {
 		assert.Positive(t, c.policy.Key(early, c.step, 0).Compare(conversion))
 	}
 	early.Priority, late.Priority = late.Priority, early.Priority
-	assert.Negative(t, Deadline.Key(early, 0, 0).Compare(Deadline.Key(Arrival{Index: 1, Waiter: 1}, 0, 0)), "who waits for ever goes last")
+	assert.Negative(t, Deadline.Key(early, 0, 0).Compare(Deadline.Key(Arrival{Index: 1, Waiter: 1}, 0, 0)), "who waits forever goes last")
 	assert.Equal(t, 1, FIFO.Key(Arrival{Index: 7, Waiter: 2}, 0, 0).Compare(FIFO.Key(Arrival{Index: 7, Waiter: 1}, 0, 0)),
 		"ties: the order of the log")
 }

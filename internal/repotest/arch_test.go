@@ -271,7 +271,7 @@ func ruleOf(folder string) (found *rule) {
 	return found
 }
 
-// inside tells whether a folder or file is the parent or lies below it. "." is the whole project.
+// inside reports whether a folder or file is the parent or lies below it. "." is the whole project.
 func inside(folder, parent string) bool {
 	return folder == parent || parent == "." || strings.HasPrefix(folder, parent+"/")
 }

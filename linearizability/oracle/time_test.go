@@ -86,7 +86,7 @@ func TestTimeCatches(t *testing.T) {
 		"a lock delay that ends early": {func(r *run, _, _ *person) {
 			changed(r, history.ChangeClosed, func(e *history.Entry, i int) { e.Changes[i].Until += time.Second })
 		}, "a lock delay of /h ends"},
-		"a wait for ever that ends": {func(r *run, _, _ *person) {
+		"a wait forever that ends": {func(r *run, _, _ *person) {
 			changed(r, history.ChangeQueued, func(e *history.Entry, i int) { e.Changes[i].Until = 0 })
 		}, "although it had none"},
 		"a hold that does not end": {func(r *run, _, _ *person) {

@@ -26,7 +26,7 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
 	c.inbox, in.held, in.spare = in, unread(account), &s.spareAwaited
 	context.AfterFunc(in.ctx, func() {
-		in.turn <- struct{}{} // for ever
+		in.turn <- struct{}{} // forever
 		c.leave()
 		in.drop()
 		leave()

@@ -15,7 +15,7 @@ import (
 
 // U1: a heartbeat of the next leader changes the term of a leader whose main loop has not noticed.
 // An entry proposed to the old leader now gets the new term. Two different entries then have the
-// same index and term, and the logs diverge for ever without Raft detecting it.
+// same index and term, and the logs diverge forever without Raft detecting it.
 func TestU1_PlainDivergesWhenAHeartbeatOvertakes(t *testing.T) {
 	for range 10 {
 		if heartbeatOvertakes(t) {

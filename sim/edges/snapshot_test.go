@@ -33,7 +33,7 @@ func (n *plainNode) firstIndex() uint64 {
 
 // U4: an isolated leader appends more entries than the others commit and include in a snapshot. The
 // snapshot is installed over its log, but Raft still assumes the old end of the log. The next
-// entries do not fit, and the node receives the same snapshot again, for ever. Our wiring halts the
+// entries do not fit, and the node receives the same snapshot again, forever. Our wiring halts the
 // node, and a restart reads the correct state: see TestU4_ConflictWithASnapshotIsHealedByARestart
 // in nodes/group/raftwire.
 func TestU4_PlainInstallsTheSameSnapshotForEver(t *testing.T) {

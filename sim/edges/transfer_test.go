@@ -15,7 +15,7 @@ import (
 const hasty = 200 * time.Millisecond
 
 // U3: a leader starts two leadership transfers to a node that does not answer, and loses its
-// leadership before that node answers. The second transfer then blocks for ever, because the
+// leadership before that node answers. The second transfer then blocks forever, because the
 // goroutine that would receive its request has ended, and it never resets the transfer flag. When
 // the node is elected again, it refuses every proposal. It is a healthy leader otherwise, so no
 // other node replaces it.

@@ -166,7 +166,7 @@ func TestU12_PlainNeverElectsALeaderAgain(t *testing.T) {
 }
 
 // U13: n3 is a candidate when a snapshot from n1 begins to arrive, and the transfer breaks off.
-// From then on n3 considers n1 the leader for ever, so n2, whose log is longer, never gets the vote
+// From then on n3 considers n1 the leader forever, so n2, whose log is longer, never gets the vote
 // of n3.
 func TestU13_PlainCandidateKeepsALeaderThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

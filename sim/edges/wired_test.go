@@ -252,7 +252,7 @@ func (n *wiredNode) tryStart() error {
 	m.SetMembers(addresses)
 	r, life := n.raft, n.life
 	n.end = func() {
-		r.Shutdown(context.Background()) //nolint:errcheck // it waits for ever
+		r.Shutdown(context.Background()) //nolint:errcheck // it waits forever
 		m.Close()
 		<-served
 		life.Close()

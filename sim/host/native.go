@@ -18,7 +18,7 @@ const BubbleVariable = "LOCKSTEP_BUBBLE"
 // and cannot be repeated exactly, and a failing plan may pass the next time. Use Native to search
 // through many runs, and a Host to investigate what it finds. The program must be built by make
 // native: in any other build, virtual time stands still while a goroutine waits for a mutex, and a
-// paused simulated process may hold one for ever.
+// paused simulated process may hold one forever.
 type Native struct {
 	// Program is the path of package program's test binary.
 	Program string

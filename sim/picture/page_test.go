@@ -247,7 +247,7 @@ func TestPageOfALongRunIsLight(t *testing.T) {
 	require.Less(t, b.Len(), mostBytes)
 }
 
-// worked returns the processor time that this process has used.
+// worked returns the CPU time that this process has used.
 func worked(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage

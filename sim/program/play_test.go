@@ -18,7 +18,7 @@ type worldOf func(ctx context.Context) (nemesis.Outcome, error)
 
 func (f worldOf) Run(ctx context.Context) (nemesis.Outcome, error) { return f(ctx) }
 
-// play ends a world in which the player waits for ever while other goroutines continue.
+// play ends a world in which the player waits forever while other goroutines continue.
 func TestRunThatNeverEndsIsEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		over := make(chan struct{})

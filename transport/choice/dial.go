@@ -36,7 +36,7 @@ const (
 
 // choose returns the transport that a process prefers, and the one that it falls back to, if any. Nothing else decides this.
 //
-// A client prefers TCP, which costs a node half as much processor time and a fraction of the memory. A node prefers QUIC: its
+// A client prefers TCP, which costs a node half as much CPU time and a fraction of the memory. A node prefers QUIC: its
 // few connections carry many streams, and a lost packet of a snapshot then does not delay a heartbeat.
 func choose(asked transport.Name, node bool) (preferred, fallback transport.Name) {
 	switch {

@@ -186,7 +186,7 @@ func TestClosingAListenerEndsTheWaitOfHandshakes(t *testing.T) {
 		home := certstest.New(t)
 		server, alice := newParty(t, via, home.Node(t, "n1")),
 			newParty(t, via, home.Client(t, "alice"))
-		clock := server.fill(t) // it stands still, so the handshake would wait for ever
+		clock := server.fill(t) // it stands still, so the handshake would wait forever
 		defer clock.Advance(time.Minute)
 		listener := listen(t, server, "127.0.0.1:0")
 		go alice.Dial(limited(t), listener.Addr())

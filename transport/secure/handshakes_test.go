@@ -96,7 +96,7 @@ func TestHandshakesOfOneHostLeaveRoomForOthers(t *testing.T) {
 		fail()
 		f.clock.Advance(2*suspectFor + time.Millisecond)
 		began, _ = f.fill("[2001:db8::1]:1")
-		assert.Equal(t, maxHandshakes, began, "nobody is suspect for ever")
+		assert.Equal(t, maxHandshakes, began, "nobody is suspect forever")
 	})
 }
 

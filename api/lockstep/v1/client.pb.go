@@ -669,7 +669,7 @@ type Introduction struct {
 	// The epoch of the sender's data, or 0 if it is the first one.
 	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The sender knows no leader, or does not know whether its configuration is committed. Its cluster
-	// may have lost its majority for ever, so a node with an empty disk does not join it yet.
+	// may have lost its majority forever, so a node with an empty disk does not join it yet.
 	Unsettled     bool `protobuf:"varint,13,opt,name=unsettled,proto3" json:"unsettled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

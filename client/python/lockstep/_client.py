@@ -69,7 +69,7 @@ class Client:
 
         Args:
             ttl: How long the locks outlast a crash of this process; at least 1.
-            wait: How long to wait before NotAcquired. None waits for ever, 0 not at all.
+            wait: How long to wait before NotAcquired. None waits forever, 0 not at all.
             margin: How long before the end of the validity the program is told to stop. The default is ttl/6, the maximum ttl/2.
             shared: Admit other shared holders.
             permits: For a counting lock: take so many permits...

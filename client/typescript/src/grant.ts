@@ -2,7 +2,7 @@
 export interface LockOptions {
   /** How long the locks outlast a crash of this process: at least 1,000, by default 30,000. */
   ttlMs?: number;
-  /** How long to wait before a NotAcquiredError. The default is for ever, and 0 does not wait. */
+  /** How long to wait before a NotAcquiredError. The default is forever, and 0 does not wait. */
   waitMs?: number;
   /** How long before the end of the validity the program is told to stop. The default is ttlMs/6, the maximum ttlMs/2. */
   marginMs?: number;

@@ -302,7 +302,7 @@ func TestDaemonDoesNotBelongToTheCommand(t *testing.T) {
 	assert.False(t, p.Has(0, false), "a process that this one cannot see")
 }
 
-// The command ends in time, and the guard gets no processor time until after the deadline.
+// The command ends in time, and the guard gets no CPU time until after the deadline.
 func TestCommandThatEndedInTimeIsNotOverdue(t *testing.T) {
 	begin := t.TempDir() + "/begin"
 	require.NoError(t, unix.Mkfifo(begin, 0o600))

@@ -58,7 +58,7 @@ func TestGuardKnowsTheEndOfValidity(t *testing.T) {
 	assert.True(t, (<-r.outcome).Lost)
 }
 
-// The command ends in time, but neither lockstep nor the guard gets any processor time until its lock has ended.
+// The command ends in time, but neither lockstep nor the guard gets any CPU time until its lock has ended.
 func TestOwnExitCodeCountsHoweverLate(t *testing.T) {
 	for name, end := range map[string]struct {
 		script string

@@ -206,7 +206,7 @@ func (r *runner) outcome(status guard.Status) Outcome {
 	case status.Unguarded:
 		r.cfg.Say("the guard process of lockstep was killed, and the command with it")
 	case !outcome.Lost && !r.validity.Held():
-		r.cfg.Say("the command has ended by itself, but lockstep got no processor time and learned of it only after the lock had ended: " +
+		r.cfg.Say("the command has ended by itself, but lockstep got no CPU time and learned of it only after the lock had ended: " +
 			"another holder may have started before the end")
 	}
 	return outcome

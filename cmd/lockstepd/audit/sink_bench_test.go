@@ -16,7 +16,7 @@ import (
 )
 
 // BenchmarkSink measures what the audit log adds to the time in which a replica applies entries. Two replicas
-// apply the same entries in turn, and only the processor time of their thread counts, so other programs do not
+// apply the same entries in turn, and only the CPU time of their thread counts, so other programs do not
 // matter. Each entry has 16 acquires and the releases of the previous entry, which is what a busy leader writes.
 // The writing goroutine runs at the same time.
 func BenchmarkSink(b *testing.B) {

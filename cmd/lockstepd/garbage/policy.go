@@ -32,7 +32,7 @@ type reading struct {
 	at time.Time
 	// live is the bytes that the last collection has kept, with stacks and variables. allocated counts all bytes ever.
 	live, allocated uint64
-	// passing is the part of live that goes by itself. It piles up whenever work begins, and keeps no pages for ever.
+	// passing is the part of live that goes by itself. It piles up whenever work begins, and keeps no pages forever.
 	passing uint64
 }
 
@@ -95,7 +95,7 @@ func (p *policy) note(r reading) (shrunk bool) {
 }
 
 // allowed returns the room until the next collection. Go never moves an object, so data that arises among much garbage keeps many
-// pages nearly empty for ever. With earlier collections, the next data fills the gaps. One collection may miss that the data grows, so
+// pages nearly empty forever. With earlier collections, the next data fills the gaps. One collection may miss that the data grows, so
 // the room only quadruples, from the second on.
 func (p *policy) allowed() uint64 {
 	return min(p.room, max(growingRoom, p.last.live/growingParts)<<(2*max(p.steady-1, 0)))

@@ -140,7 +140,7 @@ func (x *matcher) classLength(p string) int {
 	return 0
 }
 
-// has tells whether the subject has a byte of the class at a position.
+// has reports whether the subject has a byte of the class at a position.
 func (x *matcher) has(at int, class string) bool {
 	x.m.charge(1 + len(class)/4)
 	switch c := byteAt(x.subject, at); {

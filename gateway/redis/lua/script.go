@@ -36,7 +36,7 @@ func Compile(source string) (*Script, error) {
 	return s, nil
 }
 
-// NoWrites tells whether the first line has the flag no-writes. It is for the host to refuse the commands that write.
+// NoWrites reports whether the first line has the flag no-writes. It is for the host to refuse the commands that write.
 func (s *Script) NoWrites() bool { return s.noWrites }
 
 var machines = sync.Pool{New: func() any { return new(machine) }}

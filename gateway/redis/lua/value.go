@@ -68,7 +68,7 @@ func (m *machine) toNumber(v value) (float64, bool) {
 	return n, ok
 }
 
-// wasSlow tells whether parseNumber may have needed big numbers. A 0 can be a number that was too small.
+// wasSlow reports whether parseNumber may have needed big numbers. A 0 can be a number that was too small.
 func wasSlow(s string, n float64) bool {
 	return isExtreme(n) || len(s) > 40 || n == 0 && strings.Contains(s, "-")
 }

@@ -454,7 +454,7 @@ func TestExpiryIsProposedAgainWhenRaftRefusesIt(t *testing.T) {
 		s.refusing(nil)
 		s.pass(200 * time.Millisecond)
 		synctest.Wait()
-		assert.True(t, s.over(id), "expiring sessions must not stay for ever")
+		assert.True(t, s.over(id), "expiring sessions must not stay forever")
 	})
 }
 

@@ -329,7 +329,7 @@ func TestNodeKeepsOutOfElectionsOfAPastThatItMayHaveForgotten(t *testing.T) {
 	require.False(t, vote(7, 3, 3), "a vote is never given twice")
 	require.NoError(t, g.log.DeleteRange(3, 3))
 	past.until = g.clock.Now()
-	require.True(t, vote(8, 2, 9), "whoever has the entry may be gone for ever")
+	require.True(t, vote(8, 2, 9), "whoever has the entry may be gone forever")
 }
 
 // Otherwise a node that receives a snapshot could begin an election long after it had missed the leader.
