@@ -448,7 +448,7 @@ deb: release ## build the Debian package in bin/deb; needs the package debhelper
 # Nobody stores this package, so it is not compressed.
 .PHONY: package
 package: export DPKG_DEB_COMPRESSOR_TYPE := none
-package: deb ## install the Debian package under systemd, in a namespace, and do what docs/operations.md says (as root)
+package: deb ## install the Debian package under systemd, in a namespace, and do what docs/install.md says (as root)
 	@LOCKSTEP_E2E_DEB="$$(ls $(abspath $(BIN))/deb/*.deb)" $(GO_TEST) -count=1 -timeout 5m -run '^TestPackage' ./e2e | $(REPORT)
 
 ##@ Keep it clean

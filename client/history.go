@@ -44,7 +44,7 @@ type History struct {
 }
 
 // HistoryRecord is a record of the audit log. The documentation of the audit log describes its actions and fields
-// (docs/operations.md).
+// (docs/run.md).
 type HistoryRecord struct {
 	Time   time.Time `json:"time"`
 	Action string    `json:"action"`

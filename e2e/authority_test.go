@@ -20,7 +20,7 @@ import (
 	"lockstep/e2e/harness"
 )
 
-// TestAuthorityReplacedTwelveTimesUnderLoad follows docs/operations.md. No client may notice anything:
+// TestAuthorityReplacedTwelveTimesUnderLoad follows docs/run.md. No client may notice anything:
 // neither one that stays connected, nor one that starts in between.
 func TestAuthorityReplacedTwelveTimesUnderLoad(t *testing.T) {
 	const replacements, clients = 12, 8

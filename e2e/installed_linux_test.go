@@ -105,28 +105,35 @@ func block(t *testing.T, page, heading, language string) string {
 	return code
 }
 
-// The page has all steps that TestPackageRunsAsDocumented follows.
-func TestPackageStepsAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../docs/operations.md")
+// operatorPages returns the pages about installing and running a cluster, as one string.
+func operatorPages(t *testing.T) string {
+	t.Helper()
+	install, err := os.ReadFile("../docs/install.md")
 	require.NoError(t, err)
+	run, err := os.ReadFile("../docs/run.md")
+	require.NoError(t, err)
+	return string(install) + string(run)
+}
+
+// The pages have all steps that TestPackageRunsAsDocumented follows.
+func TestPackageStepsAreDocumented(t *testing.T) {
+	page := operatorPages(t)
 	for _, heading := range []string{
 		"## A production cluster", "### With the Debian package", "## Backups", "### Access to the metrics",
 		"## Client machines", "### Jobs of other users", "### Prometheus and Grafana",
 	} {
-		assert.Contains(t, block(t, string(text), heading, "sh"), "lockstep", heading)
+		assert.Contains(t, block(t, page, heading, "sh"), "lockstep", heading)
 	}
 }
 
-// TestPackageRunsAsDocumented installs the Debian package under systemd, and does what docs/operations.md says, line by line.
+// TestPackageRunsAsDocumented installs the Debian package under systemd, and does what the docs say, line by line.
 func TestPackageRunsAsDocumented(t *testing.T) {
 	built := os.Getenv("LOCKSTEP_E2E_DEB")
 	if built == "" {
 		t.Skip("`make package` builds the package and runs this")
 	}
 	require.Zero(t, os.Getuid(), "only root can start systemd in a namespace")
-	text, err := os.ReadFile("../docs/operations.md")
-	require.NoError(t, err)
-	page := string(text)
+	page := operatorPages(t)
 
 	lab := t.TempDir()
 	require.NoError(t, os.Link(built, filepath.Join(lab, filepath.Base(built))))

@@ -23,7 +23,7 @@ func speaksProtocol1(t *testing.T) bool {
 	return filepath.Base(filepath.Dir(harness.Previous(t, "lockstepd"))) == lastOfProtocol1
 }
 
-// TestUpgradeFromProtocol1 stops all nodes and starts them with this version, as docs/operations.md says. Sessions, locks,
+// TestUpgradeFromProtocol1 stops all nodes and starts them with this version, as docs/run.md says. Sessions, locks,
 // queues and values survive, from snapshots and from the log. Clients and nodes of the other version are told what to do.
 func TestUpgradeFromProtocol1(t *testing.T) {
 	if !speaksProtocol1(t) {

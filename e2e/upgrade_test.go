@@ -61,7 +61,7 @@ func alias(t *testing.T, program string) string {
 	return path
 }
 
-// TestUpgradeUnderLoad replaces the last released version by this one as docs/operations.md says, one node at a
+// TestUpgradeUnderLoad replaces the last released version by this one as docs/run.md says, one node at a
 // time, and once goes back in the middle. Clients of both versions use the cluster and keep their locks. Old and
 // new nodes lead old and new followers, and send them snapshots.
 //
@@ -200,7 +200,7 @@ func (u *upgrade) stop(t *testing.T, n *harness.Node) {
 	require.Zero(t, n.Process.Wait(t), n.Process.Output())
 }
 
-// settle waits as docs/operations.md says.
+// settle waits as docs/run.md says.
 func (u *upgrade) settle(t *testing.T) {
 	t.Helper()
 	code, out := u.run(t, u.new, "status", "--wait", "1m")

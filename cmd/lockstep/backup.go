@@ -30,7 +30,7 @@ serves its clients meanwhile. A node can also write backups by itself: see backu
 configuration.
 
 After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
-and the clients' old sessions are over. docs/operations.md has the steps.`,
+and the clients' old sessions are over. docs/repair.md has the steps.`,
 		Example: `  lockstep backup save /var/backups/lockstep/
   lockstep backup inspect orders-20260501T030000Z.backup
   lockstep backup restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,

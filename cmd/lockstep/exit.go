@@ -109,7 +109,7 @@ var exits = []struct {
 	{client.ReasonLimit, exitNotAcquired, "try again later; docs/reference.md lists the limits"},
 	{client.ErrLost, exitLost, ""},
 	{client.ReasonVersion, exitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
-		"docs/operations.md says how to upgrade"},
+		"docs/run.md says how to upgrade"},
 	{errConfig, exitUsage, ""},
 	{backup.ErrForeign, exitUsage, "name a file that \"lockstep backup save\" or a node has written"},
 	{backup.ErrNewer, exitUsage, ""},

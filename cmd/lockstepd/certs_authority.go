@@ -31,7 +31,7 @@ run "lockstepd certs renew" and copy the folders to their machines:
   2. lockstepd certs authority use     lets it issue all certificates from now on
   3. lockstepd certs authority drop    ends the trust in the former authority
 
-It is safe to repeat each step. docs/operations.md says how to check that a step is complete.`,
+It is safe to repeat each step. docs/run.md says how to check that a step is complete.`,
 		Example: "  lockstepd certs authority --dir pki",
 		Args:    suggest.NoSubcommand,
 		RunE:    func(*cobra.Command, []string) error { return showAuthorities(stdout, dir, "") },

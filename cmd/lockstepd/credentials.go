@@ -19,7 +19,7 @@ import (
 	"lockstep/transport/secure"
 )
 
-// certificateInterval is how often a node looks for changed certificate files. docs/operations.md has the
+// certificateInterval is how often a node looks for changed certificate files. docs/run.md has the
 // bounds that follow from it.
 const certificateInterval = 5 * time.Second
 

@@ -323,7 +323,7 @@ func advice(code exits.Code) string {
 	case exits.DiskFull:
 		return "make room on the disk, then start the node again; no acknowledged data is lost"
 	case exits.Disk:
-		return "check the disk before you start the node again (docs/operations.md); the other nodes have all acknowledged data"
+		return "check the disk before you start the node again (docs/repair.md); the other nodes have all acknowledged data"
 	default:
 		return "start the node again; no acknowledged data is lost"
 	}

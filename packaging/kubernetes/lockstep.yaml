@@ -1,4 +1,4 @@
-# A cluster of three nodes. docs/operations.md says how to create its secrets and how to use it.
+# A cluster of three nodes. docs/install.md says how to create its secrets and how to use it.
 #
 #   kubectl apply -f packaging/kubernetes/lockstep.yaml
 #

@@ -1,4 +1,4 @@
-# Restores the newest backup of lockstep-0 to a new volume. docs/operations.md says what to do before and after.
+# Restores the newest backup of lockstep-0 to a new volume. docs/install.md says what to do before and after.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

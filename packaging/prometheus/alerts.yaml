@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. They expect the job name lockstep, as in prometheus.yaml. docs/operations.md
+# Alert rules for Prometheus. They expect the job name lockstep, as in prometheus.yaml. docs/repair.md
 # says what to do about each alert. Check the rules with: promtool test rules alerts_test.yaml
 groups:
   - name: lockstep
@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot be scraped'
           description: 'The node does not run, or Prometheus cannot reach or read its admin HTTP server.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepNoLeader
         expr: |
           max by (job) (lockstep_leader) == 0 unless max by (job) (lockstep_ready) == 1
@@ -22,7 +22,7 @@ groups:
         annotations:
           summary: 'No node of {{ $labels.job }} leads'
           description: 'Nobody can take or release locks. Holders lose theirs when their validity ends.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepNodeNotReady
         expr: lockstep_ready == 0
         for: 2m
@@ -31,7 +31,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot serve clients'
           description: 'The node runs, but knows no leader or does not take part in its cluster.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepLeaderChanges
         expr: sum by (job) (increase(lockstep_leaderships_total[15m])) > 3
         labels:
@@ -39,7 +39,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }} changed its leader {{ $value | printf "%.0f" }} times in 15 minutes'
           description: 'Each change interrupts clients for up to a second. The usual causes are a slow disk, a busy machine and a bad network.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepPeerDisconnected
         expr: lockstep_peer_connected == 0
         for: 5m
@@ -48,7 +48,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no connection to {{ $labels.peer }}'
           description: 'The cluster tolerates the loss of fewer nodes than it should.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepNodeBehind
         expr: max by (job) (lockstep_raft_commit_index) - on (job) group_right () lockstep_raft_applied_index > 10000
         for: 5m
@@ -57,7 +57,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is {{ $value | printf "%.0f" }} log entries behind'
           description: 'The node cannot keep up, or has been away for long. Do not restart another node meanwhile.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepSlowHeartbeats
         expr: histogram_quantile(0.99, sum by (job, le) (rate(lockstep_heartbeat_duration_seconds_bucket[5m]))) > 0.25
         for: 5m
@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: 'The leader of {{ $labels.job }} needs {{ $value | humanizeDuration }} for heartbeats'
           description: 'The leader is overloaded. It lengthens TTLs, and locks of dead clients are freed later.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(lockstep_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 5m
@@ -75,7 +75,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} needs {{ $value | humanizeDuration }} for a write'
           description: 'Every lock operation waits for the disks of a majority. At raft.write-deadline the node halts.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepDiskFull
         expr: lockstep_disk_free_bytes < 1e9
         for: 1m
@@ -84,7 +84,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left'
           description: 'The node halts when the disk is full.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepDiskFillsUp
         expr: predict_linear(lockstep_disk_free_bytes[6h], 3 * 86400) < 0
         for: 1h
@@ -93,7 +93,7 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within three days'
           description: 'The node halts when the disk is full.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepCertificateExpires
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1h
@@ -102,7 +102,7 @@ groups:
         annotations:
           summary: 'The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, the node can open no connections, and others refuse it.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepCertificateExpiresSoon
         expr: lockstep_certificate_expiry_timestamp_seconds - time() < 3 * 86400
         for: 5m
@@ -111,7 +111,7 @@ groups:
         annotations:
           summary: 'The certificate "{{ $labels.certificate }}" of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, the node can open no connections, and others refuse it.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepNoBackup
         expr: time() - lockstep_last_backup_timestamp_seconds > 2 * lockstep_backup_interval_seconds
         for: 15m
@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} writes no backups'
           description: 'The node should have written two backups since its last one.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepSessionsExpire
         expr: sum by (job) (increase(lockstep_sessions_ended_total{reason="expired"}[10m])) > 10
         labels:
@@ -128,7 +128,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} sessions of {{ $labels.job }} expired in 10 minutes'
           description: 'Clients die, or lose their connection for longer than their TTL. Their locks went to others.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepWaitsTimeOut
         expr: |
           sum by (job, namespace) (rate(lockstep_waits_failed_total{reason="wait_timed_out"}[10m]))
@@ -139,7 +139,7 @@ groups:
         annotations:
           summary: 'Many requests for locks in {{ $labels.namespace }} time out'
           description: 'For ten locks that are granted, at least one request gives up. Locks are held too long, or by too many.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepManyWaiters
         expr: max by (job) (lockstep_waiters) > 1000
         for: 10m
@@ -148,7 +148,7 @@ groups:
         annotations:
           summary: '{{ $value | printf "%.0f" }} requests wait for locks of {{ $labels.job }}'
           description: 'A holder may be stuck, or many clients contend for few locks.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepRejectedTokens
         expr: sum by (job, command) (increase(lockstep_rejected_tokens_total[10m])) > 10
         labels:
@@ -156,7 +156,7 @@ groups:
         annotations:
           summary: 'Clients of {{ $labels.job }} act for locks that they have lost'
           description: 'Requests of the kind "{{ $labels.command }}" named grants that had ended.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepNearLimit
         expr: |
           max by (job) (lockstep_sessions) > 80e3
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }} comes close to a limit'
           description: 'At 100,000 sessions or 2,000,000 locks, the service refuses new ones.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepFewFileDescriptors
         expr: process_open_fds{job="lockstep"} / process_max_fds{job="lockstep"} > 0.8
         for: 5m
@@ -176,7 +176,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} uses most of its file descriptors'
           description: 'Without free ones, the node refuses connections, and may be unable to write its log.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts
       - alert: LockstepBug
         expr: sum by (job, instance) (increase(lockstep_bugs_total[1h])) > 0
         labels:
@@ -184,4 +184,4 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} could not answer a request because of a bug'
           description: 'The node went on. Its log has the details: please report them.'
-          runbook: docs/operations.md#alerts
+          runbook: docs/repair.md#alerts

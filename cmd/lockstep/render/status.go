@@ -162,7 +162,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
 		p.say("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
-			"and start them all with the newer version. See \"Upgrading\" in docs/operations.md before you go back instead.\n")
+			"and start them all with the newer version. See \"Upgrading\" in docs/run.md before you go back instead.\n")
 	case c.Cluster == "":
 		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")

@@ -41,9 +41,9 @@ func TestAlertsAndDashboardUseMetricsThatExist(t *testing.T) {
 }
 
 func TestDocumentationSaysWhatToDoAboutEveryAlert(t *testing.T) {
-	page, err := os.ReadFile(root + "docs/operations.md")
+	page, err := os.ReadFile(root + "docs/repair.md")
 	require.NoError(t, err)
-	_, section, found := strings.Cut(string(page), "\n### Alerts\n")
+	_, section, found := strings.Cut(string(page), "\n## Alerts\n")
 	require.True(t, found, "the alerts refer to this section")
 	rules, err := os.ReadFile(root + "packaging/prometheus/alerts.yaml")
 	require.NoError(t, err)
@@ -52,5 +52,5 @@ func TestDocumentationSaysWhatToDoAboutEveryAlert(t *testing.T) {
 	for _, a := range alerts {
 		assert.Contains(t, section, "| `"+a[1]+"` |")
 	}
-	assert.Equal(t, len(alerts), strings.Count(string(rules), "runbook: docs/operations.md#alerts\n"))
+	assert.Equal(t, len(alerts), strings.Count(string(rules), "runbook: docs/repair.md#alerts\n"))
 }
