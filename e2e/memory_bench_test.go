@@ -23,7 +23,7 @@ import (
 // envProfiles names a directory in which BenchmarkMemory leaves the heap profiles of the nodes.
 const envProfiles = "LOCKSTEP_E2E_PROFILES"
 
-// atRest is how long BenchmarkMemory leaves the nodes alone. A node gives memory back within 10 s after its work.
+// atRest is how long BenchmarkMemory leaves the nodes alone.
 const atRest = 20 * time.Second
 
 // BenchmarkMemory measures by how many bytes each node grows for a held lock, for an idle session, and for an idle client with a

@@ -67,9 +67,6 @@ func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
 	return refusal
 }
 
-// ReceiptBytes estimates the memory of all receipts.
-func (e *Engine) ReceiptBytes() int { return memoryOfReceipt * e.receipts.Len() }
-
 // memory includes a long limit, which names a path.
 func (r receipt) memory() int { return memoryOfReceipt * (1 + len(r.limit)/(memoryOfReceipt/2)) }
 

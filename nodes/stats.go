@@ -51,12 +51,5 @@ func (n *Node) Stats() Stats {
 	return stats
 }
 
-// PassingBytes estimates the memory of receipts and recent events, which later ones displace. Unlike Stats, it never waits for a store.
-func (n *Node) PassingBytes() uint64 {
-	bytes := n.hub.Stats().Bytes
-	n.replica.Read(func(e *engine.Engine) { bytes += e.ReceiptBytes() })
-	return uint64(bytes)
-}
-
 // Replica returns the node's state for test oracles. Production code does not use it.
 func (n *Node) Replica() *replica.Replica { return n.replica }

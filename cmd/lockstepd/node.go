@@ -19,7 +19,6 @@ import (
 	"lockstep/cmd/lockstepd/adminserver"
 	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/garbage"
 	"lockstep/cmd/lockstepd/metrics"
 	"lockstep/cmd/lockstepd/settings"
 	"lockstep/gateway/httpapi"
@@ -111,7 +110,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	if err != nil {
 		return &codedError{exits.Config, err}
 	}
-	go garbage.Pace(ctx, node.PassingBytes)
+	tuneGC()
 	gate.SetFollows(node.Follows)
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()

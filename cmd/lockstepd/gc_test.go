@@ -1,0 +1,59 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"runtime"
+	"runtime/metrics"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestHeapGoalHasAFloor(t *testing.T) {
+	if !inSubprocess(t, "GOGC=", "GOMEMLIMIT=") {
+		return
+	}
+	tuneGC()
+	require.EqualValues(t, memoryLimit, runtimeMetric("/gc/gomemlimit:bytes"))
+	for _, mib := range []struct{ live, goal uint64 }{{0, 64}, {16, 64}, {100, 200}, {0, 64}} {
+		live := make([]byte, mib.live<<20)
+		require.Eventually(t, func() bool {
+			runtime.GC()
+			goal := runtimeMetric("/gc/heap/goal:bytes") >> 20
+			return goal > mib.goal*9/10 && goal < mib.goal*11/10
+		}, 10*time.Second, 10*time.Millisecond, "%+v", mib)
+		runtime.KeepAlive(live)
+	}
+}
+
+func TestEnvironmentOverridesGCDefaults(t *testing.T) {
+	if !inSubprocess(t, "GOGC=50", "GOMEMLIMIT=1GiB") {
+		return
+	}
+	tuneGC()
+	require.EqualValues(t, 50, runtimeMetric("/gc/gogc:percent"))
+	require.EqualValues(t, 1<<30, runtimeMetric("/gc/gomemlimit:bytes"))
+}
+
+// inSubprocess reports whether the test has a process to itself. If not, it runs the test in one, with the variables env.
+func inSubprocess(t *testing.T, env ...string) bool {
+	t.Helper()
+	if os.Getenv("LOCKSTEP_TEST_SUBPROCESS") != "" {
+		return true
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(append(os.Environ(), env...), "LOCKSTEP_TEST_SUBPROCESS=1")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return false
+}
+
+func runtimeMetric(name string) uint64 {
+	s := []metrics.Sample{{Name: name}}
+	metrics.Read(s)
+	return s[0].Value.Uint64()
+}
