@@ -97,7 +97,7 @@ linters:
     generated: strict
     rules:
       # Commands live at the edge: they read the real clock and print.
-      - path: ^(cmd|e2e|docs/examples|internal/pki)/
+      - path: ^(cmd|e2e|docs/examples|internal/pki|internal/settings)/
         linters: [forbidigo]
       # "EventQueued: Path, Session, ..." reads better than a sentence in a closed set.
       - linters: [revive]

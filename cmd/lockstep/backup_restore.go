@@ -24,9 +24,9 @@ import (
 
 	"lockstep/cmd/lockstep/render"
 	auditfiles "lockstep/cmd/lockstepd/audit"
-	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/lockstepd/survivors"
 	"lockstep/internal/backups"
+	"lockstep/internal/settings"
+	"lockstep/internal/survivors"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/disk/offline"

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/settings"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
 )

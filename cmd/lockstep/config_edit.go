@@ -12,9 +12,9 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstepd/settings"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/locate"
+	"lockstep/internal/settings"
 )
 
 func (a *app) addClusterCommand() *cobra.Command {

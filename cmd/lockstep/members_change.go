@@ -9,7 +9,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/settings"
 )
 
 const waitHelp = `

@@ -3,7 +3,7 @@
 package main
 
 import (
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/settings"
 	"lockstep/nodes/group/replica"
 )
 

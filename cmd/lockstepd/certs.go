@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/pki"
+	"lockstep/internal/settings"
 	"lockstep/internal/suggest"
 	"lockstep/transport/certs"
 )

@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/settings"
 	"lockstep/nodes/disk"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/settings"
 )
 
 // serviceUnit is the unit of the packages.

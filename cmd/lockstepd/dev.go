@@ -16,9 +16,9 @@ import (
 	"golang.org/x/term"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/dev"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/dev"
 	"lockstep/internal/launch"
+	"lockstep/internal/settings"
 	"lockstep/internal/version"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"syscall"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/launch"
+	"lockstep/internal/settings"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 )

@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
+	"lockstep/internal/settings"
 )
 
 // maxHealth bounds how much of the node's answer is read: one line.

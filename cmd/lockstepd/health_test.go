@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/exits"
+	"lockstep/cmd/lockstepd/internal/exits"
 )
 
 func TestHealth(t *testing.T) {

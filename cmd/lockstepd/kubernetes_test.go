@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/settings"
 )
 
 // The types have the fields of Kubernetes' objects that have to fit each other or this program.

@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/launch"
 	"lockstep/internal/locate"
+	"lockstep/internal/settings"
 	"lockstep/nodes"
 	"lockstep/nodes/disk"
 	"lockstep/nodes/group/raftwire"

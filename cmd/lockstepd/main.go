@@ -12,9 +12,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/manual"
+	"lockstep/internal/settings"
 	"lockstep/internal/span"
 	"lockstep/internal/suggest"
 	"lockstep/internal/version"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/cmd/lockstepd/settings"
-	"lockstep/cmd/lockstepd/survivors"
+	"lockstep/internal/settings"
+	"lockstep/internal/survivors"
 	"lockstep/nodes/group/raftwire"
 )
 

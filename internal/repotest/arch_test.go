@@ -49,6 +49,8 @@ var rules = []rule{
 	{"internal/span", []string{}, "it parses durations"},
 	{"internal/suggest", []string{}, "it corrects the spelling of any command"},
 	{"internal/version", []string{}, "it reads the build information"},
+	{"internal/settings", []string{"internal/...", "nodes/...", "transport/..."}, "it reads the options of a node, and starts none"},
+	{"internal/survivors", []string{"internal/version", "nodes/peers", "api/...", "transport/..."}, "it only asks which nodes still run"},
 	{"internal/procgroup", []string{}, "it starts any program"},
 	{"chaos/process", []string{
 		"chaos/...", "client/...", "transport/...", "api/...", "internal/probe", "linearizability/...", "internal/procgroup", "internal/launch",

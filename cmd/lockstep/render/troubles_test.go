@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/internal/settings"
 	"lockstep/nodes/backup"
 )
 

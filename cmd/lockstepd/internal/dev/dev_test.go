@@ -20,10 +20,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/exits"
-	"lockstep/cmd/lockstepd/settings"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/launch"
 	"lockstep/internal/locate"
+	"lockstep/internal/settings"
 )
 
 // The test binary acts as lockstepd. It prints its process ID and exits with the code in the file

@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstepd/metrics"
+	"lockstep/cmd/lockstepd/internal/metrics"
 )
 
-const root = "../../../"
+const root = "../../../../"
 
 func TestDocumentationHasEveryMetric(t *testing.T) {
 	page, err := os.ReadFile(root + "docs/reference.md")

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/cmd/lockstepd/exits"
+	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/internal/procgroup"
 )
 
