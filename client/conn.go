@@ -214,7 +214,6 @@ func (c *conn) close(why error) {
 // readOps delivers answers to their askers and events to their sessions.
 func (c *conn) readOps() {
 	defer close(c.read)
-	c.ops.frames.Tap(c.deliverFrequent)
 	for c.ctx.Err() == nil {
 		payload, err := c.ops.frames.Read()
 		if err == nil && !c.deliverFrequent(payload) {

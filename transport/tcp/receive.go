@@ -107,10 +107,6 @@ func (s *stream) receive(h header, payload []byte) error {
 		if s.allowed < 0 || s.peerEnded || s.reset != nil {
 			return h.violates("the stream has ended, or its window is full")
 		}
-		payload = s.throughTap(payload)
-		if len(payload) == 0 {
-			break
-		}
 		n := copy(s.into, payload)
 		s.into = s.into[n:]
 		s.unread.Write(payload[n:])

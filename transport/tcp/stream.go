@@ -27,7 +27,6 @@ type stream struct {
 
 	reader, writer waiter
 	parked         parked
-	tap            tap
 	// credit is how many bytes this side may send, and allowed how many the peer may.
 	credit  credit
 	allowed int
@@ -73,7 +72,7 @@ func (s *stream) Read(p []byte) (n int, err error) {
 		default:
 			s.shrink()
 			s.into = p
-			s.awaitBytes()
+			s.reader.wait(clock)
 			n, s.into = len(p)-len(s.into), nil
 		}
 	}
