@@ -215,34 +215,17 @@ func (c *conn) close(why error) {
 func (c *conn) readOps() {
 	defer close(c.read)
 	for c.ctx.Err() == nil {
-		payload, err := c.ops.frames.Read()
-		if err == nil && !c.deliverFrequent(payload) {
-			err = c.deliver(payload)
-		}
-		if err != nil {
+		f := new(lockstepv1.NodeFrame)
+		if err := transport.ReadMessage(c.ops.frames, f); err != nil {
 			c.close(fmt.Errorf("connection to %s: %w", c.address, err))
+			return
+		}
+		if c.link.feed(c, f) {
+			continue
+		}
+		// An unknown ID belongs to a request that was dropped.
+		if asked := c.link.take(c, f.GetId()); asked != nil {
+			c.link.dispatch(asked, c, f)
 		}
 	}
-}
-
-// deliverFrequent reports whether the frame is an ordinary Granted, Queued or Released that its session has applied. It causes no
-// garbage, and waits only for mutexes.
-func (c *conn) deliverFrequent(payload []byte) bool {
-	scratch := lockstepv1.BorrowScratch()
-	defer scratch.Return()
-	f := scratch.Answer(payload)
-	return f != nil && c.link.feed(c, f)
-}
-
-// deliver handles any frame.
-func (c *conn) deliver(payload []byte) error {
-	f := new(lockstepv1.NodeFrame)
-	if err := transport.DecodeMessage(payload, f); err != nil || c.link.feed(c, f) {
-		return err
-	}
-	// An unknown ID belongs to a request that was dropped.
-	if asked := c.link.take(c, f.GetId()); asked != nil {
-		c.link.dispatch(asked, c, f)
-	}
-	return nil
 }

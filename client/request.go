@@ -42,7 +42,7 @@ type request struct {
 
 // decision is the outcome of a request, whether an answer, an event or the state has reported it.
 type decision struct {
-	// answer is nil after a wait, and with err. Granted, Queued and Released are valid only during decidedLocked.
+	// answer is nil after a wait, and with err.
 	answer *lockstepv1.NodeFrame
 	// token is the first token of what was granted or converted, or 0.
 	token Token

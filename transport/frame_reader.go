@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/internal/probe"
 )
 
@@ -248,6 +249,9 @@ func ReadMessage(f *FrameReader, m proto.Message) error {
 // DecodeMessage resets m and decodes a frame's payload into it. m keeps no reference to payload.
 // The error wraps ErrMalformed.
 func DecodeMessage(payload []byte, m proto.Message) error {
+	if lockstepv1.DecodeFrequent(payload, m) {
+		return nil
+	}
 	if err := proto.Unmarshal(payload, m); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrMalformed, m.ProtoReflect().Descriptor().Name(), err)
 	}

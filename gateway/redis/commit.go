@@ -77,34 +77,21 @@ func (c *conn) transact(calls []call) (n int, err error) {
 	return len(t.replies), nil
 }
 
-// requestRoom is the memory of a connection's request, up to its first key. Handle keeps none of it.
-type requestRoom struct {
-	frame   lockstepv1.ClientFrame
-	body    lockstepv1.ClientFrame_ChangeKeys
-	message lockstepv1.ChangeKeys
-	keys    [1]*lockstepv1.KeyChange
-	first   lockstepv1.KeyChange
-}
-
-// request returns the request for the last run, and sorts its keys alike. The request is valid until the next one, or until reset.
+// request returns the request for the last run, and sorts its keys alike.
 func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
-	c, r := t.conn, &t.room
+	c := t.conn
 	binary.BigEndian.PutUint64(c.secret[:], binary.BigEndian.Uint64(c.secret[:])+1)
 	t.sort()
-	r.frame.Body, r.body.ChangeKeys = &r.body, &r.message
-	r.message = lockstepv1.ChangeKeys{Secret: c.secret[:], Keys: r.keys[:0], Label: c.label}
+	m := &lockstepv1.ChangeKeys{Secret: slices.Clone(c.secret[:]), Label: c.label}
 	for i := range t.keys {
-		k, change := &t.keys[i], &r.first
-		if i > 0 {
-			change = new(lockstepv1.KeyChange)
-		}
-		*change = lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
-		r.message.Keys = append(r.message.Keys, change)
+		k := &t.keys[i]
+		change := &lockstepv1.KeyChange{Path: k.path, Token: k.was.token, UntilNs: k.was.until, Blocked: k.was.blocked}
+		m.Keys = append(m.Keys, change)
 		if changes {
 			change.Action, change.Data, change.HoldNs, change.Forced = k.action, []byte(k.data), int64(k.hold), k.forced
 		}
 	}
-	return &r.frame
+	return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeKeys{ChangeKeys: m}}
 }
 
 func (t *txn) sort() {

@@ -25,7 +25,6 @@ type txn struct {
 		db         int
 		name, path string
 	}
-	room requestRoom
 
 	// The other fields belong to one run. keys holds the keys that it has used, and before their states before the present command.
 	keys, before []key

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -24,7 +23,6 @@ func isFrequent(f protoreflect.FieldDescriptor) bool {
 // codec returns the code of package lockstepv1.
 func (g *generator) codec() *source {
 	s := new(source)
-	var places []string
 	for _, name := range frequent {
 		m := find[protoreflect.MessageDescriptor](string(name))
 		var fields []protoreflect.FieldDescriptor
@@ -37,12 +35,10 @@ func (g *generator) codec() *source {
 		for _, f := range fields {
 			if isFrequent(f) {
 				s.line("case %d:\n%s", tagOf(f), g.decoding(f))
-				places = append(places, placeFor(f))
 			}
 		}
 		s.line("default:\nd.giveUp()\n}\n}\n}\n")
 	}
-	s.line("// places has room for the message of each field.\ntype places struct {\n%s}\n", strings.Join(places, ""))
 	s.line("// BodyName returns the name of the field that is the body, or \"\" if there is none.")
 	s.line("func (x *ClientFrame) BodyName() protoreflect.Name {\nswitch x.GetBody().(type) {")
 	for _, f := range bodiesOf("ClientFrame") {
@@ -94,30 +90,18 @@ func (s *source) encoder(m protoreflect.MessageDescriptor, fields []protoreflect
 	s.line("}\n")
 }
 
-// placeFor returns the lines of the struct places for a field.
-func placeFor(f protoreflect.FieldDescriptor) (lines string) {
-	if f.Message() != nil && !f.IsList() {
-		lines = fmt.Sprintf("%s%s %s\n", f.Parent().Name(), apiName(f), f.Message().Name())
-	}
-	if f.ContainingOneof() != nil {
-		lines += fmt.Sprintf("%s_%s\n", f.Parent().Name(), apiName(f))
-	}
-	return lines
-}
-
 // decoding returns the statements that read a field.
 func (g *generator) decoding(f protoreflect.FieldDescriptor) string {
 	switch name, kind, oneof := apiName(f), f.Kind(), f.ContainingOneof(); {
 	case oneof != nil && (oneof.Name() != "body" || f.Message() == nil):
 	case oneof != nil:
-		return fmt.Sprintf("rest, body := d.enter(x.Body != nil), &d.%[1]s_%[2]s\n"+
-			"x.Body, body.%[2]s = body, emptied(&d.%[1]s%[2]s)\nbody.%[2]s.decode(d)\nd.leave(rest)", f.Parent().Name(), name)
+		return fmt.Sprintf("rest, body := d.enter(x.Body != nil), &%[1]s_%[2]s{new(%[3]s)}\n"+
+			"x.Body = body\nbody.%[2]s.decode(d)\nd.leave(rest)", f.Parent().Name(), name, f.Message().Name())
 	case f.IsList():
 		return fmt.Sprintf("rest, element := d.enter(len(x.%[1]s) == maxElements), new(%[2]s)\n"+
 			"x.%[1]s = append(x.%[1]s, element)\nelement.decode(d)\nd.leave(rest)", name, f.Message().Name())
 	case f.Message() != nil:
-		return fmt.Sprintf("rest := d.enter(x.%[2]s != nil)\nx.%[2]s = emptied(&d.%[1]s%[2]s)\nx.%[2]s.decode(d)\nd.leave(rest)",
-			f.Parent().Name(), name)
+		return fmt.Sprintf("rest := d.enter(x.%[1]s != nil)\nx.%[1]s = new(%[2]s)\nx.%[1]s.decode(d)\nd.leave(rest)", name, f.Message().Name())
 	case kind == protoreflect.StringKind:
 		return fmt.Sprintf("x.%s = d.text()", name)
 	case kind == protoreflect.BytesKind:

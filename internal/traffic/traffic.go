@@ -20,7 +20,7 @@ type Observer interface {
 	// again with the same attempt.
 	Request(s Sending)
 	// Answer is called when an answer has arrived, before the client processes it. Answers that
-	// nobody waits for any more are not reported. The frame is valid only during the call.
+	// nobody waits for any more are not reported.
 	Answer(s Sending, f *lockstepv1.NodeFrame)
 	// Acknowledged is called when the service has acknowledged something that keeps a session
 	// alive.

@@ -24,7 +24,8 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 		return nil, &ProblemError{refused}
 	}
 	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
-	c.inbox, in.held, in.spare = in, unread(account), &s.spareAwaited
+	c.inbox = in
+	in.held = unread(account)
 	context.AfterFunc(in.ctx, func() {
 		in.turn <- struct{}{} // forever
 		c.leave()
@@ -60,7 +61,7 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 		defer cancel()
 	}
 	a := in.expect(request)
-	if err := caller.hand(ctx, &a.request, a.room[:0]); err != nil {
+	if err := caller.hand(ctx, a.request); err != nil {
 		in.collect(a)
 		return nil, err
 	}
@@ -95,8 +96,8 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 
 // hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
 // stream.
-func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame, room []byte) error {
-	payload, err := transport.AppendMessage(room, f)
+func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
+	payload, err := transport.AppendMessage(nil, f)
 	if err != nil {
 		return &ProblemError{invalid("this is no request: %v", err)}
 	}

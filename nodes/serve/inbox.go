@@ -28,8 +28,6 @@ type inbox struct {
 	held func(change int)
 	// deaf is set if events are dropped.
 	deaf bool
-	// spare holds values of awaited. All callers of a server share it.
-	spare *sync.Pool
 
 	mu      sync.Mutex
 	last    uint64
@@ -40,11 +38,9 @@ type inbox struct {
 
 // awaited is a request whose answer Handle waits for. answered holds a signal when that is there.
 type awaited struct {
-	request  lockstepv1.ClientFrame
+	request  *lockstepv1.ClientFrame
 	answer   *lockstepv1.NodeFrame
 	answered chan struct{}
-	// room is enough for the encoding of most requests.
-	room [256]byte
 }
 
 var (
@@ -60,29 +56,21 @@ func newInbox(peer transport.Peer) *inbox {
 
 // expect gives a request its ID. collect must follow.
 func (in *inbox) expect(request *lockstepv1.ClientFrame) *awaited {
-	a, reused := in.spare.Get().(*awaited)
-	if !reused {
-		a = &awaited{answered: make(chan struct{}, 1)}
-	}
+	a := &awaited{answered: make(chan struct{}, 1)}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.last++
-	a.request.Id, a.request.Body, in.waiting[in.last] = in.last, request.GetBody(), a
+	a.request = &lockstepv1.ClientFrame{Id: in.last, Body: request.GetBody()}
+	in.waiting[in.last] = a
 	return a
 }
 
-// collect returns the answer to a request, or nil. An answer that comes later is dropped. a must not be used afterwards.
-func (in *inbox) collect(a *awaited) (answer *lockstepv1.NodeFrame) {
+// collect returns the answer to a request, or nil. An answer that comes later is dropped.
+func (in *inbox) collect(a *awaited) *lockstepv1.NodeFrame {
 	in.mu.Lock()
+	defer in.mu.Unlock()
 	delete(in.waiting, a.request.GetId())
-	in.mu.Unlock()
-	if len(a.answered) > 0 {
-		<-a.answered
-	}
-	answer, a.answer, a.request.Body = a.answer, nil, nil
-	clear(a.room[:]) // it may hold a secret
-	in.spare.Put(a)
-	return answer
+	return a.answer
 }
 
 // awaitTurn reports whether the caller has got the turn before ctx has ended.
@@ -130,9 +118,6 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 
 // TryEnqueue implements outlet.
 func (in *inbox) TryEnqueue(payload []byte) error {
-	if f := lockstepv1.DecodeKeys(payload); f != nil {
-		return in.TryEnqueueMessage(f)
-	}
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.DecodeMessage(payload, f); err != nil {
 		return err

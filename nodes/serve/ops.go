@@ -84,15 +84,10 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 	if err != nil {
 		return err
 	}
-	scratch := lockstepv1.BorrowScratch()
-	defer scratch.Return()
-	request := scratch.Request(payload)
-	if request == nil {
-		request = new(lockstepv1.ClientFrame)
-		if err := transport.DecodeMessage(payload, request); err != nil {
-			c.problem(0, invalid("a frame is no request: %v", err))
-			return err
-		}
+	request := new(lockstepv1.ClientFrame)
+	if err := transport.DecodeMessage(payload, request); err != nil {
+		c.problem(0, invalid("invalid request: %v", err))
+		return err
 	}
 	c.payload = payload
 	_, _ = Handle(ctx, c, request) // the outcome goes to the stream

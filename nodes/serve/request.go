@@ -20,8 +20,7 @@ type request struct {
 	ctx context.Context
 	id  uint64
 	row *row
-	// frame has length bytes on the wire. It is nil once a command is admitted, because nobody is charged for it then. A
-	// stream also reuses the memory of such a frame when submit has returned.
+	// frame has length bytes on the wire. It is nil once a command is admitted, because nobody is charged for it then.
 	frame  *lockstepv1.ClientFrame
 	length int
 	// command is nil if the request changes nothing in the log.

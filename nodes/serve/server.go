@@ -132,8 +132,6 @@ type Server struct {
 	heartbeatTimeout time.Duration
 	health           health
 
-	// spareAwaited is inbox.spare.
-	spareAwaited sync.Pool
 	// requests counts the requests of clients that are connected to this node.
 	requests atomic.Uint64
 	// admitted counts the callers that Admit has returned.

@@ -4,7 +4,6 @@ package lockstepv1
 import (
 	"encoding/binary"
 	"slices"
-	"sync"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
@@ -28,61 +27,24 @@ func AppendFrequent(dst []byte, m proto.Message) ([]byte, bool) {
 	return e.bytes, !e.gaveUp
 }
 
-// Scratch is memory for decoding the frequent frames, so that they cause no garbage. A frame and its messages are valid until
-// the next call of any method. Its strings stay valid. A Scratch is not safe for concurrent use.
-type Scratch struct {
-	client ClientFrame
-	node   NodeFrame
-	places places
-}
-
-var scratches = sync.Pool{New: func() any { return new(Scratch) }}
-
-// BorrowScratch returns a Scratch. Return should follow.
-func BorrowScratch() *Scratch { return scratches.Get().(*Scratch) }
-
-// Return ends the use of s.
-func (s *Scratch) Return() { scratches.Put(s) }
-
-// Request returns what proto.Unmarshal makes of an ordinary request that takes or frees locks. It returns nil for any other payload.
-func (s *Scratch) Request(payload []byte) *ClientFrame {
-	d := decoder{places: &s.places, rest: payload}
-	if emptied(&s.client).decode(&d); d.gaveUp || s.client.Body == nil {
-		return nil
+// DecodeFrequent has the same effect as proto.Unmarshal, or returns false. In that case m may be partly filled.
+func DecodeFrequent(payload []byte, m proto.Message) bool {
+	d := decoder{rest: payload}
+	switch m := m.(type) {
+	case *ClientFrame:
+		m.Reset()
+		m.decode(&d)
+	case *NodeFrame:
+		m.Reset()
+		m.decode(&d)
+	default:
+		return false
 	}
-	return &s.client
+	return !d.gaveUp
 }
 
-// Answer returns what proto.Unmarshal makes of an ordinary Granted, Queued, Released or Keys. It returns nil for any other payload.
-func (s *Scratch) Answer(payload []byte) *NodeFrame {
-	d := decoder{places: &s.places, rest: payload}
-	if emptied(&s.node).decode(&d); d.gaveUp || s.node.Body == nil {
-		return nil
-	}
-	return &s.node
-}
-
-// DecodeKeys returns what proto.Unmarshal makes of an ordinary Keys, in memory of its own. It returns nil for any other payload.
-func DecodeKeys(payload []byte) *NodeFrame {
-	s := BorrowScratch()
-	defer s.Return()
-	f := s.Answer(payload)
-	m := f.GetKeys()
-	if m.GetPosition() == nil || f.Session != 0 || f.Sequence != 0 {
-		return nil
-	}
-	at := &Position{Index: m.Position.Index, N: m.Position.N}
-	return &NodeFrame{Id: f.Id, Body: &NodeFrame_Keys{Keys: &Keys{Changed: m.Changed, Keys: m.Keys, TimeNs: m.TimeNs, Position: at}}}
-}
-
-// maxElements bounds the lists that a decoder takes. Their elements are not in the Scratch.
+// maxElements is the longest list that a decoder accepts.
 const maxElements = 64
-
-func emptied[M any](message *M) *M {
-	var empty M
-	*message = empty
-	return message
-}
 
 type encoder struct {
 	bytes  []byte
@@ -120,7 +82,6 @@ func (e *encoder) end(begin int) {
 }
 
 type decoder struct {
-	*places
 	// rest is what remains of the innermost message. It is empty once the decoder has given up.
 	rest   []byte
 	gaveUp bool

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,37 +37,16 @@ func frames(text string) (all []proto.Message) {
 	for _, body := range []protoreflect.Name{"granted", "queued", "released", "keys"} {
 		all = append(all, fill(new(NodeFrame).ProtoReflect(), body, text))
 	}
-	return append(all, &NodeFrame{Id: 1, Body: all[len(all)-1].(*NodeFrame).GetBody()})
-}
-
-var earlier = sync.OnceValue(func() []proto.Message { return frames("earlier") })
-
-// decodeLike decodes a frame of the type of m, in a Scratch in which every field has been used.
-func decodeLike(m proto.Message, payload []byte) proto.Message {
-	var s Scratch
-	decode := func(like proto.Message, payload []byte) proto.Message {
-		if _, is := like.(*ClientFrame); is {
-			return s.Request(payload)
-		}
-		return s.Answer(payload)
-	}
-	for _, frame := range earlier() {
-		encoded, _ := AppendFrequent(nil, frame)
-		decode(frame, encoded)
-	}
-	return decode(m, payload)
+	return all
 }
 
 // compare fails if the generated code accepts a payload or its message, and the library has another result.
 func compare(t *testing.T, payload []byte) {
 	t.Helper()
-	if got, want := DecodeKeys(payload), new(NodeFrame); got != nil {
-		require.NoError(t, proto.Unmarshal(payload, want))
-		require.True(t, proto.Equal(want, got), "%x", payload)
-	}
-	for _, want := range []proto.Message{new(ClientFrame), new(NodeFrame)} {
+	for _, got := range []proto.Message{&ClientFrame{Id: 7}, &NodeFrame{Id: 7}} {
+		want := proto.Clone(got)
 		err := proto.Unmarshal(payload, want)
-		if got := decodeLike(want, payload); got.ProtoReflect().IsValid() {
+		if DecodeFrequent(payload, got) {
 			require.NoError(t, err, "%x", payload)
 			require.True(t, proto.Equal(want, got), "%x", payload)
 		}
@@ -85,17 +63,11 @@ func TestFramesOfLocksNeedNoReflection(t *testing.T) {
 		for _, frame := range frames(strings.Repeat("x", length)) {
 			payload, ok := AppendFrequent(nil, frame)
 			require.True(t, ok)
-			require.True(t, proto.Equal(frame, decodeLike(frame, payload)))
+			decoded := frame.ProtoReflect().New().Interface()
+			require.True(t, DecodeFrequent(payload, decoded))
+			require.True(t, proto.Equal(frame, decoded))
 			compare(t, payload)
 		}
-	}
-}
-
-func TestScratchAllocatesOnlyStrings(t *testing.T) {
-	var s Scratch
-	for _, frame := range frames("") {
-		payload, _ := AppendFrequent(nil, frame)
-		require.Zero(t, testing.AllocsPerRun(10, func() { _, _ = s.Request(payload), s.Answer(payload) }), "%v", frame)
 	}
 }
 

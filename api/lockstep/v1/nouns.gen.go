@@ -45,28 +45,28 @@ func (x *ClientFrame) decode(d *decoder) {
 		case 8:
 			x.Id = uint64(d.number())
 		case 58:
-			rest, body := d.enter(x.Body != nil), &d.ClientFrame_Acquire
-			x.Body, body.Acquire = body, emptied(&d.ClientFrameAcquire)
+			rest, body := d.enter(x.Body != nil), &ClientFrame_Acquire{new(Acquire)}
+			x.Body = body
 			body.Acquire.decode(d)
 			d.leave(rest)
 		case 66:
-			rest, body := d.enter(x.Body != nil), &d.ClientFrame_Release
-			x.Body, body.Release = body, emptied(&d.ClientFrameRelease)
+			rest, body := d.enter(x.Body != nil), &ClientFrame_Release{new(Release)}
+			x.Body = body
 			body.Release.decode(d)
 			d.leave(rest)
 		case 962:
-			rest, body := d.enter(x.Body != nil), &d.ClientFrame_AcquireLease
-			x.Body, body.AcquireLease = body, emptied(&d.ClientFrameAcquireLease)
+			rest, body := d.enter(x.Body != nil), &ClientFrame_AcquireLease{new(AcquireLease)}
+			x.Body = body
 			body.AcquireLease.decode(d)
 			d.leave(rest)
 		case 978:
-			rest, body := d.enter(x.Body != nil), &d.ClientFrame_ReleaseLease
-			x.Body, body.ReleaseLease = body, emptied(&d.ClientFrameReleaseLease)
+			rest, body := d.enter(x.Body != nil), &ClientFrame_ReleaseLease{new(ReleaseLease)}
+			x.Body = body
 			body.ReleaseLease.decode(d)
 			d.leave(rest)
 		case 994:
-			rest, body := d.enter(x.Body != nil), &d.ClientFrame_ChangeKeys
-			x.Body, body.ChangeKeys = body, emptied(&d.ClientFrameChangeKeys)
+			rest, body := d.enter(x.Body != nil), &ClientFrame_ChangeKeys{new(ChangeKeys)}
+			x.Body = body
 			body.ChangeKeys.decode(d)
 			d.leave(rest)
 		default:
@@ -104,7 +104,7 @@ func (x *RequestHeader) decode(d *decoder) {
 			x.AcknowledgedThrough = uint64(d.number())
 		case 42:
 			rest := d.enter(x.SeenThrough != nil)
-			x.SeenThrough = emptied(&d.RequestHeaderSeenThrough)
+			x.SeenThrough = new(Position)
 			x.SeenThrough.decode(d)
 			d.leave(rest)
 		default:
@@ -142,7 +142,7 @@ func (x *Acquire) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Header != nil)
-			x.Header = emptied(&d.AcquireHeader)
+			x.Header = new(RequestHeader)
 			x.Header.decode(d)
 			d.leave(rest)
 		case 16:
@@ -193,7 +193,7 @@ func (x *Release) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Header != nil)
-			x.Header = emptied(&d.ReleaseHeader)
+			x.Header = new(RequestHeader)
 			x.Header.decode(d)
 			d.leave(rest)
 		case 16:
@@ -244,18 +244,18 @@ func (x *NodeFrame) decode(d *decoder) {
 		case 8:
 			x.Id = uint64(d.number())
 		case 66:
-			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Granted
-			x.Body, body.Granted = body, emptied(&d.NodeFrameGranted)
+			rest, body := d.enter(x.Body != nil), &NodeFrame_Granted{new(Granted)}
+			x.Body = body
 			body.Granted.decode(d)
 			d.leave(rest)
 		case 74:
-			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Queued
-			x.Body, body.Queued = body, emptied(&d.NodeFrameQueued)
+			rest, body := d.enter(x.Body != nil), &NodeFrame_Queued{new(Queued)}
+			x.Body = body
 			body.Queued.decode(d)
 			d.leave(rest)
 		case 82:
-			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Released
-			x.Body, body.Released = body, emptied(&d.NodeFrameReleased)
+			rest, body := d.enter(x.Body != nil), &NodeFrame_Released{new(Released)}
+			x.Body = body
 			body.Released.decode(d)
 			d.leave(rest)
 		case 152:
@@ -263,8 +263,8 @@ func (x *NodeFrame) decode(d *decoder) {
 		case 160:
 			x.Sequence = uint64(d.number())
 		case 994:
-			rest, body := d.enter(x.Body != nil), &d.NodeFrame_Keys
-			x.Body, body.Keys = body, emptied(&d.NodeFrameKeys)
+			rest, body := d.enter(x.Body != nil), &NodeFrame_Keys{new(Keys)}
+			x.Body = body
 			body.Keys.decode(d)
 			d.leave(rest)
 		default:
@@ -297,14 +297,14 @@ func (x *Granted) decode(d *decoder) {
 		switch d.number() {
 		case 10:
 			rest := d.enter(x.Grant != nil)
-			x.Grant = emptied(&d.GrantedGrant)
+			x.Grant = new(Grant)
 			x.Grant.decode(d)
 			d.leave(rest)
 		case 16:
 			x.HoldRemainingNs = int64(d.number())
 		case 26:
 			rest := d.enter(x.Position != nil)
-			x.Position = emptied(&d.GrantedPosition)
+			x.Position = new(Position)
 			x.Position.decode(d)
 			d.leave(rest)
 		default:
@@ -334,7 +334,7 @@ func (x *Queued) decode(d *decoder) {
 			x.Waiter = uint64(d.number())
 		case 18:
 			rest := d.enter(x.Position != nil)
-			x.Position = emptied(&d.QueuedPosition)
+			x.Position = new(Position)
 			x.Position.decode(d)
 			d.leave(rest)
 		case 24:
@@ -365,7 +365,7 @@ func (x *Released) decode(d *decoder) {
 			x.Remaining = uint32(d.number())
 		case 18:
 			rest := d.enter(x.Position != nil)
-			x.Position = emptied(&d.ReleasedPosition)
+			x.Position = new(Position)
 			x.Position.decode(d)
 			d.leave(rest)
 		default:
@@ -420,7 +420,7 @@ func (x *Grant) decode(d *decoder) {
 			x.Count = uint32(d.number())
 		case 66:
 			rest := d.enter(x.Since != nil)
-			x.Since = emptied(&d.GrantSince)
+			x.Since = new(Position)
 			x.Since.decode(d)
 			d.leave(rest)
 		case 72:
@@ -654,7 +654,7 @@ func (x *Keys) decode(d *decoder) {
 			x.TimeNs = int64(d.number())
 		case 34:
 			rest := d.enter(x.Position != nil)
-			x.Position = emptied(&d.KeysPosition)
+			x.Position = new(Position)
 			x.Position.decode(d)
 			d.leave(rest)
 		default:
@@ -692,37 +692,6 @@ func (x *KeyState) decode(d *decoder) {
 			d.giveUp()
 		}
 	}
-}
-
-// places has room for the message of each field.
-type places struct {
-	ClientFrameAcquire Acquire
-	ClientFrame_Acquire
-	ClientFrameRelease Release
-	ClientFrame_Release
-	ClientFrameAcquireLease AcquireLease
-	ClientFrame_AcquireLease
-	ClientFrameReleaseLease ReleaseLease
-	ClientFrame_ReleaseLease
-	ClientFrameChangeKeys ChangeKeys
-	ClientFrame_ChangeKeys
-	RequestHeaderSeenThrough Position
-	AcquireHeader            RequestHeader
-	ReleaseHeader            RequestHeader
-	NodeFrameGranted         Granted
-	NodeFrame_Granted
-	NodeFrameQueued Queued
-	NodeFrame_Queued
-	NodeFrameReleased Released
-	NodeFrame_Released
-	NodeFrameKeys Keys
-	NodeFrame_Keys
-	GrantedGrant     Grant
-	GrantedPosition  Position
-	QueuedPosition   Position
-	ReleasedPosition Position
-	GrantSince       Position
-	KeysPosition     Position
 }
 
 // BodyName returns the name of the field that is the body, or "" if there is none.
