@@ -167,8 +167,6 @@ const (
 	RaftRequestTooLate
 	RaftCommitClamped
 	RaftPipelineRested
-	RaftEntriesGathered
-	RaftSpareFollowerCalled
 	RaftCandidateUnknown
 	RaftAbstained
 	RaftRefusedInATransfer
@@ -358,8 +356,6 @@ var markNames = [lastMark]string{
 	RaftRequestTooLate:           "raftwire: a request timed out before Raft took it",
 	RaftCommitClamped:            "raftwire: a leader lowered the commit index of a request to the last entry that the request covers",
 	RaftPipelineRested:           "raftwire: a leader stopped repeating a commit index that the follower knows",
-	RaftEntriesGathered:          "raftwire: a busy leader let entries gather for a follower that no commit needed",
-	RaftSpareFollowerCalled:      "raftwire: a late commit ended the gathering of entries for a spare follower",
 	RaftCandidateUnknown:         "raftwire: a node received a vote request from an unknown voter",
 	RaftAbstained:                "raftwire: a node abstained from an election because its disk may have forgotten votes or entries",
 	RaftRefusedInATransfer:       "raftwire: a proposal was refused during a leadership transfer",

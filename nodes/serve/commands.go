@@ -70,9 +70,6 @@ var _ propose.Completion = (*request)(nil)
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {
-	if _, is := q.command.(*engine.SetACL); is {
-		q.server.raft.Prompt() // followers judge watches and stale reads by their own copy
-	}
 	if !q.owed() {
 		return
 	}

@@ -231,6 +231,5 @@ func (s *Server) ReadIndex(done func(index uint64, problem *lockstepv1.Problem))
 		done(0, &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Detail: s.id.Node + " does not lead"})
 		return
 	}
-	s.raft.Prompt()
 	s.readIndex(done)
 }

@@ -40,7 +40,6 @@ type Raft interface {
 	Leading() bool
 	Leader() (node, address string)
 	CommitIndex() uint64
-	Prompt()
 	Voters() []raftwire.Server
 	Stats() raftwire.Stats
 }

@@ -21,8 +21,7 @@ type Config struct {
 	// HeartbeatTimeout. Safety does not depend on it.
 	LeaderLease time.Duration
 	// CommitTimeout bounds how late followers learn of a commit if the leader sends nothing else:
-	// at most twice this value. The leader does not repeat what they know. After heavy work, a follower
-	// may take up to 50 ms more; see thrift.go.
+	// at most twice this value. The leader does not repeat what they know.
 	CommitTimeout time.Duration
 	// MaxAppendEntries is the maximum number of entries in one request, 1 to 1024.
 	MaxAppendEntries int

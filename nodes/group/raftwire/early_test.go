@@ -29,12 +29,11 @@ type slowLog struct {
 	slow, broken, writing atomic.Bool
 	// overlapped is set if the log was changed during the slow write.
 	overlapped atomic.Bool
-	// writes counts all writes, and usual is how many nanoseconds each takes.
-	writes, usual atomic.Int64
+	// usual is how many nanoseconds each write takes.
+	usual atomic.Int64
 }
 
 func (l *slowLog) StoreLogs(entries []*raft.Log) error {
-	l.writes.Add(1)
 	pass(time.Duration(l.usual.Load()))
 	if l.writing.Load() {
 		l.overlapped.Store(true)

@@ -27,7 +27,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 		return nil, err
 	}
 	p := &pipeline{
-		t: t, out: out, failed: make(chan struct{}), thrift: thrift{needed: make(chan struct{}, 1)},
+		t: t, out: out, failed: make(chan struct{}),
 		flight: make(chan *appendFuture, pipelineDepth),
 		ready:  make(chan raft.AppendFuture, pipelineDepth),
 	}
@@ -52,12 +52,11 @@ type pipeline struct {
 	frame  []byte
 	// known is a commit index that the follower has confirmed, or 0; see rest.
 	known atomic.Uint64
-	thrift
 }
 
 var errPipelineClosed = errors.New("raftwire: pipeline closed")
 
-// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests or gathers.
+// AppendEntries sends a request. It blocks while pipelineDepth requests are unanswered, and while the pipeline rests.
 //
 // It does not return errors of the stream: Raft learns of a failed request from Consumer. On an
 // error from AppendEntries, Raft would log the member without taking the member's lock
@@ -75,13 +74,9 @@ func (p *pipeline) AppendEntries(request *raft.AppendEntriesRequest, response *r
 		return nil, context.Cause(p.life)
 	}
 	note(p.t.tracing, tracing.Sending, request.Entries)
-	sent, busy := *request, p.busy(request, f.start)
-	sent.LeaderCommitIndex = p.commitToTell(request.LeaderCommitIndex, busy)
-	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), &sent))
+	p.frame = endFrame(encodeAppend(beginFrame(p.frame[:0]), request))
 	if err := write(p.out.Stream, p.frame, f.start.Add(p.t.cfg.AppendTimeout)); err != nil {
 		p.out.Stream.Reset() // so that receive fails
-	} else if busy {
-		p.gather(request.PrevLogEntry + uint64(len(request.Entries)))
 	}
 	return f, nil
 }
@@ -130,7 +125,6 @@ func (p *pipeline) await(f *appendFuture) error {
 		return err
 	}
 	p.t.stored(p.out.Node, f.request, f.response)
-	p.rank(f)
 	p.answered(f)
 	return nil
 }

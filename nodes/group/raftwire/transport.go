@@ -40,11 +40,8 @@ type Transport struct {
 	gate         *gate
 	pool         pool
 	rhythm       rhythm
-	// commitTook is how many nanoseconds the last append took for which a commit has waited. transferring counts the calls of
-	// Raft.Transfer, during which no pipeline begins to gather or to rest.
-	commitTook, transferring atomic.Int64
-	// prompted is the time of the last Raft.Prompt, or nil.
-	prompted atomic.Pointer[time.Time]
+	// transferring counts the running calls of Raft.Transfer. No pipeline begins to rest during one.
+	transferring atomic.Int64
 	// life is canceled by Close.
 	life context.Context
 	end  context.CancelFunc
