@@ -104,11 +104,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		}
 		return Secured{}, err
 	}
-	shown := conn.ConnectionState().PeerCertificates
-	peer, err := m.gate.Admit(arrival, socket.RemoteAddr(), shown)
-	// The connection would keep the parsed certificates, 3 kB each. crypto/tls asks that the slice is not changed, but a server of
-	// TLS 1.3 only keeps it for ConnectionState, which nobody can call from here on.
-	clear(shown)
+	peer, err := m.gate.Admit(arrival, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
 		code, reason := secure.Refusal(err)
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
