@@ -133,9 +133,6 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 		if lease.GetWaiter() == 0 {
 			return lease, time.Duration(lease.GetTimeNs() - first.GetTimeNs()), nil
 		}
-		if l, is := c.out.ResponseWriter.(*lane); is && first == lease {
-			ctx = l.listen(ctx)
-		}
 		if _, err := c.ask(ctx, frameOf(&lockstepv1.AwaitLease{Secret: request.GetSecret()})); err != nil {
 			return nil, 0, err
 		}

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -40,8 +39,6 @@ const (
 	overhead = 16 << 10
 	// maxStreams is more than a principal may have waiting leases. Otherwise a gRPC client would queue a release behind them.
 	maxStreams = 4096
-	// farewell is how long a connection stays after its last answer, for the rest of the request.
-	farewell = 250 * time.Millisecond
 )
 
 // Node is the node whose API a Server serves. *nodes.Node implements it.
@@ -73,9 +70,6 @@ type Server struct {
 	routes map[string]route
 	http   *http.Server
 	door   door
-	// running ends when the Server closes its connections.
-	running context.Context //nolint:containedctx // it is no request's
-	stop    context.CancelFunc
 }
 
 // route is what a path leads to.
@@ -92,7 +86,6 @@ type route struct {
 // New starts a Server. Close must follow. The clock must be the one by which connections measure their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
 	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
-	s.running, s.stop = context.WithCancel(context.Background())
 	s.http = &http.Server{
 		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
@@ -112,25 +105,18 @@ func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Ser
 
 // Serve begins to serve a connection, and closes it in the end.
 func (s *Server) Serve(conn Conn) {
-	v := &visit{Conn: conn, in: bufio.NewReaderSize(conn, laneBuffer), node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}
-	keep := context.AfterFunc(s.running, func() { _ = v.Close() })
-	go func() {
-		defer keep()
-		if l := (&lane{visit: v, server: s, heads: map[string]*http.Request{}, header: http.Header{}}); l.run() {
-			select {
-			case s.door.conns <- v:
-				return
-			case <-s.door.closed:
-			}
-		}
-		_ = v.Close()
-	}()
+	// net/http sets no deadline until it knows the protocol, so a silent peer could keep the connection forever.
+	_ = conn.SetReadDeadline(s.clock.Now().Add(readWithin)) // fails only if the connection is closed
+	select {
+	case s.door.conns <- &visit{Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}:
+	case <-s.door.closed:
+		_ = conn.Close()
+	}
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (s *Server) Close() {
-	s.stop()
-	_ = s.http.Close() // the door never fails
+	_ = s.http.Close() // closing the listener never fails
 }
 
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {

@@ -148,8 +148,7 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-// TestALaneAnswersLikeTheOtherServer sends the same bytes twice. The first request of the second connection leaves the lane.
-func TestALaneAnswersLikeTheOtherServer(t *testing.T) {
+func TestPipelinedAndAmbiguousRequests(t *testing.T) {
 	request := func(headers, body string) string {
 		return fmt.Sprintf("POST %s HTTP/1.1\r\nHost: n\r\n%sContent-Length: %d\r\n\r\n%s", acquirePath, headers, len(body), body)
 	}
@@ -166,16 +165,14 @@ func TestALaneAnswersLikeTheOtherServer(t *testing.T) {
 			{request("Content-Length: 1\r\n", waits), "400"},
 			{request("Origin: null\r\n", request("", waits)), "403"},
 		} {
-			for before, itsStatus := range map[string]string{"": "", chunked: "400 "} {
-				conn := dial(b.servers["n1"], "a")
-				go io.WriteString(conn, before+test.sent)
-				answers, _ := io.ReadAll(conn)
-				var got []string
-				for _, m := range statuses.FindAllStringSubmatch(string(answers), -1) {
-					got = append(got, m[1])
-				}
-				assert.Equal(t, itsStatus+test.want, strings.Join(got, " "), test.sent)
+			conn := dial(b.servers["n1"], "a")
+			go io.WriteString(conn, test.sent)
+			answers, _ := io.ReadAll(conn)
+			var got []string
+			for _, m := range statuses.FindAllStringSubmatch(string(answers), -1) {
+				got = append(got, m[1])
 			}
+			assert.Equal(t, test.want, strings.Join(got, " "), test.sent)
 		}
 	})
 }

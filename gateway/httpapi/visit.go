@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bufio"
 	"errors"
 	"net"
 	"net/http"
@@ -21,7 +20,6 @@ import (
 // visit is a connection with its callers. A proxy may send the requests of several principals over one connection.
 type visit struct {
 	Conn
-	in      *bufio.Reader
 	node    Node
 	address string
 	clock   clockwork.Clock
@@ -153,9 +151,6 @@ func (v *visit) admit(peer transport.Peer) (*serve.Caller, error) {
 	}
 	return admitted, err
 }
-
-// Read implements net.Conn.
-func (v *visit) Read(p []byte) (int, error) { return v.in.Read(p) }
 
 // Close implements net.Conn.
 func (v *visit) Close() error {
