@@ -49,9 +49,6 @@ func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 
 // appendJSON writes no spaces. protojson adds some, differently in each build, and shell scripts would trip over them.
 func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
-	if flat := appendFlat(dst, m); flat != nil {
-		return append(flat, '\n'), nil
-	}
 	spaced, err := protojson.Marshal(m)
 	out := bytes.NewBuffer(dst)
 	err = cmp.Or(err, json.Compact(out, spaced))
@@ -60,7 +57,7 @@ func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
 
 // decode refuses unknown fields: a misspelled condition must not be ignored.
 func (in *input) decode(m proto.Message) (err error) {
-	if len(in.data) == 0 || in.json && readFlat(in.data, m) {
+	if len(in.data) == 0 {
 		return nil
 	}
 	if in.json {

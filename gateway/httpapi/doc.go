@@ -4,5 +4,5 @@
 // answer a caller's next request. docs/http.md describes the API.
 //
 // A request passes server.go (origin and size), visit.go (credentials) and methods.go (decoding). Then call.go hands its frames to
-// the node, and errors.go translates what went wrong. flat.go only makes the most frequent requests cheaper.
+// the node, and errors.go translates what went wrong.
 package httpapi

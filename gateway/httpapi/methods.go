@@ -3,8 +3,6 @@ package httpapi
 import (
 	"context"
 	"fmt"
-	"net/http"
-	"slices"
 
 	"connectrpc.com/connect"
 	"connectrpc.com/grpcreflect"
@@ -75,40 +73,16 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), stream, options)
 		return to
 	}
-	to.unary = func(ctx context.Context, in input) (proto.Message, error) {
+	unary := func(ctx context.Context, in *input) (*output, error) {
 		request := requests.New().Interface()
 		if err := in.decode(request); err != nil {
-			return nil, err
+			return nil, typed(err)
 		}
-		return callOf(ctx).answer(ctx, request, responses)
-	}
-	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), func(ctx context.Context, in *input) (*output, error) {
-		response, err := to.unary(ctx, *in)
+		response, err := callOf(ctx).answer(ctx, request, responses)
 		return &output{response}, typed(err)
-	}, options)
+	}
+	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)
 	return to
-}
-
-var plainJSON = []string{"application/json"}
-
-// takesDirectly reports whether a request is plain JSON, to which package connect would add nothing but its cost.
-func (to route) takesDirectly(r *http.Request) bool {
-	h := r.Header
-	return to.unary != nil && slices.Equal(h["Content-Type"], plainJSON) && h["Connect-Timeout-Ms"] == nil
-}
-
-func (to route) serveDirectly(c *call, r *http.Request) {
-	var body []byte
-	response, err := to.unary(c, input{c.body, true})
-	if err == nil {
-		body, err = appendJSON(nil, response)
-	}
-	if err != nil {
-		writeError(&c.out, r, err)
-		return
-	}
-	c.out.Header()["Content-Type"] = plainJSON
-	_, _ = c.out.Write(body) // it fails if the caller has gone
 }
 
 func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {

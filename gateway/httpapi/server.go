@@ -17,7 +17,6 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/jonboulle/clockwork"
-	"google.golang.org/protobuf/proto"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/group/watch"
@@ -79,8 +78,6 @@ type route struct {
 	most int64
 	// streams is set if the answer is a stream, and talks if the request is one, too.
 	streams, talks bool
-	// unary is the method behind the Handler, if it has one answer.
-	unary func(context.Context, input) (proto.Message, error)
 }
 
 // New starts a Server. Close must follow. The clock must be the one by which connections measure their deadlines.
@@ -137,18 +134,15 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = c.begin(w, r, to)
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		turnAway(w, r, err)
-	case to.takesDirectly(r):
-		to.serveDirectly(c, r)
-	default:
-		r = r.WithContext(c)
-		if !to.talks {
-			r.Body = io.NopCloser(bytes.NewReader(c.body))
-		}
-		to.ServeHTTP(&c.out, r)
+		return
 	}
+	r = r.WithContext(c)
+	if !to.talks {
+		r.Body = io.NopCloser(bytes.NewReader(c.body))
+	}
+	to.ServeHTTP(&c.out, r)
 }
 
 // begin charges the caller for a request, and reads the body. end must follow, also after an error.
