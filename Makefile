@@ -154,7 +154,7 @@ RACE_RAFT := $(BIN)/race/raft
 # The detector finds races between goroutines. `make unit` has made the long random searches of a single goroutine, and has run
 # other programs, into which the detector does not see: -short does less of the former, and leaves out the latter.
 # These packages start no goroutine, and their tests take long under the detector.
-SEQUENTIAL := . cmd/lockstep/render internal/generate internal/skips sim/modeltest sim/picture tla
+SEQUENTIAL := . internal/render internal/generate internal/skips sim/modeltest sim/picture tla
 .PHONY: race
 race: ## the unit tests under the race detector
 	@status=0; grep -nE '^\s*go [[:alpha:]]|\.Go\(|AfterFunc\(|\.Parallel\(\)' $(SEQUENTIAL:=/*.go) || status=$$?; \

@@ -10,8 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstep/bench"
-	"lockstep/cmd/lockstep/latency"
 	"lockstep/e2e/harness"
 )
 
@@ -21,8 +19,18 @@ func benchMeasures(t *testing.T, c *harness.Cluster) {
 	code, out := c.Run(t, "bench", "--clients", "1,4", "--runs", "1", "--duration", "300ms", "--warmup", "100ms", "-o", "json")
 	require.Equal(t, 0, code, out)
 	var got struct {
-		Rows    []bench.Measurement
-		Acquire latency.Breakdown
+		Rows []struct {
+			PairsPerSecond float64 `json:"pairs_per_second"`
+			AcquireP50     int64   `json:"acquire_p50_ns"`
+		}
+		Acquire struct {
+			Acquires, Whole int
+			Mean            int64 `json:"mean_ns"`
+			Spans           []struct {
+				Mean  int64 `json:"mean_ns"`
+				Share float64
+			}
+		}
 	}
 	_, document, _ := strings.Cut(out, "{") // progress messages come before the document
 	require.NoError(t, json.Unmarshal([]byte("{"+document), &got), out)

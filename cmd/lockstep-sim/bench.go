@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/chaos/plan"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )

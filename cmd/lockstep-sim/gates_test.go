@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/chaos/plan"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/sim/host"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants"

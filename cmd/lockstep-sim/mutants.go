@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/chaos/plan"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/sim/mutants"
 	"lockstep/sim/mutants/catalog"
 	"lockstep/sim/swarm"

@@ -13,7 +13,7 @@ import (
 
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/sim/judge"
 	"lockstep/sim/swarm"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/sim/judge"
 	"lockstep/sim/picture"
 	"lockstep/sim/swarm"

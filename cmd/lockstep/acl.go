@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/access"
 	"lockstep/internal/configfile"
 	"lockstep/internal/quote"
+	"lockstep/internal/render"
 	"lockstep/internal/suggest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
+	"lockstep/internal/access"
 )
 
 func (a *app) quotaCommand() *cobra.Command {

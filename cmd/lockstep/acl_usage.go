@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 func (a *app) usageCommand() *cobra.Command {

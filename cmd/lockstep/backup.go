@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/backups"
+	"lockstep/internal/render"
 	"lockstep/internal/suggest"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk/offline"

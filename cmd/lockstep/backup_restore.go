@@ -22,9 +22,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"lockstep/cmd/lockstep/render"
 	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/internal/backups"
+	"lockstep/internal/render"
 	"lockstep/internal/settings"
 	"lockstep/internal/survivors"
 	"lockstep/nodes/backup"

@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/bench"
-	"lockstep/cmd/lockstep/latency"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/cmd/lockstep/internal/bench"
+	"lockstep/cmd/lockstep/internal/latency"
 	"lockstep/internal/procgroup"
+	"lockstep/internal/render"
 	"lockstep/internal/version"
 )
 

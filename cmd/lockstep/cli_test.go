@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/holding"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 func TestWrongUsageSaysWhatToWrite(t *testing.T) {

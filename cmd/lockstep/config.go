@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/locate"
+	"lockstep/internal/render"
 	"lockstep/internal/suggest"
 	"lockstep/transport/certs"
 )

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/clientfile"
 	"lockstep/internal/locate"
+	"lockstep/internal/render"
 	"lockstep/internal/settings"
 )
 

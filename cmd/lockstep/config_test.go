@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/pki"
+	"lockstep/internal/render"
 	"lockstep/transport/certs"
 )
 

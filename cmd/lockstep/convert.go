@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/internal/render"
 )
 
 func (a *app) convertCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 // lockVariable matches the variables that describe held locks: those of lockVariables, the socket, the session, and

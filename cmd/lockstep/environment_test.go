@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 // Only the caller of environment sets the variables that describe locks. Everything else, such as

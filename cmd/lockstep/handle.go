@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
 	"lockstep/internal/configfile"
 	"lockstep/internal/quote"
+	"lockstep/internal/render"
 )
 
 // handleVariable names the handle that renew and release use if none is given.

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/internal/span"
 	"lockstep/internal/suggest"
 	"lockstep/nodes/audit"

@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/holding"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/quote"
+	"lockstep/internal/render"
 )
 
 // sayRevoker tells who took a lock away, if an operator did.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/holding"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 // job is one command under locks. Its phases are take, run and settle.

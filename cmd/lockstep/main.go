@@ -5,9 +5,9 @@ package main
 import (
 	"os"
 
-	_ "lockstep/cmd/lockstep/descriptors" // too few files are no crash
-	"lockstep/cmd/lockstep/guard"
-	_ "lockstep/cmd/lockstep/inherited" // signals that the caller ignores stay ignored
+	_ "lockstep/cmd/lockstep/internal/descriptors" // too few files are no crash
+	"lockstep/cmd/lockstep/internal/guard"
+	_ "lockstep/cmd/lockstep/internal/inherited" // signals that the caller ignores stay ignored
 )
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/internal/settings"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 // goal is the state of a member that a command waits for. reached is what the command then prints, with

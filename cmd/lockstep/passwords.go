@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/access"
 	"lockstep/internal/quote"
+	"lockstep/internal/render"
 	"lockstep/internal/suggest"
 	"lockstep/transport/password"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
 )
 
 // borrow returns, by path, those of the locks that a command holds to which this process belongs. The environment does not

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 // lookAgain is the polling interval for changes of holders and members.

@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/manual"
+	"lockstep/internal/render"
 	"lockstep/internal/span"
 	"lockstep/internal/suggest"
 	"lockstep/internal/version"

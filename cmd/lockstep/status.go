@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/launch"
+	"lockstep/internal/render"
 )
 
 // statusPatience bounds how long status waits for the list of members, and top for the answer of one node.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 // errBehind is returned by status if the wait was not long enough.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstep/top"
+	"lockstep/cmd/lockstep/internal/top"
+	"lockstep/internal/render"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
 	"lockstep/internal/quote"
+	"lockstep/internal/render"
 )
 
 // errWriteHeld is returned together with client.ErrHeld when a value could not be written.

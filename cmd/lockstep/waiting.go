@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
-	"lockstep/cmd/lockstep/socket"
+	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/internal/render"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"strconv"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/guard"
+	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // Verb is an operation that a command can request.

@@ -15,7 +15,7 @@ import (
 
 	"lockstep/client"
 	"lockstep/client/clienttest"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 	"lockstep/nodes/nodestest"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/cmd/lockstep/guard"
+	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // The guard starts before the packages that it does not need, which cost most of a program's start. Go prints each

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
+	"lockstep/internal/access"
 )
 
 // Usage is the output of `lockstep acl usage`.

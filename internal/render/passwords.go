@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
+	"lockstep/internal/access"
 	"lockstep/internal/quote"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
 	"lockstep/engine"
+	"lockstep/internal/access"
 	"lockstep/nodes/backup"
 )
 

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"lockstep/cmd/lockstep/guard"
+	"lockstep/cmd/lockstep/internal/guard"
 )
 
 // Validity is the part of *client.Grant that Run uses.

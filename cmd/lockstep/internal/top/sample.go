@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 // maxRead bounds the locks, the waiters and the sessions that are read for one sample.

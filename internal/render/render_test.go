@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/access"
+	"lockstep/internal/access"
 	"lockstep/internal/locate"
 )
 

@@ -12,7 +12,7 @@ import (
 	tea "charm.land/bubbletea/v2"
 
 	"lockstep/client"
-	"lockstep/cmd/lockstep/render"
+	"lockstep/internal/render"
 )
 
 // patience bounds the time for one sample.
