@@ -347,9 +347,17 @@ $(CHECKER): tla/package.json tla/package-lock.json
 .PHONY: checker
 checker: $(CHECKER)
 
+TLA_TESTS := $(wildcard tla/*.test.mjs tla/checker/*.test.mjs)
+
+.PHONY: tla-ci
+tla-ci: $(CHECKER) ## the quick part of `make tla`: test the checker, parse all configurations, check two modules and their mutants
+	@node --test $(TLA_TESTS)
+	@node tla/run.mjs --only Fencing
+	@node tla/run.mjs --only EarlyWrite
+
 .PHONY: tla
 tla: $(CHECKER) ## check every specification, and that each of its mutants is found (RUN=Module chooses)
-	@node --test tla/checker tla/trace.test.mjs
+	@node --test $(TLA_TESTS)
 	@node tla/run.mjs $(if $(RUN),--only '$(RUN)')
 
 .PHONY: tla-large

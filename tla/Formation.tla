@@ -343,6 +343,23 @@ Next ==
 Spec == Init /\ [][Next]_vars
 
 ----------------------------------------------------------------------------
+(* Values for Node and Starts: a configuration cannot contain a sequence *)
+
+Node12 == <<1, 2>>
+Node122 == <<1, 2, 2>>
+Node1231 == <<1, 2, 3, 1>>
+Node12312 == <<1, 2, 3, 1, 2>>
+Node1234 == <<1, 2, 3, 4>>
+Starts111 == <<1, 1, 1>>
+Starts1111 == <<1, 1, 1, 1>>
+Starts1112 == <<1, 1, 1, 2>>
+Starts1121 == <<1, 1, 2, 1>>
+Starts1212 == <<1, 2, 1, 2>>
+Starts21 == <<2, 1>>
+Starts2111 == <<2, 1, 1, 1>>
+Starts22222 == <<2, 2, 2, 2, 2>>
+
+----------------------------------------------------------------------------
 (* What must always hold *)
 
 \* Two different running clusters have no disk in common.

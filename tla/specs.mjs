@@ -23,10 +23,10 @@ export const viewOf = { SessionExpiry: 'SessionView' };
 export const modules = () => [...new Set(configurations().map(moduleOf))];
 
 // withConstants replaces constants of a configuration. It throws if the configuration does not have
-// one of them.
+// one of them. For a constant that is set with <-, the value is the name of a definition.
 export function withConstants(cfg, constants) {
   for (const [name, value] of Object.entries(constants)) {
-    const line = new RegExp(`^(\\s*${name} = ).*$`, 'm');
+    const line = new RegExp(`^(\\s*${name} (?:=|<-) ).*$`, 'm');
     if (!line.test(cfg)) throw new Error(`the configuration has no constant ${name}`);
     cfg = cfg.replace(line, `$1${value}`);
   }

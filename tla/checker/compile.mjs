@@ -307,7 +307,7 @@ export function compile(module, { invariants, init, next, actions }) {
       broken(state) { be(state); ${checks.join('\n')} return null; },
     };`);
   return (constants) => {
-    for (const name of module.constants) if (!constants.has(name)) library.fail(`nothing is said of the constant ${name}`);
+    for (const name of module.constants) if (!constants.has(name)) library.fail(`the constant ${name} has no value`);
     return make(library, constants);
   };
 }

@@ -28,7 +28,17 @@ const standard = new Set(['Naturals', 'Integers', 'Sequences', 'FiniteSets']);
 // configured compiles a module for a configuration. It also returns the values of the constants.
 export function configured(module, text, actions) {
   const cfg = parseConfiguration(text);
-  const constants = new Map([...cfg.constants].map(([name, a]) => [name, evaluate(a)]));
+  const body = (name) => {
+    const definition = module.definitions.get(name);
+    if (definition?.params.length !== 0) throw new Error(`the module has no definition ${name} without parameters`);
+    return definition.a;
+  };
+  if (cfg.specification && cfg.specification !== 'Spec') throw new Error('the specification must be named Spec');
+  const constants = new Map();
+  for (const [name, { value, definition }] of cfg.constants) {
+    if (!module.constants.includes(name)) throw new Error(`the module has no constant ${name}`);
+    constants.set(name, definition ? evaluate(body(definition)) : value);
+  }
   return { code: compile(module, { init: module.init, next: module.next, ...cfg, actions })(constants), constants };
 }
 

@@ -1,7 +1,7 @@
 // Splits the text of a module into tokens with their lines and columns, which matter in lists of /\
 // and \/. Comments and horizontal lines count as spaces.
 
-const symbol = /\/\\|\\\/|==|=>|<=>|<=|>=|=<|<<|>>|\|->|->|\.\.|\\[a-zA-Z]+|[-+*%\\=#<>~'.,:;!@()[\]{}_]/y;
+const symbol = /\/\\|\\\/|==|=>|<=>|<=|>=|=<|<-|<<|>>|\|->|->|\.\.|\\[a-zA-Z]+|[-+*%\\=#<>~'.,:;!@()[\]{}_]/y;
 const word = /[A-Za-z_]\w*/y;
 const number = /\d+/y;
 const string = /"[^"]*"/y;
