@@ -2,15 +2,11 @@ package main
 
 import (
 	"bytes"
-	"context"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -18,8 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
-	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/socket"
 )
 
@@ -100,7 +95,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
-			assert.Equal(t, exitUsage, exitOf(strings.Fields(c.args), &out, &errs), errs.String())
+			assert.Equal(t, cli.ExitUsage, exitOf(strings.Fields(c.args), &out, &errs), errs.String())
 			assert.Contains(t, errs.String(), c.want)
 			assert.True(t, strings.HasPrefix(errs.String(), "lockstep"), errs.String())
 			assert.NotContains(t, errs.String(), ": lockstep: ", "package names mean nothing to users of the command")
@@ -138,7 +133,7 @@ func TestWrongPathsAreRefusedAtOnce(t *testing.T) {
 				continue // the end of a prefix
 			}
 			var errs bytes.Buffer
-			assert.Equal(t, exitUsage, exitOf(args, &bytes.Buffer{}, &errs), "%q", args)
+			assert.Equal(t, cli.ExitUsage, exitOf(args, &bytes.Buffer{}, &errs), "%q", args)
 			assert.Regexp(t, "^lockstep "+args[0]+": .* is not a lock path: .*\n$", errs.String(), "%q", args)
 			assert.Less(t, errs.Len(), 400, "%q", args)
 			assert.NotContains(t, errs.String(), "\x1b")
@@ -148,121 +143,14 @@ func TestWrongPathsAreRefusedAtOnce(t *testing.T) {
 
 func TestCommandThatCannotRunIsNotLockedFor(t *testing.T) {
 	var errs bytes.Buffer
-	assert.Equal(t, exitNotFound, exitOf([]string{"lock", "/x", "--", "no-such-command-anywhere"}, &bytes.Buffer{}, &errs))
+	assert.Equal(t, cli.ExitNotFound, exitOf([]string{"lock", "/x", "--", "no-such-command-anywhere"}, &bytes.Buffer{}, &errs))
 	plain := filepath.Join(t.TempDir(), "plain")
 	require.NoError(t, os.WriteFile(plain, nil, 0o600))
-	assert.Equal(t, exitNotExecutable, exitOf([]string{"lock", "/x", "--", plain}, &bytes.Buffer{}, &errs))
-}
-
-// Each error of the client has its exit code, even if it is joined with others.
-func TestExitCodes(t *testing.T) {
-	op := func(err, cause error) error { return &client.Error{Op: "acquire", Path: "/x", Err: err, Cause: cause} }
-	for _, c := range []struct {
-		name string
-		err  error
-		want int
-	}{
-		{"nothing", nil, 0},
-		{"command's own", codeError(3), 3},
-		{"signal", signalError{syscall.SIGINT}, 130},
-		{"usage", usage("x"), 64},
-		{"held", op(client.ErrHeld, nil), 75},
-		{"timeout", op(client.ErrTimeout, nil), 75},
-		{"value of another version", op(client.ReasonValueChanged, nil), 75},
-		{"limit", op(client.ReasonLimit, nil), 75},
-		{"members that stay", op(client.ReasonMembership, nil), 75},
-		{"members without a leader", changeError(op(client.ErrUnavailable, nil)), 69},
-		{"members that may have changed", changeError(op(client.ErrUnavailable, client.ErrOutcomeUnknown)), 69},
-		{"lost", op(client.ErrLost, nil), 76},
-		{"unavailable", op(client.ErrUnavailable, context.DeadlineExceeded), 69},
-		{"unknown outcome", op(client.ErrUnavailable, client.ErrOutcomeUnknown), 69},
-		{"session expired", op(client.ErrSessionExpired, nil), 69},
-		{"not permitted", op(client.ErrNotPermitted, nil), 77},
-		{"unreachable because not permitted", op(client.ErrUnavailable, client.ErrNotPermitted), 77},
-		{"invalid path", op(client.ErrInvalid, nil), 64},
-		{"too many open files", op(client.ErrInvalid, syscall.EMFILE), 71},
-		{"not found", holding.NotFoundError("x"), 127},
-		{"not executable", fmt.Errorf("%w: x", holding.ErrNotExecutable), 126},
-		{"anything else", errors.New("?"), 1},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, report(&bytes.Buffer{}, c.err))
-		})
-	}
-}
-
-func TestCommandLineInOneArgument(t *testing.T) {
-	var says bytes.Buffer
-	report(&says, holding.NotFoundError("echo a b"))
-	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
-}
-
-func TestMessages(t *testing.T) {
-	for want, err := range map[string]error{
-		`sh -c 'echo '\''a b'\'''`: holding.NotFoundError("echo 'a b'"),
-		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
-			Op: "write value", Path: "/x", Err: client.ErrInvalid,
-			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",
-		},
-		"lockstep: open session: no leader; it is not known whether the request took effect\n": &client.Error{
-			Op: "open session", Err: client.ErrUnavailable, Cause: fmt.Errorf("%w: no leader", client.ErrOutcomeUnknown),
-		},
-		"restored from a backup": &client.Error{Op: "acquire", Err: client.ErrSessionExpired, Reason: client.ReasonNewEpoch},
-	} {
-		var says bytes.Buffer
-		report(&says, err)
-		assert.Contains(t, says.String(), want)
-	}
-}
-
-func TestNamesOfPackagesAreLeftOut(t *testing.T) {
-	for text, want := range map[string]string{
-		"lockstep: open: engine: disk: no session":                                         "no session",
-		"lockstep: acquire /apps/lockstep: the lock is not free":                           "acquire /apps/lockstep: the lock is not free",
-		"first: gone\ntransport: second":                                                   "first: gone\nsecond",
-		"only a majority can do it: list locks /: the service is not available: no leader": "only a majority can do it: no leader",
-
-		"list locks /: the service is not available: no answer from 10.0.0.1:7411: context deadline exceeded": "no answer from 10.0.0.1:7411",
-
-		"clusters.a.transport: wrong":                                      "clusters.a.transport: wrong",
-		"the member runs on its own disk: n2 needs no replacement":         "the member runs on its own disk: n2 needs no replacement",
-		"nobody knows the current epoch: look at the log of one (disk: x)": "nobody knows the current epoch: look at the log of one (x)",
-	} {
-		assert.Equal(t, want, plain(errors.New(text)))
-	}
-}
-
-func TestStatusOfAnotherNodeIsNotThatOfTheMember(t *testing.T) {
-	m := client.Member{Node: "n3", Address: "10.0.0.3:7411"}
-	misled := answered(m, &client.Status{Node: "n2", Waits: "run `lockstep members replace n2`"})
-	assert.Nil(t, misled.Status)
-	assert.Contains(t, misled.Problem, "n2 answers at this address: if this is the machine of n3")
-	right := answered(m, &client.Status{Node: "n3"})
-	assert.NotNil(t, right.Status)
-	assert.Empty(t, right.Problem)
-}
-
-// When `lockstep status` gets no answer, its hint does not suggest to run `lockstep status`.
-func TestStatusIsNotItsOwnAdvice(t *testing.T) {
-	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", errNoNode, client.ErrUnavailable): false} {
-		var out bytes.Buffer
-		assert.Equal(t, exitUnavailable, report(&out, err))
-		assert.Equal(t, advises, strings.Contains(out.String(), "lockstep status"), out.String())
-		assert.Contains(t, out.String(), "start the nodes")
-	}
-}
-
-// The certificate may be the right one, and lack a right: `lockstep backup save` is only for operators.
-func TestWhoIsNotPermittedLearnsWhereToLook(t *testing.T) {
-	var out bytes.Buffer
-	report(&out, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
-	assert.Contains(t, out.String(), "lockstep config")
-	assert.Contains(t, out.String(), "lockstep acl")
+	assert.Equal(t, cli.ExitNotExecutable, exitOf([]string{"lock", "/x", "--", plain}, &bytes.Buffer{}, &errs))
 }
 
 // Every command has a description, and examples.
 func TestHelpTeaches(t *testing.T) {
-	a := &app{stdout: &bytes.Buffer{}, stderr: &bytes.Buffer{}}
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {
 		for _, c := range cmd.Commands() {
@@ -281,60 +169,23 @@ func TestHelpTeaches(t *testing.T) {
 			assert.LessOrEqual(t, len(line), 100, "%s: %s", cmd.CommandPath(), line)
 		}
 	}
-	visit(a.root())
+	visit(rootCommand(cli.Output{}))
 }
 
 // Only the commands about the program itself stand outside of the groups.
 func TestHelpListsCommandsInGroups(t *testing.T) {
 	var out bytes.Buffer
 	code, _ := run([]string{"--help"}, &out, &out)
-	require.Equal(t, exitOK, code)
+	require.Equal(t, cli.ExitOK, code)
 	assert.Regexp(t, `(?s)Use locks:.*\n  lock .*Look at locks:.*\n  locks .*Operate the cluster:.*\n  backup `, out.String())
 	assert.Regexp(t, `Additional Commands:\n  completion .*\n  config .*\n  help .*\n  version .*\n\n`, out.String())
 }
 
 // Scripts were written when the command was called snapshot.
 func TestBackupKeepsItsFirstName(t *testing.T) {
-	cmd, _, err := new(app).root().Find([]string{"snapshot", "save"})
+	cmd, _, err := rootCommand(cli.Output{}).Find([]string{"snapshot", "save"})
 	require.NoError(t, err)
 	assert.Equal(t, "lockstep backup save", cmd.CommandPath())
-}
-
-func TestFolder(t *testing.T) {
-	for _, c := range []struct{ begun, want string }{
-		{"", "/"}, {"/", "/"}, {"/ord", "/"}, {"/orders/", "/orders"}, {"/orders/eu/4", "/orders/eu"},
-	} {
-		t.Run(c.begun, func(t *testing.T) { assert.Equal(t, c.want, folder(c.begun)) })
-	}
-}
-
-func TestLabelIsShort(t *testing.T) {
-	l := label("/usr/bin/" + strings.Repeat("x", 200))
-	assert.LessOrEqual(t, len([]rune(l)), maxLabel)
-	assert.NotContains(t, label("/usr/bin/make"), "/")
-}
-
-func TestLockRequests(t *testing.T) {
-	for _, c := range []struct {
-		arg  string
-		want client.LockRequest
-	}{
-		{"/a", client.LockRequest{Path: "/a"}},
-		{"shared:/a", client.LockRequest{Path: "/a", Mode: client.ModeShared}},
-		{"ix:/a", client.LockRequest{Path: "/a", Mode: client.ModeIntentExclusive}},
-		{"2of5:/a", client.LockRequest{Path: "/a", Permits: 2, Of: 5}},
-		{"X:/a:x", client.LockRequest{Path: "/a:x", Mode: client.ModeExclusive}},
-		{"s:/a/s:/b", client.LockRequest{Path: "/a/s:/b", Mode: client.ModeShared}},
-		{"/a:s", client.LockRequest{Path: "/a:s"}},
-		{"/a:2of5", client.LockRequest{Path: "/a:2of5"}},
-		{"/s:/a", client.LockRequest{Path: "/s:/a"}},
-	} {
-		t.Run(c.arg, func(t *testing.T) {
-			got, err := lockRequest("lockstep lock", c.arg)
-			require.NoError(t, err)
-			assert.Equal(t, c.want, got)
-		})
-	}
 }
 
 func exitOf(args []string, out, errs io.Writer) int {

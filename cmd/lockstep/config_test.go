@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/locate"
 	"lockstep/internal/pki"
 	"lockstep/internal/render"
 	"lockstep/transport/certs"
@@ -47,22 +49,22 @@ func lockstepSays(t *testing.T, code int, args string) (out, errs string) {
 
 func TestConfigIsWrittenAndShown(t *testing.T) {
 	flags := clientMachine(t, time.Hour)
-	_, errs := lockstepSays(t, exitUsage, "config")
+	_, errs := lockstepSays(t, cli.ExitUsage, "config")
 	assert.Contains(t, errs, "client.yaml: no such file")
 
-	lockstepSays(t, exitOK, "config add orders --endpoints 10.0.0.1:7411,10.0.0.2:7411"+flags)
-	out, _ := lockstepSays(t, exitOK, "config")
+	lockstepSays(t, cli.ExitOK, "config add orders --endpoints 10.0.0.1:7411,10.0.0.2:7411"+flags)
+	out, _ := lockstepSays(t, cli.ExitOK, "config")
 	assert.Regexp(t, `cluster +orders +\S+client.yaml:2\n`, out)
 	assert.Regexp(t, `endpoints +10.0.0.1:7411,10.0.0.2:7411 +\S+client.yaml:3\n`, out)
 	assert.Contains(t, out, "The certificate is that of backup and is valid until "+time.Now().UTC().Format("2006-"))
 
-	_, errs = lockstepSays(t, exitUsage, "config add orders --endpoints 10.0.0.9:7411"+flags)
+	_, errs = lockstepSays(t, cli.ExitUsage, "config add orders --endpoints 10.0.0.9:7411"+flags)
 	assert.Contains(t, errs, "client.yaml:2; to replace it: --replace")
-	lockstepSays(t, exitOK, "config add orders --replace --endpoints 10.0.0.9:7411"+flags)
+	lockstepSays(t, cli.ExitOK, "config add orders --replace --endpoints 10.0.0.9:7411"+flags)
 
-	out, _ = lockstepSays(t, exitOK, "config add billing --endpoints 10.1.0.1:7411"+flags)
+	out, _ = lockstepSays(t, cli.ExitOK, "config add billing --endpoints 10.1.0.1:7411"+flags)
 	assert.Contains(t, out, "The default is still orders")
-	out, _ = lockstepSays(t, exitOK, "config --endpoints a:1 -o json")
+	out, _ = lockstepSays(t, cli.ExitOK, "config --endpoints a:1 -o json")
 	var shown render.Config
 	require.NoError(t, json.Unmarshal([]byte(out), &shown))
 	assert.Equal(t, render.Endpoints{Value: []string{"a:1"}, From: "--endpoints"}, shown.Used.Endpoints)
@@ -72,12 +74,12 @@ func TestConfigIsWrittenAndShown(t *testing.T) {
 	require.NoError(t, err)
 	assert.NotContains(t, out, strings.Split(string(key), "\n")[1])
 
-	_, errs = lockstepSays(t, exitUsage, "config use biling")
+	_, errs = lockstepSays(t, cli.ExitUsage, "config use biling")
 	assert.Contains(t, errs, `did you mean "billing"?`)
-	lockstepSays(t, exitOK, "config use billing")
-	out, _ = lockstepSays(t, exitOK, "config")
+	lockstepSays(t, cli.ExitOK, "config use billing")
+	out, _ = lockstepSays(t, cli.ExitOK, "config")
 	assert.Regexp(t, `cluster +billing `, out)
-	out, _ = lockstepSays(t, exitOK, "__complete locks --cluster b")
+	out, _ = lockstepSays(t, cli.ExitOK, "__complete locks --cluster b")
 	assert.True(t, strings.HasPrefix(out, "billing\n"), out)
 }
 
@@ -89,22 +91,22 @@ func TestConfigThatCannotBeUsed(t *testing.T) {
 		code       int
 		want       string
 	}{
-		{"typo", "clusters:\n  a:\n    endpoint: [b:1]\n", time.Hour, exitUsage, `did you mean "endpoints"?`},
+		{"typo", "clusters:\n  a:\n    endpoint: [b:1]\n", time.Hour, cli.ExitUsage, `did you mean "endpoints"?`},
 		{
 			"missing certificates", "clusters:\n  a: {endpoints: ['b:1'], ca: x, cert: x, key: x}\n",
-			time.Hour, exitUsage, "cannot read the authority that ",
+			time.Hour, cli.ExitUsage, "cannot read the authority that ",
 		},
 		{
 			"expired", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
-			-time.Second, exitNotPermitted, "expired or not valid yet",
+			-time.Second, cli.ExitNotPermitted, "expired or not valid yet",
 		},
 		{
 			"key of another", "clusters:\n  a: {endpoints: ['b:1'], ca: certs/ca.pem, cert: certs/client.pem, key: pki/ca-key.pem}\n",
-			time.Hour, exitUsage, "certs/client.pem",
+			time.Hour, cli.ExitUsage, "certs/client.pem",
 		},
 		{
 			"another authority", "clusters:\n  a: {endpoints: ['b:1'], ca: other/ca.pem, cert: certs/client.pem, key: certs/client-key.pem}\n",
-			time.Hour, exitNotPermitted, "stranger",
+			time.Hour, cli.ExitNotPermitted, "stranger",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -133,7 +135,7 @@ func TestClusterNeedsEverything(t *testing.T) {
 		{"no such cluster", "config use orders", "there is no cluster"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, errs := lockstepSays(t, exitUsage, c.args)
+			_, errs := lockstepSays(t, cli.ExitUsage, c.args)
 			assert.Contains(t, errs, c.want)
 		})
 	}
@@ -143,10 +145,10 @@ func TestClusterNeedsEverything(t *testing.T) {
 
 func TestErrorsSayWhichClusterWasUsed(t *testing.T) {
 	flags := clientMachine(t, time.Hour)
-	lockstepSays(t, exitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
-	_, errs := lockstepSays(t, exitUnavailable, "locks --timeout 100ms")
+	lockstepSays(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
+	_, errs := lockstepSays(t, cli.ExitUnavailable, "locks --timeout 100ms")
 	assert.Regexp(t, `endpoints and certificate of cluster orders from \S+client.yaml:2`, errs)
-	_, errs = lockstepSays(t, exitUsage, "locks --cluster order")
+	_, errs = lockstepSays(t, cli.ExitUsage, "locks --cluster order")
 	assert.Contains(t, errs, `did you mean "orders"?`)
 	assert.NotContains(t, errs, client.ErrUnavailable.Error())
 }
@@ -154,11 +156,11 @@ func TestErrorsSayWhichClusterWasUsed(t *testing.T) {
 // The latency breakdown of `lockstep bench` needs the data directory of the cluster that it measures.
 func TestBenchUsesTheDataDirectoryOfItsCluster(t *testing.T) {
 	flags := clientMachine(t, time.Hour)
-	lockstepSays(t, exitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
+	lockstepSays(t, cli.ExitOK, "config add orders --endpoints 127.0.0.1:9"+flags)
 	require.NoError(t, os.MkdirAll("data/client", 0o700))
 	require.NoError(t, os.WriteFile("data/client/endpoints", []byte("127.0.0.1:9\n"), 0o600))
-	assert.Equal(t, "data", (&app{data: "data"}).located().DataDir)
-	assert.Empty(t, (&app{}).located().DataDir, "the configuration file names another cluster")
+	assert.Equal(t, "data", (&cli.Connector{Target: locate.Request{DataDir: "data"}}).Locate().DataDir)
+	assert.Empty(t, new(cli.Connector).Locate().DataDir, "the configuration file names another cluster")
 	t.Setenv(client.EnvConfig, os.DevNull)
-	assert.Equal(t, "data", (&app{}).located().DataDir)
+	assert.Equal(t, "data", new(cli.Connector).Locate().DataDir)
 }

@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/gateway/redis"
 )
 
 func TestPathsThatMissARedisKeyGetAWarning(t *testing.T) {
 	warning := func(args ...string) string {
 		var stderr strings.Builder
-		root := (&app{stderr: &stderr}).root()
+		root := rootCommand(cli.Output{Stderr: &stderr})
 		require.NoError(t, root.ParseFlags(args))
 		root.PersistentPreRun(root, root.Flags().Args())
 		return stderr.String()

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// ExactArgs requires exactly the named arguments.
+func ExactArgs(names ...string) cobra.PositionalArgs { return MinArgs(len(names), names...) }
+
+// MinArgs requires the first n of the named arguments, and allows the others.
+func MinArgs(n int, names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < n {
+			return Usagef("%s: %s is missing: %s", cmd.CommandPath(), names[len(args)], cmd.UseLine())
+		}
+		if len(args) > len(names) {
+			return Usagef("%s: unexpected argument %q: %s", cmd.CommandPath(), args[len(names)], cmd.UseLine())
+		}
+		if i := slices.Index(names[:len(args)], "PATH"); i >= 0 {
+			return CheckPath(cmd.CommandPath(), args[i])
+		}
+		return nil
+	}
+}
+
+// OptionalArg returns an argument, or "" if it is left out.
+func OptionalArg(args []string, i int) string {
+	if i >= len(args) {
+		return ""
+	}
+	return args[i]
+}
+
+// PrefixArg accepts one path prefix, or no argument for all paths. A prefix may end in a slash.
+func PrefixArg(cmd *cobra.Command, args []string) error {
+	if len(args) == 1 && args[0] != "/" && CheckPath("", strings.TrimSuffix(args[0], "/")) != nil {
+		return CheckPath(cmd.CommandPath(), args[0])
+	}
+	return MinArgs(0, "PREFIX")(cmd, args)
+}
+
+// Prefix returns the requested prefix without a slash at its end, or "/" for all paths.
+func Prefix(args []string) string {
+	return cmp.Or(strings.TrimSuffix(OptionalArg(args, 0), "/"), "/")
+}

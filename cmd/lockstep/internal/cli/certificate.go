@@ -1,0 +1,40 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"lockstep/internal/locate"
+	"lockstep/internal/render"
+	"lockstep/transport/certs"
+)
+
+// CheckCertificate reads the certificates. If they cannot be used, it returns the reason both as an error and
+// in the certificate.
+func CheckCertificate(found *locate.Found, now time.Time) (render.Certificate, error) {
+	pem, err := found.Read()
+	if err != nil {
+		err = fmt.Errorf("%w: %w", ErrConfig, err)
+		return render.Certificate{Problem: Message(err)}, err
+	}
+	credentials, err := certs.Load(pem.CA, certs.Pair{
+		Cert: pem.Cert, Key: pem.Key, File: found.Cert.Value, KeyFile: found.Key.Value, CAFile: found.CA.Value,
+	}, func() time.Time { return now })
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%w: %w", ErrConfig, err)
+	case credentials.Node != "":
+		err = fmt.Errorf("%s is the certificate of node %s: %w", found.Cert.Value, credentials.Node, certs.ErrKind)
+	default:
+		err = credentials.Check()
+	}
+	if err != nil {
+		return render.Certificate{Problem: Message(err)}, err
+	}
+	until := credentials.NotAfter.UTC()
+	what := fmt.Sprintf("your certificate %s (%s)", found.Cert.Value, credentials.Principal)
+	return render.Certificate{
+		Principal: credentials.Principal, ValidUntil: &until, Warning: strings.Join(render.Expiry(what, until, now), ""),
+	}, nil
+}

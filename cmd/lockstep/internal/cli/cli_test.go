@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/holding"
+)
+
+// Each error of the client has its exit code, even if it is joined with others.
+func TestExitCodes(t *testing.T) {
+	op := func(err, cause error) error { return &client.Error{Op: "acquire", Path: "/x", Err: err, Cause: cause} }
+	for _, c := range []struct {
+		name string
+		err  error
+		want int
+	}{
+		{"nothing", nil, 0},
+		{"command's own", ExitError(3), 3},
+		{"signal", SignalError{Signal: syscall.SIGINT}, 130},
+		{"usage", Usagef("x"), 64},
+		{"held", op(client.ErrHeld, nil), 75},
+		{"timeout", op(client.ErrTimeout, nil), 75},
+		{"value of another version", op(client.ReasonValueChanged, nil), 75},
+		{"limit", op(client.ReasonLimit, nil), 75},
+		{"members that stay", op(client.ReasonMembership, nil), 75},
+		{"lost", op(client.ErrLost, nil), 76},
+		{"unavailable", op(client.ErrUnavailable, context.DeadlineExceeded), 69},
+		{"unknown outcome", op(client.ErrUnavailable, client.ErrOutcomeUnknown), 69},
+		{"session expired", op(client.ErrSessionExpired, nil), 69},
+		{"not permitted", op(client.ErrNotPermitted, nil), 77},
+		{"unreachable because not permitted", op(client.ErrUnavailable, client.ErrNotPermitted), 77},
+		{"invalid path", op(client.ErrInvalid, nil), 64},
+		{"too many open files", op(client.ErrInvalid, syscall.EMFILE), 71},
+		{"not found", holding.NotFoundError("x"), 127},
+		{"not executable", fmt.Errorf("%w: x", holding.ErrNotExecutable), 126},
+		{"anything else", errors.New("?"), 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			assert.Equal(t, c.want, Report(Output{Stderr: &bytes.Buffer{}}, c.err))
+		})
+	}
+}
+
+func TestCommandLineInOneArgument(t *testing.T) {
+	var says bytes.Buffer
+	Report(Output{Stderr: &says}, holding.NotFoundError("echo a b"))
+	assert.Equal(t, "lockstep: command not found: echo a b\nlockstep: to run a command line: sh -c 'echo a b'\n", says.String())
+}
+
+func TestMessages(t *testing.T) {
+	for want, err := range map[string]error{
+		`sh -c 'echo '\''a b'\'''`: holding.NotFoundError("echo 'a b'"),
+		"lockstep: write value /x: the value has changed since it was read\n": &client.Error{
+			Op: "write value", Path: "/x", Err: client.ErrInvalid,
+			Reason: client.ReasonValueChanged, Detail: "the value has changed since it was read",
+		},
+		"lockstep: open session: no leader; it is not known whether the request took effect\n": &client.Error{
+			Op: "open session", Err: client.ErrUnavailable, Cause: fmt.Errorf("%w: no leader", client.ErrOutcomeUnknown),
+		},
+		"restored from a backup": &client.Error{Op: "acquire", Err: client.ErrSessionExpired, Reason: client.ReasonNewEpoch},
+	} {
+		var says bytes.Buffer
+		Report(Output{Stderr: &says}, err)
+		assert.Contains(t, says.String(), want)
+	}
+}
+
+func TestNamesOfPackagesAreLeftOut(t *testing.T) {
+	for text, want := range map[string]string{
+		"lockstep: open: engine: disk: no session":                                         "no session",
+		"lockstep: acquire /apps/lockstep: the lock is not free":                           "acquire /apps/lockstep: the lock is not free",
+		"first: gone\ntransport: second":                                                   "first: gone\nsecond",
+		"only a majority can do it: list locks /: the service is not available: no leader": "only a majority can do it: no leader",
+
+		"list locks /: the service is not available: no answer from 10.0.0.1:7411: context deadline exceeded": "no answer from 10.0.0.1:7411",
+
+		"clusters.conn.Target.Transport: wrong":                            "clusters.conn.Target.Transport: wrong",
+		"the member runs on its own disk: n2 needs no replacement":         "the member runs on its own disk: n2 needs no replacement",
+		"nobody knows the current epoch: look at the log of one (disk: x)": "nobody knows the current epoch: look at the log of one (x)",
+	} {
+		assert.Equal(t, want, Message(errors.New(text)))
+	}
+}
+
+// When `lockstep status` gets no answer, its hint does not suggest to run `lockstep status`.
+func TestStatusIsNotItsOwnAdvice(t *testing.T) {
+	for err, advises := range map[error]bool{client.ErrUnavailable: true, fmt.Errorf("%w: %w", ErrNoStatus, client.ErrUnavailable): false} {
+		var out bytes.Buffer
+		assert.Equal(t, ExitUnavailable, Report(Output{Stderr: &out}, err))
+		assert.Equal(t, advises, strings.Contains(out.String(), "lockstep status"), out.String())
+		assert.Contains(t, out.String(), "start the nodes")
+	}
+}
+
+// The certificate may be the right one, and lack a right: `lockstep backup save` is only for operators.
+func TestWhoIsNotPermittedLearnsWhereToLook(t *testing.T) {
+	var out bytes.Buffer
+	Report(Output{Stderr: &out}, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
+	assert.Contains(t, out.String(), "lockstep config")
+	assert.Contains(t, out.String(), "lockstep acl")
+}
+
+func TestFolder(t *testing.T) {
+	for _, c := range []struct{ begun, want string }{
+		{"", "/"}, {"/", "/"}, {"/ord", "/"}, {"/orders/", "/orders"}, {"/orders/eu/4", "/orders/eu"},
+	} {
+		t.Run(c.begun, func(t *testing.T) { assert.Equal(t, c.want, folder(c.begun)) })
+	}
+}
+
+func TestLabelIsShort(t *testing.T) {
+	l := Label("/usr/bin/" + strings.Repeat("x", 200))
+	assert.LessOrEqual(t, len([]rune(l)), maxLabel)
+	assert.NotContains(t, Label("/usr/bin/make"), "/")
+}

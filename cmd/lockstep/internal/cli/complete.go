@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/internal/locate"
+)
+
+const (
+	// completionPatience bounds how long shell completion waits for the paths.
+	completionPatience = time.Second
+	// maxCompletions bounds how many paths shell completion offers.
+	maxCompletions = 200
+)
+
+// CompletePath completes the first argument as the path of a lock.
+func CompletePath(conn *Connector) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) >= 1 {
+			return nil, cobra.ShellCompDirectiveDefault
+		}
+		return CompletePaths(conn)(cmd, args, begun)
+	}
+}
+
+// CompletePaths completes arguments as paths of locks, up to the "--" before a command.
+func CompletePaths(conn *Connector) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
+			return nil, cobra.ShellCompDirectiveDefault
+		}
+		return Complete(conn, cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
+			// Stale reads are good enough for completion.
+			for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
+				if err != nil || len(paths) == maxCompletions {
+					break
+				}
+				if strings.HasPrefix(l.Path, begun) {
+					paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
+				}
+			}
+			return paths
+		})
+	}
+}
+
+// folder returns the deepest path that contains every path beginning with begun.
+func folder(begun string) string { return cmp.Or(ParentPath(begun), "/") }
+
+// Complete returns what find finds in the cluster, or nothing if the cluster does not answer soon.
+func Complete(
+	conn *Connector, cmd *cobra.Command, find func(context.Context, *client.Client) []cobra.Completion,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
+	defer cancel()
+	conn.Timeout = completionPatience
+	c, err := conn.Open(ctx)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	defer c.Close()
+	return find(ctx, c), cobra.ShellCompDirectiveNoFileComp
+}
+
+// FirstOnly completes the first argument, and no other.
+func FirstOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return complete(cmd, args, begun)
+	}
+}
+
+func OneOf(choices ...string) cobra.CompletionFunc {
+	return cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)
+}
+
+// CompleteCluster completes the name of a cluster from the configuration files.
+func CompleteCluster(conn *Connector) cobra.CompletionFunc {
+	return func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		clusters, err := locate.Clusters(conn.Target)
+		if err != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return clusters.Names(), cobra.ShellCompDirectiveNoFileComp
+	}
+}

@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/internal/locate"
+	"lockstep/internal/version"
+)
+
+// DefaultTimeout is that of --timeout.
+const DefaultTimeout = 10 * time.Second
+
+// Connector connects to the cluster that the global flags select. Its fields are valid once the flags are parsed, and a
+// command may change them before it connects.
+type Connector struct {
+	// Target selects the cluster and the certificates.
+	Target locate.Request
+	// Timeout is how long to retry while the service does not answer.
+	Timeout time.Duration
+	// AnyNode keeps the client on the nodes of --endpoints. Commands that every node can serve set it.
+	AnyNode bool
+	// Label names this process in the audit log. If it is empty, the program's version does.
+	Label string
+
+	// upToDate is set if the command has the flag --stale, and it was not given.
+	upToDate bool
+	verbose  bool
+	log      io.Writer
+}
+
+// NewConnector adds the global flags to root, and returns the Connector that they configure. --verbose writes to log.
+func NewConnector(root *cobra.Command, log io.Writer) *Connector {
+	conn := &Connector{log: log}
+	flags := root.PersistentFlags()
+	flags.StringSliceVar(&conn.Target.Endpoints, "endpoints", nil, "comma-separated addresses of one or more nodes")
+	flags.StringVar(&conn.Target.DataDir, "data", "", "data `directory` of a \"lockstepd dev\" cluster (default $LOCKSTEP_DATA, else ./data)")
+	flags.StringVar(&conn.Target.CA, "ca", "", "PEM file with the certificates of the cluster's authorities")
+	flags.StringVar(&conn.Target.Cert, "cert", "", "PEM file of this client's certificate")
+	flags.StringVar(&conn.Target.Key, "key", "", "PEM file of this client's private key")
+	flags.StringVar(&conn.Target.Cluster, "cluster", "",
+		"name of the cluster to use, as in the configuration file; nodes of any other are refused")
+	flags.StringVar(&conn.Target.ConfigFile, "config", "", "configuration `file` to read instead of the usual ones (default $LOCKSTEP_CONFIG)")
+	flags.StringVar(&conn.Target.Transport, "transport", "",
+		"tcp, quic, or auto for the one that works (default $LOCKSTEP_TRANSPORT, the configuration file, auto)")
+	flags.DurationVar(&conn.Timeout, "timeout", DefaultTimeout, "how long to retry while the service does not answer")
+	flags.BoolVarP(&conn.verbose, "verbose", "v", false, "log connections and retries to standard error")
+	_ = root.RegisterFlagCompletionFunc("cluster", CompleteCluster(conn))
+	_ = root.RegisterFlagCompletionFunc("transport",
+		cobra.FixedCompletions([]string{"auto", "quic", "tcp"}, cobra.ShellCompDirectiveNoFileComp))
+	return conn
+}
+
+// Open connects to the cluster.
+func (conn *Connector) Open(ctx context.Context) (*client.Client, error) {
+	return conn.OpenPool(ctx, 1)
+}
+
+// OpenPool connects to the cluster and spreads sessions over the given number of connections.
+func (conn *Connector) OpenPool(ctx context.Context, connections int) (*client.Client, error) {
+	if conn.Timeout <= 0 {
+		return nil, Usagef("lockstep: --timeout %v is not positive: want a time such as 10s", conn.Timeout)
+	}
+	options := []client.Option{
+		client.WithAgent(cmp.Or(conn.Label, version.Agent("lockstep"))), client.WithRequestTimeout(conn.Timeout),
+		client.WithConnections(connections),
+		client.WithDataDir(conn.Target.DataDir), client.WithTLSFiles(conn.Target.CA, conn.Target.Cert, conn.Target.Key),
+		client.WithConfigFile(conn.Target.ConfigFile), client.WithCluster(conn.Target.Cluster),
+		client.WithTransport(conn.Target.Transport),
+	}
+	if conn.AnyNode && len(conn.Target.Endpoints) > 0 {
+		options = append(options, client.WithPreferredEndpoints())
+	}
+	if conn.verbose {
+		options = append(options, client.WithLogger(slog.New(slog.NewTextHandler(conn.log, &slog.HandlerOptions{Level: slog.LevelDebug}))))
+	}
+	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
+	defer cancel()
+	c, err := client.Open(ctx, append(options, client.WithEndpoints(conn.Target.Endpoints...))...)
+	if errors.Is(err, client.ErrUnavailable) && !errors.Is(err, client.ReasonVersion) {
+		if only := conn.Locate().Transport.Value; only != "" && only != "auto" {
+			err = fmt.Errorf("%w; only %s was tried, and --transport auto tries both TCP and UDP", err, only)
+		}
+	}
+	return c, err
+}
+
+// Do connects, runs fn with the command's timeout, and closes the connection.
+func (conn *Connector) Do(ctx context.Context, fn func(context.Context, *client.Client) error) error {
+	c, err := conn.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, conn.Timeout)
+	defer cancel()
+	err = fn(ctx, c)
+	if conn.upToDate && errors.Is(err, client.ErrUnavailable) {
+		return fmt.Errorf("%w: %w", errUpToDate, err)
+	}
+	return err
+}
+
+// RunE returns the function of a command that only talks to the cluster, as with does.
+func (conn *Connector) RunE(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
+	}
+}
+
+// Locate returns where commands find the cluster, or nothing. A command that has connected says nothing about errors here.
+func (conn *Connector) Locate() *locate.Found {
+	found, _ := locate.Find(conn.Target)
+	return cmp.Or(found, new(locate.Found))
+}

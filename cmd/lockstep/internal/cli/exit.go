@@ -1,0 +1,209 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
+	"lockstep/internal/access"
+	"lockstep/internal/clientfile"
+	"lockstep/internal/quote"
+	"lockstep/internal/render"
+	"lockstep/internal/suggest"
+	"lockstep/nodes/backup"
+	"lockstep/transport/certs"
+)
+
+// Exit codes, from sysexits.h where it defines one. Otherwise `lockstep lock` exits with the code
+// of its command.
+const (
+	ExitOK            = 0
+	ExitFailure       = 1
+	ExitUsage         = 64
+	ExitUnavailable   = 69
+	ExitSystem        = 71
+	ExitNotAcquired   = 75
+	ExitLost          = 76
+	ExitNotPermitted  = 77
+	ExitNotExecutable = 126
+	ExitNotFound      = 127
+	ExitSignal        = 128
+)
+
+// Usagef reports a wrong command line. The message begins with the command.
+func Usagef(format string, args ...any) error {
+	return suggest.UsageError{Err: fmt.Errorf(format, args...)}
+}
+
+// SignalError reports that a signal ended the command early.
+type SignalError struct{ Signal syscall.Signal }
+
+func (e SignalError) Error() string { return "stopped by signal: " + e.Signal.String() }
+
+// ExitError sets the exit code and prints nothing: either the message was already printed, or the
+// code is that of the user's command.
+type ExitError int
+
+func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
+
+// Error is a failure of one command, with its own exit code.
+type Error struct {
+	Text string
+	Code int
+	// Hint says what to do next. It may be empty.
+	Hint string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// exitRule maps an error to an exit code, and to a hint that says what to do next.
+type exitRule struct {
+	err  error
+	code int
+	hint string
+}
+
+// specificExits lists root causes, which matter more than any error that wraps them. The first match wins.
+var specificExits = []exitRule{
+	{syscall.EMFILE, ExitSystem, "this process may open too few files; raise the limit: ulimit -n 1024"},
+	{syscall.ENFILE, ExitSystem, "this machine has too many open files: see fs.file-max"},
+	{certs.ErrStranger, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
+		"to see which are used, and why: lockstep config"},
+	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
+	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help"},
+	{access.ErrFile, ExitUsage, ""},
+	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
+	{client.ReasonForbidden, ExitNotPermitted, "see your rights: lockstep acl"},
+	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate that may do this; " +
+		"to see which one is used, and why: lockstep config; to see its rights: lockstep acl"},
+	{client.ReasonWrongCluster, ExitNotPermitted, "name the cluster as its nodes do; " +
+		"to see which cluster and endpoints are used, and why: lockstep config"},
+}
+
+// generalExits is like specificExits, but the exit code and the hint of an Error take precedence.
+var generalExits = []exitRule{
+	{ErrNoResponse, ExitUnavailable, "see which nodes answer: lockstep status"},
+	{client.ReasonValueChanged, ExitNotAcquired, "see the current value and version: lockstep get PATH -o json"},
+	{client.ReasonNotExclusive, ExitNotAcquired, "hold the lock exclusively to write: lockstep convert X"},
+	{client.ReasonDeadlock, ExitNotAcquired, "see which requests waited for each other: lockstep deadlocks"},
+	{client.ReasonPermits, ExitNotAcquired, "see who holds permits: lockstep locks"},
+	{client.ReasonNamespaceInUse, ExitNotAcquired, "see which locks are held there: lockstep locks PATH"},
+	{client.ReasonMembership, ExitNotAcquired, ""},
+	{client.ReasonUpgradeConflict, ExitNotAcquired, "release the lock and acquire it again in the new mode"},
+	{client.ReasonRevoked, ExitLost, ""},
+	{client.ReasonAlreadyWaiting, ExitNotAcquired, ""},
+	{client.ReasonConversion, ExitNotAcquired, ""},
+	{client.ReasonOrder, ExitNotAcquired, "see the rules of the namespace: lockstep policy PATH"},
+	{client.ErrHeld, ExitNotAcquired, "leave out --try to wait, or see who holds it: lockstep locks"},
+	{socket.ErrNoLock, ExitUsage, ""},
+	{socket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, such as with sudo -u USER"},
+	{client.ReasonNotHeld, ExitLost, ""},
+	{client.ErrTimeout, ExitNotAcquired, "wait longer with --wait, or see the queue: lockstep waiters"},
+	{client.ReasonLimit, ExitNotAcquired, "try again later; docs/reference.md lists the limits"},
+	{client.ErrLost, ExitLost, ""},
+	{client.ReasonVersion, ExitUnavailable, "compare `lockstep version` with `lockstepd version` on each node; " +
+		"docs/run.md says how to upgrade"},
+	{ErrConfig, ExitUsage, ""},
+	{backup.ErrForeign, ExitUsage, "name a file that \"lockstep backup save\" or a node has written"},
+	{backup.ErrNewer, ExitUsage, ""},
+	{backup.ErrDamaged, ExitFailure, "use another backup; nothing was changed"},
+	{client.ErrInvalid, ExitUsage, ""},
+	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or leave out --stale"},
+	{client.ReasonTakenOver, ExitUnavailable, "another process continues this session: lockstep sessions"},
+	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
+	{client.ErrSessionExpired, ExitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
+		"run the command again"},
+	{client.ErrOutcomeUnknown, ExitUnavailable, "see what is held: lockstep locks; " +
+		"locks that this process took are freed when its session expires"},
+	{errUpToDate, ExitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
+	{ErrNoStatus, ExitUnavailable, "start the nodes, or mend the network; to see which endpoints are used, and why: lockstep config"},
+	{client.ErrUnavailable, ExitUnavailable, "start the nodes, or mend the network; to see which nodes answer: lockstep status"},
+	{context.DeadlineExceeded, ExitUnavailable, "see which nodes answer: lockstep status; or allow more time with --timeout"},
+}
+
+// Report prints the error, unless it was already printed, and returns the exit code.
+func Report(out Output, err error) int {
+	var code ExitError
+	var signal SignalError
+	var nothing *render.NothingError
+	var wrong suggest.UsageError
+	var missing holding.NotFoundError
+	switch {
+	case err == nil:
+		return ExitOK
+	case errors.As(err, &code):
+		return int(code)
+	case errors.As(err, &nothing):
+		_ = render.Say(out.Stderr, "%s", render.Lines(nothing.Error())) // nobody would read about the failure
+		return ExitOK
+	case errors.As(err, &signal):
+		return ExitSignal + int(signal.Signal)
+	case errors.As(err, &wrong):
+		text := err.Error() // begins with the command
+		if command, problem, found := strings.Cut(text, ": "); found {
+			text = command + ": " + Message(errors.New(problem))
+		}
+		fmt.Fprintln(out.Stderr, quote.Lines(text))
+		return ExitUsage
+	case errors.As(err, &missing):
+		out.Notef("%v", err)
+		if strings.Contains(string(missing), " ") {
+			out.Notef("to run a command line: sh -c %s", quote.Arg(string(missing)))
+		}
+		return ExitNotFound
+	case errors.Is(err, holding.ErrNotExecutable):
+		out.Notef("%v", err)
+		return ExitNotExecutable
+	}
+	out.Notef("%s", render.Lines(Message(err)))
+	if file, is := errors.AsType[*clientfile.Error](err); is { // the first unknown word in a configuration file
+		if near := suggest.Near(file.Word, file.Choices); near != "" {
+			out.Notef("did you mean %q?", near)
+		}
+	}
+	var own []exitRule
+	if e, is := errors.AsType[*Error](err); is {
+		own = []exitRule{{e, e.Code, e.Hint}}
+	}
+	for _, v := range slices.Concat(specificExits, own, generalExits) {
+		if errors.Is(err, v.err) {
+			if v.hint != "" {
+				out.Notef("%s", v.hint)
+			}
+			return v.code
+		}
+	}
+	return ExitFailure
+}
+
+// Message returns the error's text without the names of packages and of the function Open, which mean nothing to users of the command.
+// If the service is not available, people want to know why, and not which request noticed it when.
+func Message(err error) string {
+	text := strings.ReplaceAll(packages.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
+	if before, after, found := strings.Cut(text, ": "+unknownOutcome); found { // the request matters here, and comes first
+		return strings.Replace(before, ": the service is not available", "", 1) + after + "; " + unknownOutcome
+	}
+	parts := strings.Split(unavailable.ReplaceAllString(text, "$1"), ": ")
+	for i := len(parts) - 2; i > 0; i-- {
+		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part says the same, and more
+			parts = slices.Delete(parts, i, i+1)
+		}
+	}
+	return strings.Join(parts, ": ")
+}
+
+// unknownOutcome is what the client says about a request that may have taken effect.
+var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
+
+// unavailable finds what the client says before the reason: "list locks /: the service is not available: ".
+var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )?the service is not available: `)
+
+// packages finds names of packages where a message begins, and not the same words at the end of a sentence, a path or a key.
+var packages = regexp.MustCompile(`(?m)(^|[^\w\s/.]\s?|\.\s)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)

@@ -1,0 +1,48 @@
+package cli
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/internal/render"
+)
+
+const StaleHelp = `
+
+The answer is up to date unless --stale allows an older one. Any node can give a stale answer,
+even without a quorum. With --endpoints, the nodes given there do, such as a replica nearby.`
+
+// ReadFlags holds the flags that all listings share.
+type ReadFlags struct {
+	Format *render.Format
+	stale  time.Duration
+	cmd    *cobra.Command
+}
+
+func AddReadFlags(conn *Connector, cmd *cobra.Command) *ReadFlags {
+	r := &ReadFlags{Format: render.OutputFlag(cmd), cmd: cmd}
+	cmd.Flags().DurationVar(&r.stale, "stale", 0,
+		"accept an answer that is at most this old, from any node; -1s: of any age (default: up to date)")
+	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
+		conn.AnyNode = cmd.Flags().Changed("stale")
+		conn.upToDate = !conn.AnyNode
+	}
+	return r
+}
+
+// Options returns the read options that the flags select.
+func (r *ReadFlags) Options() []client.ReadOption {
+	if !r.cmd.Flags().Changed("stale") {
+		return nil
+	}
+	return []client.ReadOption{client.ReadStale(max(r.stale, client.AnyAge))} // every negative time means any age
+}
+
+// Paged returns the context and the options for a listing that may be long. --timeout then bounds each page, and not their sum:
+// nodes slow down clients that are no operators.
+func (r *ReadFlags) Paged(timeout time.Duration) (context.Context, []client.ReadOption) {
+	return r.cmd.Context(), append(r.Options(), client.ReadPageTimeout(timeout))
+}

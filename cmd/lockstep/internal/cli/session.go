@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"lockstep/client"
+)
+
+const (
+	// EndTimeout bounds the release of a lock. After that, the lock is freed when the session expires.
+	EndTimeout = 5 * time.Second
+	// maxLabel is the maximum length of a label in characters, so that labels fit into a table.
+	maxLabel = 64
+)
+
+// Label returns the label that `lockstep sessions` shows for this process.
+func Label(command string) string {
+	who := "unknown"
+	if u, err := user.Current(); err == nil {
+		who = u.Username
+	}
+	l := strings.ToValidUTF8(fmt.Sprintf("%s@%s %s", who, ProcessName(), filepath.Base(command)), "?")
+	return fmt.Sprintf("%.*s", maxLabel, l)
+}
+
+// ProcessName names this process and its machine.
+func ProcessName() string {
+	host, err := os.Hostname()
+	if err != nil {
+		host = "unknown"
+	}
+	return fmt.Sprintf("%s[%d]", host, os.Getpid())
+}
+
+// EndSession ends the session, which releases its locks. Failing to do so is not an error of the command:
+// the service frees the locks when the session expires.
+func EndSession(out Output, session *client.Session) {
+	if err := EndSessionWithin(session, EndTimeout); err != nil {
+		if errors.Is(err, client.ErrOutcomeUnknown) {
+			err = ErrNoResponse
+		}
+		out.Notef("could not release the lock: %s", Message(err))
+		out.Notef("the service frees it when the session expires, at most %v after it answers again", session.TTL())
+	}
+}
+
+// EndSessionWithin ends a session, and returns an error if the session may still exist.
+func EndSessionWithin(session *client.Session, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := session.End(ctx); !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package look
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/render"
+)
+
+func deadlocksCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var dot bool
+	cmd := &cobra.Command{
+		Use:   "deadlocks",
+		Short: "Show recent deadlocks and which request was refused to end each",
+		Long: `Shows the most recent deadlocks in namespaces that detect them, which is the default (see
+"lockstep policy"). Each owner waited for the next one, and the last for the first. The request
+of the first owner was refused, so that the others could continue.` + cli.StaleHelp,
+		Example: `  lockstep deadlocks
+  lockstep deadlocks --dot | dot -Tsvg > deadlocks.svg`,
+		Args: cli.ExactArgs(),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().BoolVar(&dot, "dot", false, "print a graph in Graphviz's DOT language")
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		var l render.Deadlocks
+		var err error
+		l.Deadlocks, err = query.Collect(c.ListDeadlocks(ctx, read.Options()...), &l.Read)
+		if err == nil && len(l.Deadlocks) == 0 {
+			err = mayRead(ctx, c, read)
+		}
+		if err != nil {
+			return err
+		}
+		l.Clients = whoWaited(ctx, c, l, read.Options())
+		if dot {
+			return render.DeadlocksDOT(out.Stdout, l)
+		}
+		return render.WriteDeadlocks(out.Stdout, *read.Format, l)
+	})
+	return cmd
+}
+
+// whoWaited returns the labels of the sessions in deadlocks. Many have ended since, and only the audit log knows them.
+func whoWaited(ctx context.Context, c *client.Client, l render.Deadlocks, options []client.ReadOption) map[client.SessionID]string {
+	clients := map[client.SessionID]string{}
+	if len(l.Deadlocks) == 0 {
+		return clients
+	}
+	for _, d := range l.Deadlocks {
+		for _, link := range d.Links {
+			clients[link.Session] = ""
+		}
+	}
+	note := func(session client.SessionID, label string) {
+		if known, asked := clients[session]; asked && known == "" {
+			clients[session] = label
+		}
+	}
+	open, _ := c.FindSessions(ctx, slices.Collect(maps.Keys(clients)), options...) // the audit log may still know them
+	for i := range open {
+		note(open[i].Session, render.Client(&open[i]))
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyPatience)
+	defer cancel()
+	ended, _ := c.Admin().History(ctx, client.HistoryQuery{ // without an answer, their numbers have to do
+		Prefix: "/", Actions: []string{"session-ended", "session-expired"}, Since: l.Read.At(l.Deadlocks[0].Time), Wait: awaitNode,
+	})
+	if ended != nil {
+		for _, r := range ended.Records {
+			note(r.Session, r.Client)
+		}
+	}
+	return clients
+}

@@ -1,0 +1,2 @@
+// Package look has the commands that show locks, sessions and their history. None of them changes the cluster.
+package look

@@ -1,0 +1,154 @@
+package look
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/render"
+	"lockstep/internal/span"
+	"lockstep/internal/suggest"
+	"lockstep/nodes/audit"
+)
+
+// historyActions returns the names of the actions of the audit log.
+func historyActions() (names []string) {
+	for _, action := range audit.Actions() {
+		names = append(names, string(action))
+	}
+	return names
+}
+
+func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	q, actions := client.HistoryQuery{}, historyActions()
+	since := moment{now: time.Now}
+	cmd := &cobra.Command{
+		Use:        "history [PREFIX]",
+		SuggestFor: []string{"audit", "log", "last"},
+		Short:      "Show who used a lock, and who took it away",
+		Long: `Shows what the audit log says about the locks at and below PREFIX, the latest first: who was
+granted a lock, who released or lost it, and which operator took it away and why. HELD is how
+long the lock was held. "released" does not mean that the command has succeeded: it may have been
+killed. Without PREFIX it also shows expired sessions, changes of the cluster's members, and
+refused connections. WHY begins with the node that relayed the request, if it matters: "through n2".
+A line "new epoch" marks a restore or a recovery. Grants from before it may have no end.
+
+Every node keeps an audit log. The node that answers asks all others, so nothing is missing if a
+node was down. No quorum is needed. If the log does not go back far enough, or has a gap, the
+answer says so. If nothing is found and a node did not answer, the exit code is 69, because that
+node may know more. Nodes write records in batches, so those of the last second may not show yet.
+
+--action selects one or more of: granted, converted, released, expired, revoking (the holder was
+asked to release the lock), revoked, broken (taken away without asking), key-dropped (a client of
+Redis deleted or overwrote a key of its principal without comparing the value), left-locked (the
+session of a persistent lock ended), value-set, value-cleared, policy-set, rights-set,
+session-opened, session-taken-over, session-ended, session-expired, lease-queued, members-changed,
+backup-sent, refused, connection-refused.
+Without --action, it shows all except session-opened and session-ended.`,
+		Example: `  lockstep history /deploy --since 7d
+  lockstep history --action broken,revoked --since 24h
+  lockstep history /orders --principal ci -o json | jq -r '.records[].client'`,
+		Args:              cli.PrefixArg,
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	format := render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.Var(&since, "since", "how far back, such as 90m, 24h or 7d, or a date such as 2006-01-02 (default: all)")
+	flags.StringVar(&q.Principal, "principal", "", "only what this principal did, as holder or as operator")
+	flags.StringSliceVar(&q.Actions, "action", nil, "only these actions, separated by commas")
+	flags.BoolVar(&q.Exact, "exact", false, "only the lock at the path itself, not those below it")
+	flags.IntVar(&q.Limit, "limit", 100, "how many records to show at most, the latest first")
+	_ = cmd.RegisterFlagCompletionFunc("action", cli.OneOf(actions...))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		for _, action := range q.Actions {
+			if !slices.Contains(actions, action) {
+				return cli.Usagef("lockstep history: --action: there is no action %s%s; choose from: %s",
+					cli.Quote(action), suggest.Ask(action, actions), strings.Join(actions, ", "))
+			}
+		}
+		if len(q.Actions) == 0 {
+			q.Actions = slices.DeleteFunc(slices.Clone(actions), func(action string) bool {
+				return action == "session-opened" || action == "session-ended" // each command has its own session
+			})
+		}
+		q.Prefix, q.Since = cli.Prefix(args), since.at
+		if q.Limit < 1 {
+			return cli.Usagef("lockstep history: --limit %d is not positive", q.Limit)
+		}
+		c, err := conn.Open(cmd.Context())
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		// The search may take longer than --timeout, which bounds each of its requests.
+		patience := time.AfterFunc(searchesLong, func() { out.Notef("still searching: the audit logs are large, or a node does not answer") })
+		defer patience.Stop()
+		h, err := c.Admin().History(cmd.Context(), q)
+		if err != nil && (h == nil || len(h.Records) == 0) {
+			return err
+		}
+		return errors.Join(writeHistory(out, *format, h,
+			render.HistoryView{Prefix: q.Prefix, Since: q.Since, Epoch: c.Epoch(), Zone: time.Local}),
+			err)
+	}
+	return cmd
+}
+
+// searchesLong is after which time a person who waits for an answer is told why.
+const searchesLong = 3 * time.Second
+
+// errUnsearched means that a search has found nothing, and that there may be something.
+var errUnsearched error = &cli.Error{
+	Text: "nothing was found, but that may be wrong",
+	Code: cli.ExitUnavailable,
+	Hint: "ask again when all nodes answer: lockstep status",
+}
+
+func writeHistory(out cli.Output, format render.Format, h *client.History, v render.HistoryView) error {
+	unknown := render.Unknown(h)
+	if unknown == "" || format != render.Table {
+		if err := render.WriteHistory(out.Stdout, format, h, v); err != nil || unknown == "" {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: %s", errUnsearched, unknown)
+}
+
+// moment is a flag for a time in the past: an age, or a date.
+type moment struct {
+	now  func() time.Time
+	text string
+	at   time.Time
+}
+
+var _ pflag.Value = (*moment)(nil)
+
+// Set implements pflag.Value.
+func (m *moment) Set(s string) error {
+	m.text = s
+	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
+		if at, err := time.ParseInLocation(layout, s, time.Local); err == nil {
+			m.at = at
+			return nil
+		}
+	}
+	age, err := span.Parse(s)
+	if err != nil || age <= 0 {
+		return fmt.Errorf("%s is no time in the past: write it like 90m, 24h or 7d, or as a date like 2006-01-02", cli.Quote(s))
+	}
+	m.at = m.now().Add(-age)
+	return nil
+}
+
+// String implements pflag.Value.
+func (m *moment) String() string { return m.text }
+
+// Type implements pflag.Value.
+func (m *moment) Type() string { return "time" }

@@ -1,0 +1,144 @@
+package operate
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/access"
+)
+
+func quotaCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "quota PRINCIPAL|/NAMESPACE [flags]",
+		SuggestFor: []string{"limit", "limits"},
+		Short:      "Bound what a client may use",
+		Long: `Bounds what all sessions of a principal use together, so that nobody can use up the cluster. A * at
+the end of PRINCIPAL stands for any further characters, and * alone for every client. Each bound
+comes from the quota of the name itself, or else from that of the longest pattern. 0 removes a
+bound.
+
+For a namespace, --locks bounds the locks in use, whoever uses them: with a holder, a waiter, a
+lock delay or a value. / stands for every namespace without a quota of its own.
+
+What exceeds a smaller quota already stays. New requests are refused until enough is given back.`,
+		Example: `  lockstep acl quota '*' --sessions 1000 --locks 10000 --waiters 1000 --requests 2000
+  lockstep acl quota ci --locks 50 --priority-below 100
+  lockstep acl quota / --locks 100000
+  lockstep acl quota ci --locks 0`,
+		Args: cli.ExactArgs("PRINCIPAL or /NAMESPACE"),
+	}
+	flags := changesACL(cmd)
+	var given client.Quota
+	for _, b := range quotaBounds {
+		cmd.Flags().Uint32Var(b.of(&given), b.name, 0, b.usage)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		set := slices.DeleteFunc(slices.Clone(quotaBounds), func(b quotaBound) bool { return !cmd.Flags().Changed(b.name) })
+		if len(set) == 0 {
+			return cli.Usagef("lockstep acl quota: no bound is given: write for example --locks 100")
+		}
+		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
+			return access.SetQuota(now.ACL, args[0], func(q *client.Quota) {
+				for _, b := range set {
+					*b.of(q) = *b.of(&given)
+				}
+			}), nil
+		})
+	}
+	return cmd
+}
+
+// quotaBound is a flag for one of the bounds of a quota.
+type quotaBound struct {
+	name, usage string
+	of          func(*client.Quota) *uint32
+}
+
+var quotaBounds = []quotaBound{
+	{"sessions", "open sessions", func(q *client.Quota) *uint32 { return &q.Sessions }},
+	{"locks", "locks held or waited for", func(q *client.Quota) *uint32 { return &q.Locks }},
+	{"waiters", "waiting requests", func(q *client.Quota) *uint32 { return &q.Waiters }},
+	{"watches", "watches at each node", func(q *client.Quota) *uint32 { return &q.Watches }},
+	{"requests", "requests in a second, at each node", func(q *client.Quota) *uint32 { return &q.Requests }},
+	{"priority-below", "requests must have a lower priority than this", func(q *client.Quota) *uint32 { return &q.PriorityBelow }},
+}
+
+func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var serial, before string
+	var undo bool
+	cmd := &cobra.Command{
+		Use:   "revoke PRINCIPAL [flags]",
+		Short: "Stop accepting certificates of a client or a node, for example because a key was stolen",
+		Long: `Revokes all certificates of a principal that were issued until now, or before --before. Certificates
+that are issued later are accepted. With --serial, it revokes only the certificate with this serial
+number, as "openssl x509 -noout -serial" prints it. Without --serial, the same applies to the
+principal's passwords.
+
+Every node closes the connections of revoked certificates at once and refuses new ones. Sessions
+that used them expire after their TTL.
+
+node/n1 stands for the node n1, and node/* for all members. Without --before and --serial, the
+command then revokes all certificates that no member uses now. So if the key of a node was stolen,
+first renew its certificate. A node that uses a revoked certificate is cut off from the others until
+it has a new one, so that needs --yes.`,
+		Example: `  lockstep acl revoke laptop-of-ann
+  lockstepd certs client laptop-of-ann      # her new certificate
+  lockstep acl revoke 'node/*' --dry-run    # which certificates of nodes are unused
+  lockstep acl revoke ci --serial 5F:0A:91
+  lockstep acl revoke ci --serial 5F:0A:91 --undo`,
+		Args: cli.ExactArgs("PRINCIPAL"),
+	}
+	flags := changesACL(cmd)
+	cmd.Flags().StringVar(&serial, "serial", "", "serial number of the only certificate to revoke, in hexadecimal digits")
+	cmd.Flags().StringVar(&before, "before", "",
+		"revoke certificates that were issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
+	cmd.Flags().BoolVar(&undo, "undo", false, "accept the certificates again")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		r := client.RevokedCertificate{Principal: args[0], Before: time.Now().UTC().Truncate(time.Second)}
+		if before != "" {
+			at, err := time.Parse(time.RFC3339, before)
+			if err != nil {
+				return cli.Usagef("lockstep acl revoke: --before %s: want a time such as 2026-01-31T12:00:00Z", before)
+			}
+			r.Before = at.UTC()
+		}
+		if serial != "" {
+			if before != "" {
+				return cli.Usagef("lockstep acl revoke: --serial names one certificate, whenever it was issued: leave out --before")
+			}
+			digits := serial[strings.IndexByte(serial, '=')+1:] // openssl prints serial=5F0A91
+			r.Serial, r.Before = strings.TrimLeft(strings.ToLower(strings.ReplaceAll(digits, ":", "")), "0"), time.Time{}
+			if r.Serial == "" || strings.Trim(r.Serial, "0123456789abcdef") != "" {
+				return cli.Usagef("lockstep acl revoke: --serial %s: want hexadecimal digits", serial)
+			}
+		}
+		all := []client.RevokedCertificate{r}
+		if node, is := strings.CutPrefix(r.Principal, ofNodes); is && serial == "" && before == "" && !undo {
+			var err error
+			all, err = unusedCertificates(cmd.Context(), conn, out, node)
+			if err != nil {
+				return err
+			}
+		}
+		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
+			if undo {
+				next := access.Accept(now.ACL, r)
+				if len(next.Revoked) == len(now.Revoked) {
+					return next, cli.Usagef("lockstep acl revoke: nothing like that is revoked; to see what is: lockstep acl")
+				}
+				return next, nil
+			}
+			next := now.ACL
+			for _, r := range all {
+				next = access.Revoke(next, r)
+			}
+			return next, nil
+		})
+	}
+	return cmd
+}

@@ -1,0 +1,44 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+)
+
+// ofNodes is how the principals of nodes begin.
+const ofNodes = "node/"
+
+// errUnused is returned if the command cannot tell which certificates of nodes are unused.
+var errUnused error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
+
+// unusedCertificates revokes the certificates of a node that it does not use. "*" stands for all members. If the node is
+// no member, it uses none.
+func unusedCertificates(
+	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
+) (unused []client.RevokedCertificate, err error) {
+	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, n := range query.Nodes(ctx, c) {
+			if node != "*" && node != n.Node {
+				continue
+			}
+			if n.Status == nil || n.Status.Certificates == nil || n.Status.Certificates.Issued.IsZero() {
+				return fmt.Errorf("%w: %s does not say which certificate it uses; start it, or upgrade it, or name a time with --before",
+					errUnused, n.Node)
+			}
+			used := n.Status.Certificates
+			out.Notef("%s uses the certificate issued at %s, with serial number %s, which stays valid.",
+				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
+			unused = append(unused, client.RevokedCertificate{Principal: ofNodes + n.Node, Before: used.Issued})
+		}
+		if len(unused) == 0 {
+			unused = append(unused, client.RevokedCertificate{Principal: ofNodes + node, Before: time.Now().UTC().Truncate(time.Second)})
+		}
+		return nil
+	})
+	return unused, err
+}

@@ -1,0 +1,129 @@
+package operate
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/render"
+)
+
+func usageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "usage",
+		Short: "Show what each principal uses",
+		Long: `Shows what each principal uses, next to its quotas: open sessions; leases; locks that it holds,
+waits for or has left behind; waiting requests; values and rules; and the memory that all this
+takes. Locks left behind are persistent locks and lock delays that outlived their sessions.
+
+Operators see the 1,000 principals that use most, and others themselves.` + cli.StaleHelp,
+		Example: `  lockstep acl usage
+  lockstep acl usage -o json | jq '.principals[0]'`,
+		Args: cli.ExactArgs(),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
+		found, err := c.Access(ctx, read.Options()...)
+		if err != nil {
+			return err
+		}
+		return render.WriteUsage(out.Stdout, *read.Format, render.NewUsage(found))
+	})
+	return cmd
+}
+
+// freedAtOnce is how many things "acl left --free" removes at the same time.
+const freedAtOnce = 60
+
+func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var prefix string
+	var free bool
+	cmd := &cobra.Command{
+		Use:   "left [PRINCIPAL]",
+		Short: "Show or free what outlived its session",
+		Long: `Lists what outlives the session that made it, and the principal that is charged for it: persistent
+locks, lock delays, values of locks, and rules of namespaces.
+
+With --free, removes all that it lists, for example after a team is gone: it frees the locks,
+clears the values, and removes the rules. Lock delays pass by themselves, in at most an hour.
+
+Exit codes: 0, or 75 if something could not be freed, such as the value of a lock that is held.` + cli.StaleHelp,
+		Example: `  lockstep acl left
+  lockstep acl left team-a --at /shared
+  lockstep acl left team-a --free`,
+		Args: cobra.MaximumNArgs(1),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.Flags().StringVar(&prefix, "at", "/", "only at and below this `path`")
+	cmd.Flags().BoolVar(&free, "free", false, "remove everything that is listed; needs PRINCIPAL")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		principal := cli.OptionalArg(args, 0)
+		if free && principal == "" {
+			return cli.Usagef("lockstep acl left: PRINCIPAL is missing: say whose things to remove")
+		}
+		if err := cli.PrefixArg(cmd, []string{prefix}); err != nil {
+			return err
+		}
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			var remover *client.Session
+			if free {
+				var err error
+				remover, err = c.NewSession(ctx, client.WithLabel(cli.Label("acl left")))
+				if err != nil {
+					return err
+				}
+				defer cli.EndSession(out, remover)
+				ctx = cmd.Context() // it takes minutes to list and free a million locks
+			}
+			var l render.Left
+			all, err := query.Collect(c.ListLeft(ctx, prefix, principal, read.Options()...), &l.Read)
+			if err != nil {
+				return err
+			}
+			for _, x := range all {
+				l.Left = append(l.Left, render.LeftThing{Left: x})
+			}
+			if free {
+				if err := remove(ctx, remover.Admin(), l.Left); err != nil {
+					return err
+				}
+			}
+			if err := render.WriteLeft(out.Stdout, *read.Format, l); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(l.Left, func(x render.LeftThing) bool { return x.Problem != "" }) {
+				return cli.ExitError(cli.ExitNotAcquired)
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+// remove removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
+// cannot be cleared, and some rules cannot change while their namespace has locks.
+func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) error {
+	for _, kind := range []client.LeftKind{client.LeftLock, client.LeftValue, client.LeftRules} {
+		var freeing errgroup.Group
+		freeing.SetLimit(freedAtOnce)
+		for i := range all {
+			if x := &all[i]; x.Kind == kind {
+				freeing.Go(func() error {
+					err := admin.Free(ctx, x.Left)
+					x.Freed = err == nil
+					if err != nil {
+						x.Problem = cli.Message(err)
+					}
+					return nil
+				})
+			}
+		}
+		_ = freeing.Wait() // each problem is recorded
+	}
+	return context.Cause(ctx)
+}

@@ -1,0 +1,189 @@
+//go:build unix
+
+package operate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/backups"
+	"lockstep/internal/render"
+	"lockstep/internal/suggest"
+	"lockstep/nodes/backup"
+	"lockstep/nodes/disk/offline"
+)
+
+func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "backup",
+		Aliases:    []string{"snapshot"}, // its first name, and that of etcdctl
+		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
+		Short:      "Back up the cluster, look into a backup, or restore one",
+		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
+serves its clients meanwhile. A node can also write backups by itself: see backup.directory in its
+configuration.
+
+After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
+and the clients' old sessions are over. docs/repair.md has the steps.`,
+		Example: `  lockstep backup save /var/backups/lockstep/
+  lockstep backup inspect orders-20260501T030000Z.backup
+  lockstep backup restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,
+		Args: suggest.NoSubcommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(saveCommand(conn, out), inspectCommand(out), restoreCommand(out))
+	return cmd
+}
+
+type saveFlags struct {
+	replace bool
+	keep    int
+	from    string
+}
+
+func saveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f saveFlags
+	cmd := &cobra.Command{
+		Use:   "save FILE | DIRECTORY | -",
+		Short: "Write a backup of the running cluster to a file",
+		Long: `Writes everything that the cluster has acknowledged so far to FILE. The file appears only when it
+is complete and has been read again. In a DIRECTORY, the file is named after the cluster and the
+time; with --keep, older backups of the cluster are removed there. "-" writes to standard output.
+
+Only its owner can read the file, because it contains the values of all locks.
+
+With --from, the backup comes from the data directory of a stopped node. This is the last resort
+when a majority of the nodes is lost. It contains the newest snapshot of the node and its whole
+log. The last entries may never have been acknowledged to a client, and other nodes may have newer
+ones: make a backup from each disk that is left, and restore the one with the highest term and log
+index.
+
+Exit codes: 0 the backup is complete, 69 no node could send it.`,
+		Example: `  lockstep backup save /var/backups/lockstep/ --keep 14     # from cron
+  lockstep backup save before-upgrade.backup
+  lockstep backup save - | ssh backup1 'cat > orders.backup'
+  lockstep backup save last-resort.backup --from /var/lib/lockstep`,
+		Args: cli.ExactArgs("FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.BoolVar(&f.replace, "replace", false, "replace FILE if it exists")
+	flags.IntVar(&f.keep, "keep", 0, "with a DIRECTORY: keep only this many backups of the cluster (default: all)")
+	flags.StringVar(&f.from, "from", "", "data `directory` of a stopped node, instead of the running cluster")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		to := args[0]
+		info, err := os.Stat(to)
+		directory := err == nil && info.IsDir()
+		switch {
+		case cmd.Flags().Changed("keep") && (f.keep < 1 || !directory):
+			return cli.Usagef("lockstep backup save: --keep needs a number from 1 and an existing DIRECTORY")
+		case to == "-" && cli.IsTerminal(out.Stdout):
+			return cli.Usagef("lockstep backup save: standard output is a terminal: redirect it, or name a file")
+		}
+		var cluster string
+		var write func(io.Writer) error
+		if f.from != "" {
+			cluster, write, err = stoppedNode(f.from)
+			if err != nil {
+				return err
+			}
+		} else {
+			c, err := conn.Open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			cluster, write = c.Cluster(), func(w io.Writer) error {
+				progress := &progress{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
+				defer progress.end()
+				return c.Admin().Backup(cmd.Context(), progress)
+			}
+		}
+		if to == "-" {
+			return write(out.Stdout)
+		}
+		now := time.Now()
+		var saved backups.Saved
+		if directory {
+			saved, err = backups.Add(to, cluster, now, write)
+		} else {
+			saved, err = backups.Save(to, f.replace, write)
+		}
+		if errors.Is(err, backups.ErrExists) {
+			return cli.Usagef("lockstep backup save: %w: choose another name, or add --replace", err)
+		}
+		if err != nil {
+			return err
+		}
+		if *format != render.Table {
+			err = render.Document(out.Stdout, *format, saved)
+		} else {
+			err = render.Say(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
+		}
+		if f.keep > 0 && err == nil {
+			_, err = backups.Prune(to, cluster, f.keep, now)
+		}
+		return err
+	}
+	return cmd
+}
+
+// stoppedNode reads the data directory of a stopped node. write writes it as a backup.
+func stoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
+	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return "", nil, directoryError(err)
+	}
+	view := have.Engine.View()
+	h := backup.Header{
+		Cluster: have.Identity.Cluster, Node: have.Identity.Node, Version: "offline", Offline: true,
+		Index: have.Index, Term: have.Term, Saved: have.Saved.UTC().Truncate(time.Second),
+	}
+	for _, s := range have.End.Servers {
+		h.Members = append(h.Members, backup.Member{Node: s.Node, Address: s.Address, Voter: s.Voter})
+	}
+	h.Describe(view)
+	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
+}
+
+// progress passes data on, and says from time to time how much that was.
+type progress struct {
+	to       io.Writer
+	out      cli.Output
+	terminal bool
+	began    time.Time
+	said     time.Time
+	bytes    int64
+}
+
+// Write implements io.Writer.
+func (p *progress) Write(data []byte) (int, error) {
+	n, err := p.to.Write(data)
+	p.bytes += int64(n)
+	every := 10 * time.Second
+	if p.terminal {
+		every = 200 * time.Millisecond
+	}
+	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.said) >= every {
+		p.said = now
+		if p.terminal {
+			fmt.Fprintf(p.out.Stderr, "\r%s ", render.Size(p.bytes))
+		} else {
+			p.out.Notef("the backup is running: %s so far", render.Size(p.bytes))
+		}
+	}
+	return n, err
+}
+
+func (p *progress) end() {
+	if p.terminal && !p.said.IsZero() {
+		fmt.Fprint(p.out.Stderr, "\r\033[K")
+	}
+}

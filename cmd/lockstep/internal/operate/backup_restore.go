@@ -1,0 +1,321 @@
+//go:build unix
+
+package operate
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"lockstep/cmd/lockstep/internal/cli"
+	auditfiles "lockstep/cmd/lockstepd/audit"
+	"lockstep/internal/backups"
+	"lockstep/internal/render"
+	"lockstep/internal/settings"
+	"lockstep/internal/survivors"
+	"lockstep/nodes/backup"
+	"lockstep/nodes/disk"
+	"lockstep/nodes/disk/offline"
+	"lockstep/nodes/group/epoch"
+	"lockstep/transport/certs"
+)
+
+// errDirectory is returned if the data directory of a node cannot be used.
+var errDirectory = errors.New("the data directory cannot be used")
+
+// errOldCluster is returned if nodes run that a restored cluster would replace.
+var errOldCluster = errors.New("nodes of the old cluster still run")
+
+// inspectRows is how many rows of each kind `lockstep backup inspect` prints.
+const inspectRows = 100
+
+func inspectCommand(out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "inspect FILE | DIRECTORY | -",
+		Short: "Verify a backup and show what it contains",
+		Long: `Reads the whole backup, verifies its checksum, and shows its cluster, time, locks, sessions, leases
+and rules. It needs no running cluster. In a DIRECTORY, it reads the newest backup. "-" reads from
+standard input.
+
+With -o json, "acl" has all rights, quotas and revocations, as "lockstep acl load" reads them.`,
+		Example: `  lockstep backup inspect orders.backup
+  lockstep backup inspect orders.backup -o json | jq -r '.locks[].path'
+  lockstep backup inspect orders.backup -o json | jq .acl | lockstep acl load - --dry-run`,
+		Args: cli.ExactArgs("FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		saved, state, err := readBackup(args[0])
+		if err != nil {
+			return err
+		}
+		contents := render.NewBackup(saved.File, saved.Bytes, saved.Backup, state.Engine.View())
+		return render.WriteBackup(out.Stdout, *format, contents, inspectRows, time.Now())
+	}
+	return cmd
+}
+
+// readBackup reads and verifies a backup file. For a directory, it reads the newest backup there.
+func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
+	if info, unknown := os.Stat(file); unknown == nil && info.IsDir() {
+		file, err = backups.Newest(file)
+		if err != nil {
+			return saved, s, err
+		}
+	}
+	in := os.Stdin
+	if file != "-" {
+		in, err = os.Open(file)
+		if err != nil {
+			return saved, s, err
+		}
+		defer in.Close()
+	}
+	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe does not tell its size
+	h, state, err := backup.Read(counted)
+	if err != nil {
+		return saved, s, fmt.Errorf("%s: %w", file, err)
+	}
+	saved = backups.Saved{File: file, Bytes: math.MaxInt64 - counted.N, Backup: h}
+	return saved, epoch.State{Engine: state, Index: h.Index, Term: h.Term, Saved: h.Saved}, nil
+}
+
+type restoreFlags struct {
+	config, members string
+	rename          bool
+	above           uint64
+}
+
+// The values of restoreFlags.members.
+const (
+	fromBackup = "backup"
+	fromConfig = "config"
+)
+
+// membersOf returns the members of the restored cluster. The configuration lists the members with which the
+// cluster was formed, perhaps years ago, so nobody can guess which list is meant if the two differ.
+func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[string]string, error) {
+	configured, saved := s.Members, make(map[string]string)
+	if len(configured) == 0 {
+		configured = map[string]string{s.Node: s.AdvertiseAddress()}
+	}
+	for _, m := range h.Members {
+		if m.Voter {
+			saved[m.Node] = m.Address
+		}
+	}
+	switch f.members {
+	case fromBackup:
+		return saved, nil
+	case fromConfig:
+		return configured, nil
+	case "":
+		if f.rename || maps.Equal(configured, saved) {
+			return configured, nil
+		}
+		return nil, cli.Usagef("lockstep backup restore: which members is the restored cluster to have?\n"+
+			"  --members %s  %s\n  --members %s  %s, as in %s",
+			fromBackup, addresses(saved), fromConfig, addresses(configured), f.config)
+	default:
+		return nil, cli.Usagef("lockstep backup restore: --members %s: want %s or %s", f.members, fromBackup, fromConfig)
+	}
+}
+
+// addresses returns the members with their addresses.
+func addresses(members map[string]string) string {
+	var all []string
+	for _, node := range slices.Sorted(maps.Keys(members)) {
+		all = append(all, node+" at "+members[node])
+	}
+	return strings.Join(all, ", ")
+}
+
+func restoreCommand(out cli.Output) *cobra.Command {
+	var f restoreFlags
+	s := settings.New()
+	cmd := &cobra.Command{
+		Use:   "restore FILE | DIRECTORY | -",
+		Short: "Begin a new epoch of a cluster from a backup",
+		Long: `Writes the backup, or the newest one in DIRECTORY, to the empty data directory of ONE node, which
+must not run. Then start this node, and after it the other members with empty data directories. They
+copy the data. The cluster serves as soon as a majority of the members has it. If only one node has
+lost its disk, restore nothing: "lockstep members replace" brings it back, with all data.
+
+The members are those of the backup, or those in the configuration of the node, which may have other
+names and addresses. If the two differ, choose with --members.
+
+The restored cluster is a new one. Old disks cannot join it. Everything that happened after the
+backup is lost, except that fencing tokens continue above all that were ever issued. Locks of the
+backup stay locked until the sessions of their holders would have expired, at least one TTL after
+the start, so that their holders have noticed. Persistent locks, values, policies and rights stay.
+A lease keeps its locks for at least one TTL, too. It can be released, but not extended.
+
+The new tokens depend on the clock of this machine. They can be too low only if this backup was
+restored before, on a machine whose clock was ahead, and the audit log of that time is not in the
+data directory. Then name the highest token that any resource has seen with --above-token.`,
+		Example: `  lockstep backup restore orders.backup --node-config /etc/lockstep/node.yaml
+  lockstep backup restore orders.backup --node-config staging.yaml --rename`,
+		Args: cli.ExactArgs("FILE"),
+	}
+	format := render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.config, "node-config", settings.StandardFile, "configuration `file` of the node, as for \"lockstepd serve\"")
+	for _, option := range []string{"node", "advertise"} { // several nodes may share a configuration file without them
+		flags.AddFlag(s.Flags.Lookup(option))
+	}
+	flags.StringVar(&f.members, "members", "", "`list` to take the members from, if they differ: backup or config")
+	_ = cmd.RegisterFlagCompletionFunc("members", cli.OneOf(fromBackup, fromConfig))
+	flags.BoolVar(&f.rename, "rename", false, "allow a backup of a cluster with another name")
+	flags.Uint64Var(&f.above, "above-token", 0, "begin above this fencing `token`")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := s.ReadFile(f.config); err != nil {
+			return fmt.Errorf("%w: %w; name the file with --node-config", cli.ErrConfig, err)
+		}
+		if err := s.Validate(); err != nil {
+			return fmt.Errorf("%w: %w", cli.ErrConfig, err)
+		}
+		if nodeRuns(s.Data) {
+			return fmt.Errorf("%w: %w: a node runs on %s, so its data is not lost: %s; to go back to the backup nevertheless, stop all nodes first",
+				errDirectory, disk.ErrNotEmpty, s.Data, oneNode)
+		}
+		if err := disk.CheckEmpty(s.Data); err != nil { // before a long file is read
+			return directoryError(err)
+		}
+		_, missing := os.Stat(s.Data)
+		saved, state, err := readBackup(args[0])
+		if err != nil {
+			return err
+		}
+		h := saved.Backup
+		if h.Cluster != s.Cluster && !f.rename {
+			return cli.Usagef("lockstep backup restore: %s is a backup of cluster %q, and %s names cluster %q: correct one of them, or add --rename",
+				saved.File, h.Cluster, f.config, s.Cluster)
+		}
+		members, err := f.membersOf(s, h)
+		if err != nil {
+			return err
+		}
+		if h.Cluster == s.Cluster {
+			if err := nobodyRuns(cmd.Context(), out, s, h, members); err != nil {
+				return err
+			}
+		}
+		state.Later = auditfiles.LastEpoch(s.AuditDirectory())
+		begun, err := offline.Create(s.Data, state, epoch.Config{
+			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above,
+			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			return directoryError(err)
+		}
+		time.Sleep(time.Second) // another restore of this backup must get tokens of its own: see epoch.Next
+		if *format != render.Table {
+			return render.Document(out.Stdout, *format, struct {
+				epoch.Begun
+				Node      string        `json:"node"`
+				Directory string        `json:"directory"`
+				Backup    backup.Header `json:"backup"`
+			}{begun, s.Node, s.Data, h})
+		}
+		err = render.Say(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, members)))
+		if err == nil && missing != nil && os.Geteuid() == 0 {
+			err = render.Say(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
+		}
+		return err
+	}
+	return cmd
+}
+
+// nobodyRuns returns an error if a node still runs with data of the cluster. Clients would go on with it.
+func nobodyRuns(ctx context.Context, out cli.Output, s *settings.Loaded, h backup.Header, members map[string]string) error {
+	addresses := maps.Clone(members)
+	for _, m := range h.Members {
+		addresses[m.Node] = m.Address
+	}
+	run, err := survivors.Find(ctx, "lockstep backup restore", s.Cluster, func() (*certs.Credentials, error) {
+		files, err := s.TLS.Read()
+		if err != nil {
+			return nil, err
+		}
+		own, err := s.TLS.Load(files)
+		if err != nil {
+			return nil, err
+		}
+		return own, own.Check()
+	}, addresses)
+	switch {
+	case err != nil: // the node may get its certificate after its data
+		out.Notef("nobody has checked whether nodes of the old cluster still run: %s", cli.Message(err))
+		return nil
+	case len(run) > 0:
+		return fmt.Errorf("%w: %s; if they can go on, restore nothing (lockstep status); otherwise stop them first",
+			errOldCluster, strings.Join(slices.Sorted(maps.Keys(run)), ", "))
+	}
+	return nil
+}
+
+// restoredText says what has happened and what to do next.
+func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, members map[string]string) string {
+	text := fmt.Sprintf("Restored cluster %s on %s, as it was at %s, to %s.\nIt begins epoch %d with ID %s. Its first fencing token is %d.\n"+
+		"If a resource has seen a higher token, an earlier restore ran with a clock that was ahead. Then empty the directory, and\n"+
+		"restore again with --above-token and that token.\n"+
+		"Certificates and passwords that were revoked after the backup work again: revoke them again.\n\n",
+		s.Cluster, s.Node, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), s.Data, begun.Epoch, begun.ClusterID, begun.FirstToken)
+	if h.Leases > 0 {
+		text += render.RestoredLeases(h.Leases) + "\n"
+	}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(members)), func(node string) bool { return node == s.Node })
+	if len(others) == 0 {
+		return text + fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n", s.Node)
+	}
+	return text + fmt.Sprintf(`Next:
+  1. Make sure that no node of the old cluster runs.
+  2. Make sure that the data directories of the other members are empty: %[1]s. Do not restore
+     the backup there, because they copy the data.
+  3. Start %[2]s, and then the others. The cluster serves as soon as %[3]d members have the data: lockstep status
+`, strings.Join(others, ", "), s.Node, len(members)/2+1)
+}
+
+// oneNode says what to do instead of a restore if only one node is lost.
+const oneNode = "if only one node has lost its disk, restore nothing, and run \"lockstep members replace\""
+
+// nodeRuns reports whether a process uses the data directory of a node.
+func nodeRuns(directory string) bool {
+	f, err := os.Open(filepath.Join(directory, "lock"))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB), unix.EWOULDBLOCK)
+}
+
+// directoryError says what to do about a data directory that cannot be used.
+func directoryError(err error) error {
+	next := ""
+	switch {
+	case errors.Is(err, disk.ErrNotEmpty):
+		next = ": a restore needs an empty one; move the old data away, except audit/, and keep it until the cluster works again; " + oneNode
+	case errors.Is(err, disk.ErrLocked):
+		next = ": stop the node first"
+	case errors.Is(err, fs.ErrNotExist):
+		next = ": no node has used it"
+	case errors.Is(err, epoch.ErrClock):
+		next = "; if the backup has the wrong time, use --above-token, with 1 if no lock was ever granted"
+	}
+	return fmt.Errorf("%w: %w%s", errDirectory, err, next)
+}

@@ -1,0 +1,20 @@
+package operate
+
+import (
+	"github.com/spf13/cobra"
+
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// Commands returns the commands that the help lists under "Operate the cluster".
+func Commands(conn *cli.Connector, out cli.Output) []*cobra.Command {
+	return []*cobra.Command{
+		statusCommand(conn, out),
+		membersCommand(conn, out),
+		policyCommand(conn, out),
+		aclCommand(conn, out),
+		passwordsCommand(conn, out),
+		backupCommand(conn, out),
+		benchCommand(conn, out),
+	}
+}

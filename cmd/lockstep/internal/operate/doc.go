@@ -1,0 +1,2 @@
+// Package operate has the commands for operators: status, members, policies, access control, passwords, backups and benchmarks.
+package operate

@@ -1,0 +1,209 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/access"
+	"lockstep/internal/quote"
+	"lockstep/internal/render"
+	"lockstep/internal/suggest"
+	"lockstep/transport/password"
+)
+
+func passwordsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "passwords",
+		SuggestFor: []string{"tokens", "keys", "users", "login"},
+		Short:      "List, issue, limit and revoke passwords for the HTTP API",
+		Long: `Lists the passwords of the cluster. Only operators may do that.
+
+A caller of the HTTP API may show a password instead of a certificate. It then acts as the
+password's principal, with the rights and quotas that "lockstep acl" gives to it. The cluster keeps
+only a hash, so nobody can show a password again. Its ID is public: the 12 digits after "lockstep_".`,
+		Example: `  lockstep acl allow ci /builds acquire,value
+  lockstep passwords issue ci --expires 90d
+  lockstep passwords
+  lockstep passwords revoke 3f9a0c51d27e`,
+		Args: suggest.NoSubcommand,
+	}
+	list := &cobra.Command{
+		Use: "list [PRINCIPAL]", Short: "List the passwords, or those of one principal",
+		Long:    `Lists the IDs and the limits of passwords. Those that have expired stay until you revoke them.`,
+		Example: `  lockstep passwords list ci -o json`, Args: cli.MinArgs(0, "PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+	}
+	listPasswords(conn, out, cmd)
+	listPasswords(conn, out, list)
+	cmd.AddCommand(list, issuePasswordCommand(conn, out), limitPasswordCommand(conn, out), revokePasswordCommand(conn, out))
+	return cmd
+}
+
+func listPasswords(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
+	read := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		now, err := accessAsOperator(ctx, c, "list passwords", read.Options()...)
+		if err != nil {
+			return err
+		}
+		now.Passwords = slices.DeleteFunc(now.Passwords, func(p client.Password) bool { return len(args) > 0 && p.Principal != args[0] })
+		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(now, time.Now()))
+	})
+}
+
+func issuePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "issue PRINCIPAL [flags]",
+		SuggestFor: []string{"add", "create", "new"},
+		Short:      "Draw a new password for a principal, and print it once",
+		Long: `Draws a password, and prints nothing else to standard output. Nobody can show it again.
+
+The caller sends it as a bearer credential, or by Basic authentication with the principal as user.
+A principal may have several passwords. To replace one, issue another, and revoke the old one when
+no caller uses it any more.`,
+		Example: `  password=$(lockstep passwords issue ci --expires 90d --from 10.0.0.0/8 --note "build servers")
+  curl --cacert ca.pem --user "ci:$password" -d '{"path": "/builds/1"}' \
+    https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
+		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
+	}
+	format, limits := render.OutputFlag(cmd), limitsPassword(cmd)
+	note := cmd.Flags().String("note", "", "what the password is for, or who has it")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		wanted, err := limits.parse(time.Now())
+		if err != nil {
+			return err
+		}
+		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, list client.ACL) error {
+			text, p, err := admin.IssuePassword(ctx, args[0], *note, wanted)
+			if err != nil {
+				return err
+			}
+			result := render.NewPassword(p, list, time.Now())
+			result.Text = text
+			adviseOnPassword(out, p, list)
+			return render.WritePassword(out.Stdout, *format, result)
+		})
+	}
+	return cmd
+}
+
+// adviseOnPassword says if a new password opens more or less than the operator may think.
+func adviseOnPassword(out cli.Output, p client.Password, list client.ACL) {
+	who := quote.Arg(p.Principal)
+	if cli.IsTerminal(out.Stderr) {
+		out.Notef("the password of %s has the ID %s. Keep it now: nobody can show it again.", who, p.ID)
+	}
+	switch of := access.List(list).Of(p.Principal); {
+	case access.RevokesPassword(list, p):
+		out.Notef("a revocation of %s reaches into the future, so this password is revoked already. To see it: lockstep acl", who)
+	case len(list.Rules) == 0:
+		out.Notef("the cluster has no rules, so this password opens every lock and may be an operator. See lockstep acl allow --help")
+	case !of.Some():
+		out.Notef("%s has no rights yet. To give some: lockstep acl allow %s PATH", who, who)
+	case of.Operator():
+		out.Notef("%s is an operator, so whoever knows this password can change rights and issue passwords.", who)
+	}
+}
+
+func limitPasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "limit ID [flags]",
+		SuggestFor: []string{"extend", "expire", "set"},
+		Short:      "Change until when and from where a password may be used",
+		Long: `Replaces the limits that you name, and keeps the other. Nodes cut off the callers that the new
+limits exclude. A password that has expired works again with a later --expires.
+
+What a caller may do, and how much, depends on its principal: see "lockstep acl allow" and
+"lockstep acl quota".`,
+		Example: `  lockstep passwords limit 3f9a0c51d27e --expires 1h
+  lockstep passwords limit 3f9a0c51d27e --from 10.1.0.0/16,192.0.2.7
+  lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
+		Args: cobra.MatchAll(cli.ExactArgs("ID"), namesPassword), ValidArgsFunction: completeAccess(conn, passwordIDs),
+	}
+	format, limits := render.OutputFlag(cmd), limitsPassword(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		edit, err := limits.edit(time.Now())
+		if err != nil {
+			return err
+		}
+		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, list client.ACL) error {
+			p, err := admin.LimitPassword(ctx, passwordID(args[0]), edit)
+			if err != nil {
+				return err
+			}
+			return render.WritePassword(out.Stdout, *format, render.NewPassword(p, list, time.Now()))
+		})
+	}
+	return cmd
+}
+
+func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "revoke ID",
+		SuggestFor: []string{"delete", "rm"},
+		Short:      "Stop accepting a password, forever",
+		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
+refuses new ones. Their locks stay until their time is over; "lockstep release --force" frees them.
+
+If you have found a password where it should not be, you may give all of it instead of its ID.
+"lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,
+		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
+		Args:    cobra.MatchAll(cli.ExactArgs("ID"), namesPassword), ValidArgsFunction: completeAccess(conn, passwordIDs),
+	}
+	format := render.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, _ client.ACL) error {
+			p, err := admin.RevokePassword(ctx, passwordID(args[0]))
+			if err != nil {
+				return err
+			}
+			return render.WritePassword(out.Stdout, *format, render.Password{Password: p, State: render.PasswordRevoked})
+		})
+	}
+	return cmd
+}
+
+func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(context.Context, *client.Admin, client.ACL) error) error {
+	conn.Label = cli.Label("passwords") // several people may use the certificate of an operator
+	return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		now, err := accessAsOperator(ctx, c, cmd.Name()+" password")
+		if err != nil {
+			return err
+		}
+		return change(ctx, c.Admin(), now.ACL)
+	})
+}
+
+// sayAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
+func sayAffectedPasswords(out cli.Output, now *client.Access, next client.ACL) {
+	for _, p := range now.Passwords {
+		which := fmt.Sprintf("the password %s of %s", p.ID, quote.Text(p.Principal))
+		switch before, after := access.RevokesPassword(now.ACL, p), access.RevokesPassword(next, p); {
+		case after && !before:
+			out.Notef("this change also revokes %s.", which)
+		case before && !after:
+			out.Notef("this change also accepts %s again.", which)
+		}
+	}
+}
+
+// passwordID returns the ID in a whole password, and otherwise the argument.
+func passwordID(arg string) string {
+	if id, whole := password.ID(arg); whole {
+		return id
+	}
+	return arg
+}
+
+// namesPassword does not repeat a wrong argument, because it may be most of a password.
+func namesPassword(cmd *cobra.Command, args []string) error {
+	if !password.IsID(passwordID(args[0])) {
+		return cli.Usagef("%s: the ID of a password has 12 hexadecimal digits; to see them: lockstep passwords", cmd.CommandPath())
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package operate
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/render"
+)
+
+type policyFlags struct {
+	hierarchy, queue, deadlocks string
+	step                        time.Duration
+	seed                        uint64
+	reset                       bool
+}
+
+func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f policyFlags
+	cmd := &cobra.Command{
+		Use:   "policy [PATH] [flags]",
+		Short: "Show or change how the locks of a namespace are queued and granted",
+		Long: `Without flags, shows the rules that apply at PATH, or all rules that were set. With flags,
+changes the rules of the namespace at PATH, a first path segment such as /orders. PATH / sets
+the rules for all namespaces that have none. You need the right admin at PATH, see "lockstep acl".
+While nobody has any right, only operators can change rules.
+
+--queue sets the order in which requests are served:
+  fifo      in order of arrival
+  priority  by "lockstep lock --priority"; requests of low priority may starve
+  hybrid    by priority, but each --step of waiting adds one, so that no request starves
+  deadline  the request that would give up first is served first; in the last --step before
+            it gives up, no later request overtakes it
+  random    in random order
+
+With --hierarchy on, the default, a lock covers everything below it: a holder of /orders/eu
+excludes others from /orders/eu/42, and the other way round. You can change this only while
+nothing in the namespace is locked.
+
+--deadlocks sets how deadlocks are handled:
+  detect      refuse the youngest request of the cycle (the default)
+  wait-die    refuse a request that would wait for an older owner
+  wound-wait  ask a younger holder to release its lock instead of waiting for it; for locks of
+              other clients, this needs the right force
+  ordered     require that locks are taken in the order of their paths
+  timeout     do nothing; requests wait until they time out` + cli.StaleHelp,
+		Example: `  lockstep policy /builds --queue hybrid --step 30s
+  lockstep policy /db --hierarchy off --deadlocks ordered
+  lockstep policy /db/users
+  lockstep policy /db --reset`,
+		Args:              cli.PrefixArg,
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	read := cli.AddReadFlags(conn, cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.queue, "queue", "", "order of requests: fifo, priority, hybrid, deadline or random")
+	flags.StringVar(&f.hierarchy, "hierarchy", "", "on: a lock covers the locks below it; off: it does not")
+	flags.StringVar(&f.deadlocks, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
+	flags.DurationVar(&f.step, "step", 0, "waiting time that adds one to the priority (hybrid), or in which nobody overtakes (deadline)")
+	flags.BoolVar(&f.reset, "reset", false, "remove the rules of PATH and of the locks below it, so that those of / apply")
+	flags.Uint64Var(&f.seed, "seed", 0, "with --queue random, the seed of the order")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		rules, err := f.rules()
+		if err != nil {
+			return err
+		}
+		path := ""
+		if len(args) > 0 {
+			path = cli.Prefix(args)
+		}
+		if len(rules) > 0 && path == "" {
+			return cli.Usagef("lockstep policy: PATH is missing: name a namespace such as /orders, or / for all namespaces without rules")
+		}
+		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			if len(rules) > 0 {
+				session, err := c.NewSession(ctx, client.WithLabel(cli.Label("policy")))
+				if err != nil {
+					return err
+				}
+				defer cli.EndSession(out, session)
+				if err := session.Admin().SetRules(ctx, path, rules...); err != nil {
+					return err
+				}
+			}
+			var l render.Rules
+			l.Rules, err = query.Collect(c.ListRules(ctx, path, read.Options()...), &l.Read)
+			if err != nil {
+				return err
+			}
+			return render.WriteRules(out.Stdout, *read.Format, l)
+		})
+	}
+	return cmd
+}
+
+// rules returns the rules that the flags set.
+func (f *policyFlags) rules() (rules []client.Rule, err error) {
+	switch f.hierarchy {
+	case "":
+	case "on", "off":
+		rules = append(rules, client.RuleHierarchy(f.hierarchy == "on"))
+	default:
+		return nil, cli.Usagef("lockstep policy: --hierarchy %s: want on or off", f.hierarchy)
+	}
+	if f.queue != "" {
+		policy, err := client.ParsePolicy(f.queue)
+		if err != nil {
+			return nil, cli.Usagef("lockstep policy: --queue: %w", err)
+		}
+		rules = append(rules, client.RulePolicy(policy))
+	}
+	if f.deadlocks != "" {
+		scheme, err := client.ParseDeadlocks(f.deadlocks)
+		if err != nil {
+			return nil, cli.Usagef("lockstep policy: --deadlocks: %w", err)
+		}
+		rules = append(rules, client.RuleDeadlocks(scheme))
+	}
+	if f.step != 0 {
+		rules = append(rules, client.RuleStep(f.step))
+	}
+	if f.seed != 0 {
+		rules = append(rules, client.RuleSeed(f.seed))
+	}
+	if f.reset {
+		if len(rules) > 0 {
+			return nil, cli.Usagef("lockstep policy: --reset removes all rules: set others afterwards")
+		}
+		rules = append(rules, client.RuleNone())
+	}
+	return rules, nil
+}

@@ -1,0 +1,115 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/launch"
+	"lockstep/internal/render"
+)
+
+func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "status",
+		SuggestFor: []string{"nodes", "leader", "health"},
+		Short:      "Show every node, the leader, and whether there is a quorum",
+		Long: `Asks every node of the cluster for its status. LAG is how many log entries a node is behind the
+most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
+has four fifths of --timeout to answer.
+
+With --wait, the command returns when every member takes part and is up to date: after a start or a
+restore, and between two restarts. The exit code is 69 if that takes too long.
+
+From 30 days before on, it warns of certificates that expire. While a certificate authority is being
+replaced, it shows which nodes trust which authority, and whose certificates are still old. It also
+warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
+too far apart for their timeouts.`,
+		Example: `  lockstep status
+  lockstep status --wait 1m && systemctl restart lockstepd
+  lockstep status -o json | jq -e .quorum`,
+		Args: cli.ExactArgs(),
+	}
+	format := render.OutputFlag(cmd)
+	wait := cmd.Flags().Duration("wait", 0, "wait at most this long until all members take part and are up to date")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *wait < 0 {
+			return cli.Usagef("lockstep status: --wait %v is negative", *wait)
+		}
+		patience := conn.Timeout - conn.Timeout/5 // the rest is for questions that follow from the answers
+		if *wait > 0 {
+			conn.Timeout = max(conn.Timeout, *wait+query.StatusTimeout+patience) // the last look takes time, too
+		}
+		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+			cluster, missing, err := settled(ctx, c, *wait, patience)
+			if err != nil {
+				return err
+			}
+			if cause := context.Cause(ctx); errors.As(cause, new(cli.SignalError)) {
+				return cause // the nodes had no time to answer
+			}
+			explainMoves(ctx, c, &cluster)
+			explainSilence(conn, cluster.Nodes)
+			cluster.Warnings = append(cluster.Troubles(), cluster.Expiries(time.Now())...)
+			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
+				cluster.Warnings = append(cluster.Warnings, own.Warning)
+			}
+			if err := render.WriteStatus(out.Stdout, *format, cluster); err != nil {
+				return err
+			}
+			if !cluster.Quorum {
+				return cli.ExitError(cli.ExitUnavailable)
+			}
+			if len(missing) > 0 {
+				return fmt.Errorf("%w after %v: %s", errBehind, *wait, strings.Join(missing, ", "))
+			}
+			return nil
+		})
+		if errors.Is(err, client.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+			return fmt.Errorf("%w: %w", cli.ErrNoStatus, err)
+		}
+		return err
+	}
+	return cmd
+}
+
+// explainMoves says which silent nodes run nevertheless. A node that has moved connects to the leader from its new address.
+// The leader itself may be silent here, and answer through another node.
+func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster) {
+	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
+	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Silent) {
+		return
+	}
+	members, _ := listed(ctx, c) // only a leader with a quorum answers this
+	for i, n := range cluster.Nodes {
+		m, _ := memberOf(members, n.Node)
+		if !n.Silent || !m.Connected {
+			continue
+		}
+		but := "it is connected to the leader"
+		if m.Leader {
+			but, cluster.Quorum, cluster.Leader = "it leads", true, n.Node
+		}
+		cluster.Nodes[i].Problem += fmt.Sprintf("; but %s: if it has moved, run `lockstep members set-address %s ADDRESS`, "+
+			"and otherwise check the network between here and %s", but, n.Node, n.Address)
+	}
+}
+
+// explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has given them up.
+func explainSilence(conn *cli.Connector, nodes []render.Node) {
+	layout := launch.Layout{Root: conn.Locate().DataDir}
+	for i, n := range nodes {
+		if layout.Root != "" && n.Status == nil {
+			nodes[i].Problem = cmp.Or(layout.Down(n.Node), n.Problem)
+		}
+	}
+}

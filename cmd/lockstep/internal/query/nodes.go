@@ -1,0 +1,110 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/render"
+)
+
+// StatusTimeout bounds how long status waits for the list of members, and top for the answer of one node.
+const StatusTimeout = 4 * time.Second
+
+// Nodes requests the status of all nodes.
+func Nodes(ctx context.Context, c *client.Client) []render.Node {
+	return NodesWithin(ctx, c, StatusTimeout)
+}
+
+// NodesWithin is like ask, and waits for each node for the given time.
+func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) []render.Node {
+	members := c.Members()
+	if len(members) == 0 { // the node that answers knows no members
+		if status, err := c.Status(ctx, ""); err == nil {
+			return []render.Node{{Node: status.Node, Status: &status}}
+		}
+	}
+	nodes := Statuses(ctx, c, members, patience)
+	askEndpoint(ctx, c, nodes, patience/8)
+	// The members may be the initial list of a node that has lost its disk. The node with the
+	// highest position has the current list.
+	newest := new(client.Status)
+	for _, n := range nodes {
+		if n.Status != nil && n.Status.Position.Compare(newest.Position) > 0 {
+			newest = n.Status
+		}
+	}
+	if len(newest.Members) == 0 {
+		return nodes
+	}
+	in := func(m client.Member) bool {
+		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
+	}
+	nodes = append(nodes, Statuses(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in), patience)...)
+	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
+		return n.Status == nil && !slices.ContainsFunc(newest.Members, func(m client.Member) bool { return n.Node == m.Node })
+	})
+	slices.SortFunc(nodes, func(a, b render.Node) int { return cmp.Compare(a.Node, b.Node) })
+	return nodes
+}
+
+// Statuses requests the status of the given members concurrently.
+func Statuses(ctx context.Context, c *client.Client, members []client.Member, patience time.Duration) []render.Node {
+	nodes := make([]render.Node, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		nodes[i] = render.Node{Node: m.Node, Address: m.Address}
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, patience)
+			defer cancel()
+			status, err := c.Status(ctx, m.Address)
+			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
+			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
+			switch {
+			case err == nil:
+				nodes[i] = answered(m, &status)
+			case ctx.Err() != nil:
+				nodes[i].Problem = fmt.Sprintf("no answer within %v", patience)
+			default:
+				nodes[i].Problem = strings.TrimPrefix(cli.Message(err), m.Address+": ")
+			}
+		})
+	}
+	wg.Wait()
+	return nodes
+}
+
+// askEndpoint adds the status of the node that the client is connected to, if that node is silent at its own address. The endpoint
+// may be a tunnel.
+func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, patience time.Duration) {
+	if !slices.ContainsFunc(nodes, Silent) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	status, err := c.Status(ctx, "")
+	for i, n := range nodes {
+		if err == nil && n.Silent && n.Node == status.Node {
+			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, and not at its own address"
+		}
+	}
+}
+
+// answered combines a member with the status that came from its address. If another node answers there, its status
+// would mislead: it asks for a new disk, while the disks of both nodes may be fine.
+func answered(m client.Member, status *client.Status) render.Node {
+	if status.Node == m.Node {
+		return render.Node{Node: m.Node, Address: m.Address, Status: status}
+	}
+	return render.Node{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s answers at this address: "+
+		"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)}
+}
+
+func Silent(n render.Node) bool { return n.Silent }

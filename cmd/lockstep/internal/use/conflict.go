@@ -1,0 +1,138 @@
+package use
+
+import (
+	"context"
+	"errors"
+	"path"
+	"slices"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+)
+
+// maxNearby bounds how many locks inUse looks at.
+const maxNearby = 256
+
+// conflict is the error of a request that failed only because others hold the locks now, or wait for them.
+type conflict struct{ error }
+
+func (c conflict) Unwrap() error { return c.error }
+
+// explainRefusal judges why a request for locks has failed, and says who holds them. With --skip it says nothing about a conflict:
+// somebody else runs the job.
+func explainRefusal(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error, f lockFlags) error {
+	if ctx.Err() != nil || !isTaken(err) {
+		tellHolder(ctx, out, c, paths, err)
+		return err
+	}
+	if hint := handleHint(c, holderOf(err)); hint != "" { // also with --skip: the step might never run
+		out.Notef("%s", hint)
+	}
+	used, idle := inUse(ctx, c, paths, err)
+	if idle != "" {
+		paths = []string{idle}
+	}
+	if used && f.skip {
+		return conflict{err}
+	}
+	told := tellHolder(ctx, out, c, paths, err)
+	switch {
+	case used && told && errors.Is(err, client.ErrHeld):
+		return conflict{cli.ExitError(cli.ExitNotAcquired)} // the holder is all that there is to say
+	case used:
+		return conflict{err}
+	case told: // what the service says is about holders and waiting, and would mislead
+		return cli.ExitError(cli.ExitNotAcquired)
+	default:
+		return err
+	}
+}
+
+// isTaken reports whether a request failed only because the locks were not free.
+func isTaken(err error) bool {
+	e, is := errors.AsType[*client.Error](err)
+	return is && e.Reason == "" && (errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrTimeout))
+}
+
+// inUse reports whether somebody uses the locks. A lock that a failed command has left locked is not in use, nor is one
+// that a lock delay closes: nobody does the work, and the caller has to know. Such a lock may also lie above or below, or
+// block a request that goes first. idle is its path. If the service does not tell, the locks do not count as used.
+func inUse(ctx context.Context, c *client.Client, paths []string, err error) (used bool, idle string) {
+	if holder := holderOf(err); holder != nil {
+		return holder.Session != 0, ""
+	}
+	near, err := nearby(ctx, c, paths)
+	if err != nil {
+		return false, ""
+	}
+	for i := 0; i < len(near); i++ { // near grows
+		x, err := c.Explain(ctx, near[i], client.MaxExplained)
+		if errors.Is(err, client.ReasonForbidden) { // what a principal may not read does not exist for it
+			continue
+		}
+		if err != nil {
+			return false, ""
+		}
+		if isIdle(x.Lock) {
+			return false, near[i]
+		}
+		for _, w := range x.Waiters {
+			for _, b := range w.Blockers {
+				at := b.Path
+				if b.Ahead != nil {
+					at = b.Ahead.Path
+				}
+				if (b.Holder == nil || b.Holder.Session == 0) && !slices.Contains(near, at) && len(near) < maxNearby {
+					near = append(near, at)
+				}
+			}
+		}
+	}
+	return true, ""
+}
+
+// isIdle reports whether a lock is closed although no session holds it.
+func isIdle(l client.LockInfo) bool {
+	return len(l.Holders)+len(l.LockDelays) > 0 && !slices.ContainsFunc(l.Holders, func(g client.GrantInfo) bool { return g.Session != 0 })
+}
+
+// nearby returns the paths, those above them, and those below them that are idle or waited for.
+func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, error) {
+	near := slices.Clone(paths)
+	for _, p := range paths {
+		x, err := c.Explain(ctx, p, 1)
+		if err != nil {
+			return nil, err
+		}
+		if !x.Rules.Hierarchy {
+			continue
+		}
+		for above := path.Dir(p); above != "/"; above = path.Dir(above) {
+			near = append(near, above)
+		}
+		for l, err := range c.ListLocks(ctx, p).All() {
+			if err != nil {
+				return nil, err
+			}
+			if isIdle(l) {
+				return []string{l.Path}, nil
+			}
+			if l.Path != p && l.Waiters > 0 && len(near) < maxNearby {
+				near = append(near, l.Path)
+			}
+		}
+	}
+	return near, nil
+}
+
+// conflicted returns the error with which "lockstep lock" ends if it got no lock.
+func conflicted(out cli.Output, err error, f lockFlags) error {
+	switch {
+	case !errors.As(err, new(conflict)), !f.skip && f.conflictCode == cli.ExitNotAcquired:
+		return err
+	case f.skip:
+		return nil
+	}
+	cli.Report(out, err)
+	return cli.ExitError(f.conflictCode)
+}

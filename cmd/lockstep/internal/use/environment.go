@@ -1,0 +1,95 @@
+package use
+
+import (
+	"context"
+	"errors"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/socket"
+)
+
+// lockVariable matches the variables that describe held locks: those of lockVariables, the socket, the session, and
+// LOCKSTEP_MODE, which scripts set from the output of "lockstep convert".
+var lockVariable = regexp.MustCompile(`^LOCKSTEP_(CONTROL|SESSION|(PATH|TOKEN|FLOOR|PERMIT|MODE)(_[0-9]+)?)=`)
+
+// sessionVariable names the session of the innermost lockstep process that holds locks.
+const sessionVariable = "LOCKSTEP_SESSION"
+
+// quicVariable is what package transport/quic sets in this process, for quic-go alone.
+const quicVariable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
+
+// _ reports whether the caller of this process has set quicVariable.
+var _, quicGiven = os.LookupEnv(quicVariable)
+
+// environment returns the environment for every command that lockstep runs. It is the environment
+// of this process, with ofLocks in place of all variables that describe held locks. This process
+// may itself run under another lock, whose variables the new process must not see.
+func environment(ofLocks ...string) []string {
+	return append(slices.DeleteFunc(os.Environ(), func(v string) bool {
+		own := !quicGiven && strings.HasPrefix(v, quicVariable+"=") // this process has set it for itself
+		return own || lockVariable.MatchString(v)
+	}), ofLocks...)
+}
+
+// heldLocks returns the grants and the numbers of their permits, by path.
+func heldLocks(all *client.Grants, numbers map[string]string) map[string]socket.HeldLock {
+	held := map[string]socket.HeldLock{}
+	for _, g := range all.All() {
+		now := g.State()
+		held[g.Path()] = socket.HeldLock{Path: g.Path(), Token: now.Token, Floor: now.Floor, Numbers: numbers[g.Path()]}
+	}
+	return held
+}
+
+// lockVariables returns the variables that describe the named locks, in their order. The variables of the first lock have
+// plain names; those of the others end in a number.
+func lockVariables(locks []client.LockRequest, held map[string]socket.HeldLock) (variables []string) {
+	for i, l := range locks {
+		now, behind := held[l.Path], socket.Behind(i)
+		variables = append(variables,
+			"LOCKSTEP_PATH"+behind+"="+l.Path, "LOCKSTEP_TOKEN"+behind+"="+now.Token.String(), "LOCKSTEP_FLOOR"+behind+"="+now.Floor.String())
+		if now.Numbers != "" {
+			variables = append(variables, "LOCKSTEP_PERMIT"+behind+"="+now.Numbers)
+		}
+	}
+	return variables
+}
+
+// namedPaths returns the paths that lockVariables has given to this process.
+func namedPaths() (paths []string) {
+	for {
+		path := os.Getenv("LOCKSTEP_PATH" + socket.Behind(len(paths)))
+		if path == "" {
+			return paths
+		}
+		paths = append(paths, path)
+	}
+}
+
+// inheritedToken returns the token of the lock at path if this process runs under that lock, else 0. It
+// asks the process that holds the lock, because the environment is no proof: daemons keep it forever, and its token is
+// outdated after a conversion.
+func inheritedToken(ctx context.Context, path string) client.Token {
+	for i := range client.MaxLocksAtOnce {
+		behind := socket.Behind(i)
+		if os.Getenv("LOCKSTEP_PATH"+behind) != path {
+			continue
+		}
+		now, err := socket.Ask(ctx, socket.Request{Do: socket.Show})
+		if os.Getenv(socket.Variable) != "" && (errors.Is(err, socket.ErrNoLock) || errors.Is(err, socket.ErrOtherUser)) {
+			return 0
+		}
+		locks := append(now.And, now.HeldLock)
+		if at := slices.IndexFunc(locks, func(held socket.HeldLock) bool { return held.Path == path }); err == nil && at >= 0 {
+			return locks[at].Token
+		}
+		token, _ := strconv.ParseUint(os.Getenv("LOCKSTEP_TOKEN"+behind), 10, 64) // an invalid token counts as none
+		return client.Token(token)
+	}
+	return 0
+}

@@ -1,0 +1,33 @@
+package use
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/internal/suggest"
+)
+
+// ofFlock maps flags of flock(1) to those of lockstep lock.
+var ofFlock = map[string]string{"n": "try", "s": "shared", "w": "wait"}
+
+// unknownFlag explains a wrong flag of a command that runs another command. The flag may be one of that
+// other command, if -- is missing before it.
+func unknownFlag(cmd *cobra.Command, err error) error {
+	unknown, is := errors.AsType[*pflag.NotExistError](err)
+	if !is {
+		return suggest.FlagError(cmd, err)
+	}
+	if before := cmd.Flags().Args(); len(before) > 1 && !strings.HasPrefix(before[1], "/") {
+		return cli.Usagef("%s: write -- before the command: %s %s -- %s ...", cmd.CommandPath(), cmd.CommandPath(), before[0], before[1])
+	}
+	name := unknown.GetSpecifiedName()
+	if known := ofFlock[name]; known != "" && cmd.Flags().Lookup(known) != nil {
+		return cli.Usagef("%s: no such flag: -%s (did you mean %q?); %s --help lists all flags",
+			cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
+	}
+	return suggest.FlagError(cmd, err)
+}

@@ -1,0 +1,375 @@
+package use
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
+)
+
+const (
+	// silentPatience is the same if the service has not answered for long.
+	silentPatience = 200 * time.Millisecond
+	// defaultYield is how long a command may take to stop after its lock is revoked.
+	defaultYield = 5 * time.Second
+	// yieldSlack is the extra time for killing a command that did not stop within --yield.
+	yieldSlack = 5 * time.Second
+	// holdSlack is more than the ends of two validities differ that the same heartbeat has extended.
+	holdSlack = 100 * time.Millisecond
+	// defaultTTL lets a command run on through a gap of 10 seconds in the network.
+	defaultTTL = 30 * time.Second
+	// gracePart is the part of the TTL in which the lock is still held and the command must be dead: much more than clocks
+	// differ, and no more than that, because a command cannot recover in it.
+	gracePart = 10
+)
+
+type lockFlags struct {
+	shared, try bool
+	// skip: a lock that others hold is no error, and nothing is said about it.
+	skip bool
+	// reentrant: run CMD at once if this process runs under the lock already. latest: give up for a newer request.
+	reentrant, latest bool
+	note              string
+	// unsure: this process cannot find out whether it runs under the lock already.
+	unsure bool
+	// conflictCode is the exit code if others hold the lock.
+	conflictCode    int
+	mode            string
+	wait, hold, ttl time.Duration
+	permits         string
+	priority        uint32
+	delay, yield    time.Duration
+	persistent      bool
+	// minHold is how long the lock is held at least, even if CMD ends earlier.
+	minHold          time.Duration
+	waitSet, holdSet bool
+	// began is when --wait began.
+	began time.Time
+	// proclaim is the value of the lock while CMD runs; nil leaves the value unchanged.
+	proclaim []byte
+}
+
+func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f lockFlags
+	cmd := &cobra.Command{
+		Use:        "lock PATH... [flags] -- CMD [ARGS...]",
+		SuggestFor: []string{"run", "exec"},
+		Short:      "Run a command while holding one or more locks",
+		Long: `Waits for the lock at PATH, runs CMD while holding it, releases it, and exits with CMD's
+exit code.
+
+Several locks are granted together or not at all. While one of them is unavailable, none is
+taken, so the order in which you name them does not matter. A mode can stand before a PATH. The
+flags set it for all others: shared:/b, IX:/b, or 2of5:/b for two of five permits.
+
+CMD finds LOCKSTEP_TOKEN and LOCKSTEP_FLOOR for fencing, LOCKSTEP_PATH and LOCKSTEP_SESSION in
+its environment. For several locks, the second has LOCKSTEP_TOKEN_2 and so on, in the order in
+which you named them. CMD can call "lockstep convert" and "lockstep validate". A resource that
+CMD writes to should refuse a token that is not above the highest floor it has seen: only
+fencing protects the resource from a CMD that was frozen.
+
+With --permits 1/3, LOCKSTEP_PERMIT is 1, 2 or 3, and no two commands have the same number at a
+time: it can name one of three devices. With 2/3, it has two numbers. Each number is a lock below
+PATH/permit. A command with more than 64 permits gets no numbers, nor does one with --persistent.
+So write ${LOCKSTEP_PERMIT:?} in scripts.
+
+These variables describe only the locks of this "lockstep lock". When you nest one "lockstep
+lock" in another, the inner CMD does not get the variables of the outer locks. They do not prove
+that a process runs under a lock, because a daemon that CMD starts keeps them forever. With
+--reentrant, CMD runs at once if this process belongs to a command that holds the lock. If it does
+not, or if that command lacks some of the locks, lockstep waits for those. Either way, the
+variables describe the locks that you named. lockstep refuses to use the lock of an outer command
+with --hold, --min-hold, --delay or --persistent, or if LOCKSTEP_PERMIT would be wrong.
+
+CMD runs as if lockstep were not there: in the same process group, on the same terminal, with
+the same open files. Ctrl-C reaches it directly; a signal that only lockstep receives is passed
+on to it. Signals that lockstep's caller ignores stay ignored, as after nohup.
+
+When the lock is about to be lost, CMD gets SIGTERM while a quarter of the lock's validity is
+left, and SIGKILL before the lock can be granted to anyone else; lockstep then exits with 76. On
+Linux, a guard process sends the SIGKILL even if lockstep is stopped, and kills CMD at once if
+lockstep is killed. After "lockstep release PATH --force", CMD gets SIGTERM, and SIGKILL after
+--yield. All this concerns every process that CMD has started, except daemons, and processes of
+root if you are not root: write "sudo lockstep lock", and not "sudo" in CMD. It does not concern
+what CMD starts elsewhere, as with ssh, docker run and kubectl exec: run lockstep there.
+Processes that are left when CMD ends are killed before the lock is released; after a request to
+stop they have up to --yield to finish.
+
+Exit codes: CMD's own; if a signal ended CMD, lockstep dies of the same signal; 75 not
+acquired, 69 service unavailable, 77 not permitted, 64 wrong usage, 127 CMD not found, 126 CMD
+not executable. If others hold the lock, 0 with --skip, and N with --conflict-exit-code N.
+76 means that CMD got SIGTERM or SIGKILL because the lock was lost, revoked or at the end of
+--hold. That counts even if CMD then exits with 0: its work may be unfinished.
+lockstep takes no lock for a CMD that it cannot run.`,
+		Example: `  lockstep lock /backup -- ./backup.sh
+  lockstep lock /deploy --try -- make deploy || echo "another deployment is running"
+  lockstep lock /cron/report --skip --min-hold 30s -- ./report.sh     # in the crontab of every host
+  lockstep lock /reports --shared --wait 30s -- ./report.py
+  lockstep lock /crawlers --permits 1/5 -- ./crawl.sh     # at most five at a time
+  lockstep lock /accounts/7 /accounts/12 shared:/rates -- ./transfer.sh 7 12
+  lockstep lock /orders/eu -- sh -c 'curl -H "Fence: $LOCKSTEP_TOKEN $LOCKSTEP_FLOOR" https://store.example/write'`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			dash := cmd.ArgsLenAtDash()
+			switch {
+			case dash < 0 && len(args) > 1:
+				return cli.Usagef("lockstep lock: write -- before the command: lockstep lock %s -- %s ...", args[0], args[1])
+			case len(args) == 0 || dash == 0:
+				return cli.Usagef("lockstep lock: PATH is missing: %s", cmd.UseLine())
+			case dash < 0 || len(args) == dash:
+				return cli.Usagef("lockstep lock: CMD is missing: %s", cmd.UseLine())
+			}
+			return nil
+		},
+		ValidArgsFunction: cli.CompletePaths(conn),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.waitSet, f.holdSet, f.began = cmd.Flags().Changed("wait"), cmd.Flags().Changed("hold"), time.Now()
+			locks, err := lockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
+			if err != nil {
+				return err
+			}
+			return runLocked(cmd.Context(), conn, out, locks, args[cmd.ArgsLenAtDash():], f)
+		},
+	}
+	cmd.SetFlagErrorFunc(unknownFlag)
+	flags := cmd.Flags()
+	f.define(flags)
+	flags.BoolVar(&f.skip, "skip", false, "if others hold the lock, now or until --wait ends, exit with 0 and print nothing: "+
+		"for cron jobs (on a terminal and in a CI system, it says what it waits for)")
+	flags.IntVar(&f.conflictCode, "conflict-exit-code", cli.ExitNotAcquired,
+		"exit code if others hold the lock, now with --try or until --wait ends")
+	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
+	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, "+
+		"such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
+	flags.DurationVar(&f.hold, "hold", 0,
+		"hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
+	flags.DurationVar(&f.minHold, "min-hold", 0,
+		"hold the lock at least this long, so that hosts whose clocks differ run a short cron job once")
+	flags.DurationVar(&f.ttl, "ttl", defaultTTL, "session TTL: the service frees the lock after this long without a heartbeat")
+	flags.DurationVar(&f.delay, "delay", 0, "lock delay: if the lock is lost, keep it closed this long so that CMD's last writes can settle")
+	flags.DurationVar(&f.yield, "yield", defaultYield, "how long CMD may take to stop after the lock is revoked")
+	flags.BoolVar(&f.persistent, "persistent", false, "if CMD fails, keep the path locked until \"lockstep release\" clears it")
+	return cmd
+}
+
+// define defines the flags that lock and acquire have in common.
+func (f *lockFlags) define(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.shared, "shared", false, "share the lock with other shared holders")
+	flags.StringVar(&f.mode, "mode", "", "lock mode: IS, IX, S (same as --shared), SIX or X (the default)")
+	flags.DurationVar(&f.wait, "wait", 0, "give up after waiting this long (default: wait forever)")
+	flags.BoolVar(&f.try, "try", false, "fail at once if the lock is not free")
+	flags.StringVar(&f.permits, "permits", "", "take permits of a counting lock, such as 1/5 for one of five")
+	flags.Uint32Var(&f.priority, "priority", 0,
+		"0 to 1000, higher is served first if the namespace's policy uses priorities (see lockstep policy)")
+	flags.BoolVar(&f.latest, "latest", false,
+		"stop waiting if a newer request of the same principal, also with --latest, asks for the same locks: only the latest deployment runs")
+}
+
+func (f lockFlags) check() error {
+	if _, err := client.ParseMode(f.mode); err != nil && f.mode != "" {
+		return cli.Usagef("lockstep lock: --mode %s: no such mode: want IS, IX, S, SIX or X", f.mode)
+	}
+	if _, _, err := permits(f.permits); err != nil && f.permits != "" {
+		return err
+	}
+	switch {
+	case f.permits != "" && (f.shared || f.mode != ""):
+		return cli.Usagef("lockstep lock: a counting lock has no modes: remove --permits, or --shared and --mode")
+	case f.priority > client.MaxPriority:
+		return cli.Usagef("lockstep lock: --priority %d: want 0 to %d", f.priority, client.MaxPriority)
+	case f.mode != "" && f.shared:
+		return cli.Usagef("lockstep lock: --shared and --mode both set the mode: choose one")
+	case f.try && f.waitSet:
+		return cli.Usagef("lockstep lock: --try does not wait, but --wait does: choose one")
+	case f.waitSet && f.wait < 0:
+		return cli.Usagef("lockstep lock: --wait %v is negative: want a time such as 30s, or --try not to wait", f.wait)
+	case f.holdSet && f.hold <= 0:
+		return cli.Usagef("lockstep lock: --hold %v is not positive: leave it out to hold the lock as long as CMD runs", f.hold)
+	case f.minHold < 0:
+		return cli.Usagef("lockstep lock: --min-hold %v is negative: want a time such as 30s", f.minHold)
+	case f.holdSet && f.minHold >= f.hold:
+		return cli.Usagef("lockstep lock: --min-hold %v is not less than --hold %v", f.minHold, f.hold)
+	case f.yield <= 0:
+		return cli.Usagef("lockstep lock: --yield %v is not positive: want a time such as 5s", f.yield)
+	case f.delay < 0:
+		return cli.Usagef("lockstep lock: --delay %v is negative: want a time such as 10s", f.delay)
+	case f.conflictCode < 0 || f.conflictCode > 255:
+		return cli.Usagef("lockstep lock: --conflict-exit-code %d: want 0 to 255", f.conflictCode)
+	}
+	return nil
+}
+
+// impatient returns a context for connecting, which may take no longer than the lock.
+func (f lockFlags) impatient(ctx context.Context) (context.Context, context.CancelFunc) {
+	if f.wait > 0 {
+		return context.WithTimeout(ctx, f.wait+waitSlack)
+	}
+	return context.WithCancel(ctx)
+}
+
+// runLocked runs the command under the asked locks. It takes those that it cannot borrow from an outer command.
+func runLocked(ctx context.Context, conn *cli.Connector, out cli.Output, asked []client.LockRequest, command []string, f lockFlags) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	executable, err := holding.Look(command[0])
+	if err != nil {
+		return err
+	}
+	var borrowed map[string]socket.HeldLock
+	if f.reentrant {
+		borrowed, err = borrow(ctx, conn, asked, f)
+		f.unsure = errors.Is(err, socket.ErrOtherUser)
+		if err != nil && !f.unsure {
+			return err
+		}
+	}
+	locks := slices.DeleteFunc(slices.Clone(asked), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
+	if len(locks) == 0 {
+		return holding.Become(executable, command, borrowedEnvironment(asked, borrowed))
+	}
+	defer outlivePipes()()
+	connecting, connected := f.impatient(ctx)
+	defer connected()
+	answered := sayWhile(out, sayAtLeast, "the cluster does not answer yet; lockstep goes on trying for the --timeout")
+	c, err := conn.Open(connecting)
+	answered()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	session, err := c.NewSession(connecting, client.WithTTL(f.ttl),
+		client.WithGrace(f.ttl/gracePart), client.WithLabel(f.label(command[0])), inside(c))
+	if err != nil {
+		return err
+	}
+	remind(conn, out, time.Now())
+	j := &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
+	j.revoked, j.revoke = context.WithCancel(context.Background())
+	defer j.settle(ctx)
+	if err := j.take(ctx, locks); err != nil {
+		return conflicted(out, err, f)
+	}
+	return j.run(ctx, holding.Command{Path: executable, Args: command}, asked, borrowed)
+}
+
+// holdOn holds the locks for another while after the command has ended. It returns early if a lock is
+// lost or revoked, or if this process is told to stop. After Ctrl-C it returns a signalError, so that a loop in
+// the caller ends, too.
+func holdOn(ctx context.Context, out cli.Output, all *client.Grants, left time.Duration, revoked <-chan struct{}) error {
+	if ctx.Err() != nil {
+		return nil //nolint:nilerr // the signal was for the command, which has had its say
+	}
+	if cli.IsTerminal(out.Stderr) { // cron would mail it
+		out.Notef("the command has ended; holding the lock for another %v (--min-hold)", left.Round(100*time.Millisecond))
+	}
+	select {
+	case <-time.After(left):
+	case <-revoked:
+	case <-all.Context().Done():
+	case <-ctx.Done():
+		if cause := context.Cause(ctx); errors.Is(cause, cli.SignalError{Signal: syscall.SIGINT}) {
+			return cause
+		}
+	}
+	return nil
+}
+
+// acquire acquires the locks with the options that the flags set. Grants that come with an error have to be given back.
+func acquire(
+	ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Client, session *client.Session,
+	locks []client.LockRequest, f lockFlags, options ...client.LockOption,
+) (*client.Grants, error) {
+	if f.persistent {
+		options = append(options, client.WithPersistence())
+	}
+	if r := f.completed(client.LockRequest{}); r.Permits > 0 {
+		options = append(options, client.WithPermits(r.Permits, r.Of))
+	} else if f.shared || f.mode != "" {
+		options = append(options, client.WithMode(r.Mode))
+	}
+	if f.hold > 0 {
+		options = append(options, client.WithHold(f.hold))
+	}
+	if f.delay > 0 {
+		options = append(options, client.WithLockDelay(f.delay))
+	}
+	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner))...)
+	w := &patience{
+		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
+		quiet: f.skip && !attended(out), latest: f.latest,
+	}
+	got, err := askFor(ctx, out, w, lock, f)
+	if err == nil && f.latest {
+		ctx, cancel := holdingOn(ctx, got, f)
+		defer cancel()
+		err = w.last(ctx)
+	}
+	return got, err
+}
+
+// askFor asks for the locks, and waits as long as the flags allow.
+func askFor(ctx context.Context, out cli.Output, w *patience, lock *client.Locks, f lockFlags) (*client.Grants, error) {
+	c := w.client
+	if f.try || f.unsure || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
+		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
+		if f.unsure && isTaken(err) { // it might wait for itself, or skip forever
+			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",
+				strings.Join(w.paths, ", "), socket.ErrOtherUser)
+		}
+		if own := heldAbove(c, err); own != "" && f.skip { // or the command would never run, and nobody would know
+			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLock(own))
+		}
+		return got, explainRefusal(ctx, out, c, lock.Paths(), err, f)
+	}
+	request := []client.LockOption{client.WithPriority(f.priority)}
+	if f.waitSet {
+		request = append(request, client.WithWait(f.wait))
+	}
+	watched, stop := w.watched(ctx, f.wait)
+	defer stop()
+	got, err := lock.Acquire(watched, request...)
+	if err != nil && ctx.Err() == nil && watched.Err() != nil {
+		return nil, fmt.Errorf("not waiting for %s any more: %w", strings.Join(w.paths, ", "), context.Cause(watched))
+	}
+	if own := heldAbove(c, err); own != "" && errors.Is(err, client.ReasonDeadlock) {
+		return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLock(own))
+	}
+	if f.skip && errors.Is(err, client.ErrTimeout) { // it does not say who holds the locks
+		got, err = lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
+	}
+	return got, explainRefusal(ctx, out, c, w.paths, err, f)
+}
+
+// remind says when the certificate expires within a week. Nobody looks at the status of a machine with jobs, but cron mails what
+// they print.
+func remind(conn *cli.Connector, out cli.Output, now time.Time) {
+	certificate, _ := cli.CheckCertificate(conn.Locate(), now)
+	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
+		out.Notef("%s: renew it with lockstepd certs renew, or no job on this machine gets a lock", certificate.Warning)
+	}
+}
+
+// outlivePipes lets writes to a closed pipe fail, until the returned function is called. They would end
+// this process otherwise, and it must first release what it holds. Processes that it starts are not
+// affected.
+func outlivePipes() (stop func()) {
+	if signal.Ignored(syscall.SIGPIPE) {
+		return func() {}
+	}
+	broken := make(chan os.Signal, 1)
+	signal.Notify(broken, syscall.SIGPIPE)
+	return func() { signal.Stop(broken) }
+}

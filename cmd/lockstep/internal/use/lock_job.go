@@ -1,0 +1,153 @@
+package use
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/holding"
+	"lockstep/cmd/lockstep/internal/socket"
+)
+
+// job is one command under locks. Its phases are take, run and settle.
+type job struct {
+	conn    *cli.Connector
+	out     cli.Output
+	flags   lockFlags
+	client  *client.Client
+	session *client.Session
+
+	// all is nil until the locks are granted. held has the same grants in the order of the command line, and numbers the
+	// numbers of their permits.
+	all     *client.Grants
+	held    []*client.Grant
+	numbers map[string]string
+	// revoked ends when the first lock is revoked. over is closed when all processes of the command are dead.
+	revoked context.Context
+	revoke  context.CancelFunc
+	over    chan struct{}
+	// ended is set when the command has ended.
+	ended atomic.Bool
+
+	// refused is the error by which no lock was acquired.
+	refused error
+	// failed: the command has run, and not succeeded. delays: the locks were lost, and their lock delay is to follow.
+	failed, delays bool
+}
+
+// take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
+func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
+	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
+	j.all, j.refused = acquire(ctx, j.conn, j.out, j.client, j.session, locks, j.flags, yield)
+	if j.refused != nil {
+		return j.refused
+	}
+	for _, l := range locks {
+		j.held = append(j.held, j.all.At(l.Path))
+	}
+	j.numbers, j.refused = permitNumbers(ctx, j.out, j.client, j.all, locks, j.flags, yield)
+	if j.refused != nil {
+		return j.refused
+	}
+	if j.flags.proclaim == nil {
+		return nil
+	}
+	_, err := j.held[0].SetValue(ctx, j.flags.proclaim, client.UntilReleased())
+	return err
+}
+
+// yield is called for each lock that is revoked. It returns when the lock may go.
+func (j *job) yield(ctx context.Context, g *client.Grant) {
+	if !j.ended.Load() { // otherwise it takes nothing from the command, and cron would mail it
+		sayRevoker(j.out, g)
+	}
+	j.revoke()
+	select {
+	case <-j.over:
+	case <-ctx.Done():
+	}
+}
+
+// run runs the command, and returns what the program is to end with. asked are all locks that the command runs under, and
+// borrowed are those that an outer command holds.
+func (j *job) run(ctx context.Context, command holding.Command, asked []client.LockRequest, borrowed map[string]socket.HeldLock) error {
+	controls, err := socket.Serve(named(j.client, j.session.ID()), j.held...)
+	if err != nil {
+		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
+	defer controls.Close()
+	controls.Number(j.numbers)
+	state := heldLocks(j.all, j.numbers)
+	maps.Copy(state, borrowed)
+	command.Env = environment(append(lockVariables(asked, state),
+		socket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
+	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Folder()
+	window := j.session.TTL() - j.session.Grace()
+	if j.flags.hold > 0 {
+		window = min(window, j.flags.hold)
+	}
+	began, started := time.Now(), false
+	outcome, err := holding.Run(command, j.all, holding.Config{
+		Window: window, Ending: func() string { return ending(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
+		Say:     func(format string, args ...any) { j.out.Notef(format, args...) },
+		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
+	})
+	j.ended.Store(true)
+	j.failed = started && (outcome.Lost || outcome.Code != 0)
+	if outcome.Lost {
+		return j.lost(err)
+	}
+	if err != nil {
+		return err
+	}
+	var interrupted error
+	if left := j.flags.minHold - time.Since(began); left > 0 {
+		interrupted = holdOn(ctx, j.out, j.all, left, j.revoked.Done())
+	}
+	switch {
+	case outcome.Signal != 0:
+		return cli.SignalError{Signal: outcome.Signal}
+	case interrupted != nil:
+		return interrupted
+	default:
+		return cli.ExitError(outcome.Code)
+	}
+}
+
+// lost ends a job whose locks were lost. neverRan is why the command has not started, or nil.
+func (j *job) lost(neverRan error) error {
+	if j.revoked.Err() == nil { // otherwise yield has said it, and the next holder is waiting
+		j.delays = j.flags.delay > 0
+		for _, g := range j.held {
+			sayRevoker(j.out, g)
+		}
+	}
+	if neverRan != nil {
+		j.out.Notef("%v", neverRan)
+		return cli.ExitError(cli.ExitNotAcquired)
+	}
+	return cli.ExitError(cli.ExitLost)
+}
+
+// settle gives back what the job still has.
+func (j *job) settle(ctx context.Context) {
+	close(j.over)
+	if j.flags.persistent && j.all != nil {
+		keepOrRelease(ctx, j.out, j.client, j.all, j.failed)
+	}
+	switch {
+	case j.refused != nil:
+		withdraw(j.out, j.session, j.refused)
+	case j.delays: // a lock delay follows only if the session does not end gracefully
+		j.out.Notef("leaving the lock to expire; it then stays closed for %v (--delay), so that the command's last writes can settle",
+			j.flags.delay)
+	default:
+		cli.EndSession(j.out, j.session)
+	}
+}

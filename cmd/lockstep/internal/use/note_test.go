@@ -1,0 +1,45 @@
+package use
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"lockstep/engine"
+)
+
+func TestPipelineOfACISystem(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		env        map[string]string
+	}{
+		{"none", "", nil},
+		{"GitHub", "https://github.com/acme/shop/actions/runs/4711 by anna", map[string]string{
+			"GITHUB_SERVER_URL": "https://github.com", "GITHUB_REPOSITORY": "acme/shop", "GITHUB_RUN_ID": "4711", "GITHUB_ACTOR": "anna",
+		}},
+		{"GitLab", "https://gitlab.example/jobs/7 by anna", map[string]string{
+			"CI_JOB_URL": "https://gitlab.example/jobs/7", "GITLAB_USER_LOGIN": "anna",
+		}},
+		{"Azure", "https://dev.azure.com/acme/shop/_build/results?buildId=9", map[string]string{
+			"SYSTEM_COLLECTIONURI": "https://dev.azure.com/acme/", "SYSTEM_TEAMPROJECT": "shop", "BUILD_BUILDID": "9",
+		}},
+		{"Jenkins", "https://ci.example/job/12/", map[string]string{"BUILD_URL": "https://ci.example/job/12/"}},
+		{"only a part", "", map[string]string{"GITHUB_RUN_ID": "4711"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			assert.Equal(t, c.want, pipeline(func(name string) string { return c.env[name] }))
+		})
+	}
+}
+
+func TestLabelWithANote(t *testing.T) {
+	l := lockFlags{note: "release 4.2,\n ask in #ops"}.label("make")
+	assert.Regexp(t, `^\S+@\S+\[\d+\] make \(release 4\.2, ask in #ops\)$`, l)
+	assert.False(t, isLatest(l))
+	long := lockFlags{note: strings.Repeat("ü", engine.MaxLabelBytes), latest: true}.label(strings.Repeat("x", 200))
+	assert.LessOrEqual(t, len(long), engine.MaxLabelBytes)
+	assert.True(t, strings.HasSuffix(long, "ü...)"), long)
+	assert.True(t, isLatest(long))
+	assert.False(t, isLatest(lockFlags{note: "not --latest"}.label("make")))
+}

@@ -1,0 +1,127 @@
+package use
+
+import (
+	"context"
+	"errors"
+	"os"
+	"strings"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/socket"
+)
+
+// borrow returns, by path, those of the locks that a command holds to which this process belongs. The environment does not
+// prove that: daemons keep it. So the lockstep processes that hold the locks say whether this one belongs to their commands.
+// borrow returns socket.ErrOtherUser if it may not ask them.
+func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]socket.HeldLock, error) {
+	now, err := askAbove(ctx, socket.Request{})
+	if errors.Is(err, socket.ErrOtherUser) {
+		return nil, err
+	}
+	if err != nil {
+		return nil, nil //nolint:nilerr // it belongs to no such command
+	}
+	borrowed, outers := map[string]socket.HeldLock{}, 0
+	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		for _, wanted := range locks {
+			for i, level := range now.Above {
+				if of := level.Session[:strings.LastIndexByte(level.Session, ':')+1]; !strings.HasPrefix(named(c, 0), of) {
+					continue // of another cluster
+				}
+				held, err := covering(ctx, c, level.Locks, f.completed(wanted))
+				if err == nil && held != nil {
+					err = f.mayBorrow(*held, f.completed(wanted))
+				}
+				if err != nil {
+					return err
+				}
+				if held != nil {
+					borrowed[wanted.Path], outers = *held, max(outers, i)
+					break
+				}
+			}
+		}
+		return nil
+	})
+	if err != nil || len(borrowed) == 0 {
+		return nil, err
+	}
+	// It may run on as a daemon, and must not outlive the locks on which it relies.
+	now, err = askAbove(ctx, socket.Request{Stays: true, Outers: outers})
+	if err != nil || len(now.Above) <= outers {
+		return nil, nil //nolint:nilerr // it has become one already
+	}
+	return borrowed, nil
+}
+
+// askAbove asks for the locks that this process runs under.
+func askAbove(ctx context.Context, q socket.Request) (socket.Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	defer cancel()
+	q.Do = socket.Above
+	return socket.Ask(ctx, q)
+}
+
+// mayBorrow refuses a lock of an outer command that cannot do what the flags promise.
+func (f lockFlags) mayBorrow(held socket.HeldLock, wanted client.LockRequest) error {
+	switch {
+	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0:
+		return cli.Usagef("lockstep lock: an outer command holds %s, and decides how it ends: "+
+			"give --hold, --min-hold, --delay and --persistent to that command", held.Path)
+	case hasNumbers(wanted) && (held.Permits != wanted.Permits || held.Numbers == ""):
+		return cli.Usagef("lockstep lock: an outer command holds %s, but not with exactly the numbered permits that this one asks for: "+
+			"LOCKSTEP_PERMIT would be wrong; let both ask for the same permits, or pass a number on yourself", held.Path)
+	}
+	return nil
+}
+
+// completed returns the request with the mode or the permits that the flags set for it.
+func (f lockFlags) completed(r client.LockRequest) client.LockRequest {
+	if r.Mode != 0 || r.Permits != 0 {
+		return r
+	}
+	if n, of, err := permits(f.permits); err == nil {
+		r.Permits, r.Of = n, of
+		return r
+	}
+	r.Mode = client.ModeExclusive
+	if f.shared {
+		r.Mode = client.ModeShared
+	}
+	if mode, err := client.ParseMode(f.mode); err == nil {
+		r.Mode = mode
+	}
+	return r
+}
+
+// covering returns a held lock that has all the rights of the wanted one, or nil. It may lie above the wanted one.
+func covering(ctx context.Context, c *client.Client, held []socket.HeldLock, wanted client.LockRequest) (*socket.HeldLock, error) {
+	for _, h := range held {
+		mode, err := client.ParseMode(h.Mode)
+		switch {
+		case h.Path == wanted.Path && wanted.Permits > 0 && h.Permits >= wanted.Permits:
+			return &h, nil
+		case h.Path == wanted.Path && err == nil && (mode == client.ModeExclusive || mode.Covers(wanted.Mode)):
+			return &h, nil
+		case !strings.HasPrefix(wanted.Path, h.Path+"/") || err != nil:
+		case mode == client.ModeExclusive || mode == client.ModeShared && client.ModeShared.Covers(wanted.Mode):
+			x, err := c.Explain(ctx, h.Path, 1)
+			if err != nil || x.Rules.Hierarchy {
+				return &h, err
+			}
+		}
+	}
+	return nil, nil
+}
+
+// borrowedEnvironment returns the environment of a command that runs under borrowed locks alone.
+func borrowedEnvironment(locks []client.LockRequest, borrowed map[string]socket.HeldLock) []string {
+	variables := lockVariables(locks, borrowed)
+	for _, name := range []string{socket.Variable, sessionVariable} {
+		if value, set := os.LookupEnv(name); set {
+			variables = append(variables, name+"="+value)
+		}
+	}
+	return environment(variables...)
+}

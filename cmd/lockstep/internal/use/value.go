@@ -1,0 +1,171 @@
+package use
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"lockstep/client"
+	"lockstep/cmd/lockstep/internal/cli"
+	"lockstep/cmd/lockstep/internal/query"
+	"lockstep/internal/quote"
+	"lockstep/internal/render"
+)
+
+// errWriteHeld is returned together with client.ErrHeld when a value could not be written.
+var errWriteHeld error = &cli.Error{
+	Text: "only the exclusive holder of a lock may write its value",
+	Code: cli.ExitNotAcquired,
+	Hint: "write with the holder's token, or wait until the lock is free: lockstep set --help",
+}
+
+// lockValue is the output of `lockstep get` and `lockstep set`.
+type lockValue struct {
+	Path  string           `json:"path"`
+	Value *client.Value    `json:"value"`
+	Read  *client.ReadInfo `json:"read,omitempty"`
+}
+
+func getCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:        "get PATH",
+		SuggestFor: []string{"read", "kv", "cat"},
+		Short:      "Print the value stored with a lock",
+		Long: `Prints the value of the lock at PATH, whether the lock is held or not. The exit code is 1 if
+it has no value. -o json also prints the version, for "lockstep set --if-version".` + cli.StaleHelp,
+		Example: `  lockstep get /elections/scheduler
+  lockstep get /config/limit -o json | jq -r .value.version`,
+		Args:              cli.ExactArgs("PATH"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	flags := cli.AddReadFlags(conn, cmd)
+	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
+		lock, read, err := query.Lock(ctx, c, args[0], flags.Options()...)
+		if err != nil {
+			return err
+		}
+		answer := lockValue{Path: args[0], Value: lock.Value, Read: &read}
+		switch {
+		case *flags.Format != render.Table:
+			err = render.Document(out.Stdout, *flags.Format, answer)
+		case answer.Value != nil:
+			err = printData(out.Stdout, answer.Value.Data)
+		default:
+			out.Notef("%s has no value; to set one: lockstep set %s VALUE", args[0], quote.Arg(args[0]))
+		}
+		if err == nil && answer.Value == nil {
+			return cli.ExitError(cli.ExitFailure)
+		}
+		return err
+	})
+	return cmd
+}
+
+// printData writes the value, and a newline if it does not end with one.
+func printData(w io.Writer, data []byte) error {
+	if cli.IsTerminal(w) { // a program gets the value as it is
+		data = []byte(quote.Lines(string(data)))
+	}
+	if len(data) > 0 && data[len(data)-1] != '\n' {
+		data = append(data, '\n')
+	}
+	_, err := w.Write(data)
+	return err
+}
+
+type setFlags struct {
+	token, version uint64
+	untilReleased  bool
+	format         *render.Format
+}
+
+func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
+	var f setFlags
+	cmd := &cobra.Command{
+		Use:        "set PATH VALUE",
+		SuggestFor: []string{"put", "write"},
+		Short:      "Write the value stored with a lock",
+		Long: `Writes a value of up to 4 KiB to the lock at PATH and prints its version. If VALUE is -, it is
+read from standard input, so that the list of processes does not show it. An empty VALUE clears
+the value.
+
+Anyone may write the value of a free lock. While the lock is held, only its exclusive holder
+may write, by its token. A command run by "lockstep lock PATH" uses its own token by default,
+also after "lockstep convert"; within a nested "lockstep lock" it needs --token. Once the lock
+is lost, the service refuses writes with that token.
+
+Exit codes: 75 nothing was written, because the lock is held or the value does not have the
+version given by --if-version; 76 the token's grant has ended.`,
+		Example: `  lockstep set /config/limit 100
+  lockstep lock /deploy -- sh -c 'lockstep set /deploy "$(hostname)" --until-released; ./deploy.sh'
+  lockstep set /config/limit 200 --if-version "$(lockstep get /config/limit -o json | jq -r .value.version)"`,
+		Args:              cli.ExactArgs("PATH", "VALUE"),
+		ValidArgsFunction: cli.CompletePath(conn),
+	}
+	f.format = render.OutputFlag(cmd)
+	flags := cmd.Flags()
+	flags.Uint64Var(&f.token, "token", 0, "write as the holder with this token (default: the token of the lock that this command runs under)")
+	flags.Uint64Var(&f.version, "if-version", 0, "write only if the value has this version; 0: only if there is no value")
+	flags.BoolVar(&f.untilReleased, "until-released", false, "clear the value when the holder releases or loses the lock")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var options []client.ValueOption
+		if !flags.Changed("token") {
+			f.token = uint64(inheritedToken(cmd.Context(), args[0]))
+		}
+		if f.token != 0 {
+			options = append(options, client.ForToken(client.Token(f.token)))
+		}
+		if flags.Changed("if-version") {
+			options = append(options, client.IfVersion(client.Version(f.version)))
+		}
+		if f.untilReleased {
+			if f.token == 0 {
+				return cli.Usagef("lockstep set: --until-released needs a holder: give its --token, or call this from within `lockstep lock %s`",
+					args[0])
+			}
+			options = append(options, client.UntilReleased())
+		}
+		data := []byte(args[1])
+		if args[1] == "-" {
+			var err error
+			data, err = io.ReadAll(io.LimitReader(os.Stdin, client.MaxValue+1))
+			if err != nil {
+				return fmt.Errorf("reading the value: %w", err)
+			}
+		}
+		return setValue(cmd.Context(), conn, out, args[0], data, *f.format, options)
+	}
+	return cmd
+}
+
+func setValue(
+	ctx context.Context, conn *cli.Connector, out cli.Output, path string, data []byte, format render.Format, options []client.ValueOption,
+) error {
+	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
+		session, err := c.NewSession(ctx, client.WithLabel(cli.Label("set")))
+		if err != nil {
+			return err
+		}
+		defer cli.EndSession(out, session)
+		version, err := session.SetValue(ctx, path, data, options...)
+		if errors.Is(err, client.ErrHeld) {
+			err = fmt.Errorf("%w: %w", err, errWriteHeld)
+		}
+		if err != nil {
+			return err
+		}
+		if format == render.Table {
+			_, err = fmt.Fprintln(out.Stdout, version)
+			return err
+		}
+		answer := lockValue{Path: path}
+		if version != 0 {
+			answer.Value = &client.Value{Data: data, Version: version}
+		}
+		return render.Document(out.Stdout, format, answer)
+	})
+}
