@@ -39,7 +39,7 @@ type part struct {
 // newAcquire returns an acquire of owner for l and the locks in and, with the options o except for
 // the modes and permits of and.
 func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
-	a := l.session.spares.acquire.take()
+	a := new(acquire)
 	a.init(l.session, "acquire", l.path, a)
 	a.sole[0].lock, a.parts = l, a.sole[:]
 	a.withdraws = true

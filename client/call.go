@@ -53,9 +53,7 @@ type journey struct {
 	// heard is set when an answer has arrived. The asker may not have received it yet.
 	heard bool
 	// settled is set when the call was answered, failed or dropped.
-	settled bool
-	// renewed is set if the call has made another journey before.
-	renewed   bool
+	settled   bool
 	tries     int
 	notBefore time.Time
 	// deadline is when overdue is called, zero if never. late is set when it has been called.

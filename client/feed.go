@@ -77,11 +77,9 @@ func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
 		}
 	}
 	if r := s.window.open[frame.GetSequence()]; r != nil && !r.queued {
-		plain := s.link.conclude(&r.call)
+		s.link.discard(&r.call)
 		s.link.observeAnswer(&r.call, from, frame)
-		if r.answerLocked(frame); plain {
-			r.retireLocked()
-		}
+		r.answerLocked(frame)
 	}
 }
 

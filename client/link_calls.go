@@ -90,7 +90,7 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 func (l *link) renew(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.journey = journey{renewed: true}
+	c.journey = journey{}
 }
 
 // settle marks the call as settled. It returns false if it already was.

@@ -59,9 +59,6 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 		return nil, err
 	}
 	grant := a.parts[0].grant
-	if a.plain { // run has held Session.mu since this was set
-		l.session.spares.acquire.keep(a)
-	}
 	l.loan.settle(owner, grant, nil)
 	return grant, nil
 }

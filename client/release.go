@@ -108,8 +108,8 @@ func (g *Grant) releaseLocked(disposes *acquire) *release {
 }
 
 func newRelease(g *Grant, disposes *acquire) *release {
-	h, r := g.held, g.session.spares.release.take()
-	r.grant, r.disposes = g, disposes
+	h := g.held
+	r := &release{grant: g, disposes: disposes}
 	r.init(h.session, "release", h.path, r)
 	r.asker = r
 	r.msg.Header = &r.header

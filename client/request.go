@@ -35,9 +35,7 @@ type request struct {
 	abandoned bool
 	// decided is set when the decider has the decision, told when ready is closed.
 	decided, told bool
-	// plain is set if only its caller refers to the request; see spares.
-	plain bool
-	err   error
+	err           error
 }
 
 // decision is the outcome of a request, whether an answer, an event or the state has reported it.

@@ -24,7 +24,6 @@ type Session struct {
 	// incarnation is the number of this process's use of the session. When another process takes
 	// the session over, the number in the log rises, which ends this Session.
 	incarnation uint32
-	spares      spares
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
