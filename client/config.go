@@ -1,14 +1,10 @@
 package client
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"math/rand/v2"
-	"sync/atomic"
 	"time"
-
-	"github.com/jonboulle/clockwork"
 
 	"lockstep/internal/traffic"
 	"lockstep/transport"
@@ -135,11 +131,6 @@ type Deps struct {
 	// Observer, if not nil, sees the traffic between the client and the nodes. Only tests of this
 	// module have observers.
 	Observer traffic.Observer
-
-	// lastLeader, if not nil, has the address at which a new client has last found a leader. The next one tries that endpoint first.
-	lastLeader *atomic.Pointer[string]
-	// takeTurn, if not nil, keeps the clients of a process from dialing again all at once.
-	takeTurn func(context.Context, clockwork.Clock) (done func())
 }
 
 func (d Deps) validate() error {

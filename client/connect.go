@@ -50,7 +50,6 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 			switch {
 			case a.err == nil:
 				go closeLate(results, len(running))
-				l.client.shareLeader(a)
 				return a.conn, nil
 			case a.delivered() && errors.Is(a.err, transport.ErrBusy): // it may relay to a leader that this client cannot reach
 				next = append(next, &attempt{address: a.address})
@@ -69,10 +68,6 @@ func (l *link) connect(ctx context.Context, avoid string) (*conn, error) {
 func (c *Client) attempts(avoid string) []*attempt {
 	candidates := c.candidates(avoid)
 	asks := c.Epoch() == 0 && !c.failed.Load() && len(candidates) > 1 && !c.cfg.PreferEndpoints
-	if last := c.deps.lastLeader; asks && last != nil && last.Load() != nil {
-		i := max(slices.Index(candidates, *last.Load()), 0)
-		candidates[0], candidates[i] = candidates[i], candidates[0]
-	}
 	all := make([]*attempt, len(candidates))
 	for i, address := range candidates {
 		all[i] = &attempt{address: address}
@@ -81,14 +76,6 @@ func (c *Client) attempts(avoid string) []*attempt {
 		}
 	}
 	return all
-}
-
-// shareLeader tells later clients of an attempt that has found the leader.
-func (c *Client) shareLeader(a *attempt) {
-	if last := c.deps.lastLeader; last != nil && a.conn.welcome.GetLeader().GetNode() == a.conn.node() {
-		address := a.address // a pointer into a would keep the connection in memory
-		last.Store(&address)
-	}
 }
 
 func (a *attempt) delivered() bool { return a.request != nil && a.request.Delivered.Load() }

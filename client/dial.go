@@ -110,18 +110,6 @@ func (g goal) answeredLocked(n *conn) bool {
 	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.ping.open())
 }
 
-// takeTurn waits until a link that has been connected may dial again. done must be called once.
-func (l *link) takeTurn() (done func()) {
-	select {
-	case <-l.ready:
-		if take := l.client.deps.takeTurn; take != nil {
-			return take(l.ctx, l.client.mono())
-		}
-	default:
-	}
-	return func() {}
-}
-
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
 // endpoints.
 func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
@@ -169,7 +157,6 @@ func (l *link) seek(n *conn, g goal) {
 
 // reach opens a connection that meets the goal, or returns nil.
 func (l *link) reach(n *conn, g goal) *conn {
-	defer l.takeTurn()()
 	l.mu.Lock()
 	needless := l.conn != n || g.answeredLocked(n)
 	l.mu.Unlock()

@@ -74,9 +74,7 @@ func (l *link) start() {
 // run maintains a connection until the client is closed.
 func (l *link) run() {
 	for tries := 0; l.ctx.Err() == nil; {
-		done := l.takeTurn()
 		c, err := l.connect(l.ctx, "")
-		done()
 		switch {
 		case err != nil:
 			l.unreachable(err)

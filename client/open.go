@@ -10,8 +10,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"lockstep/internal/locate"
 	"lockstep/transport"
@@ -19,9 +17,6 @@ import (
 	"lockstep/transport/clocks/system"
 	"lockstep/transport/secure"
 )
-
-// lastLeader is Deps.lastLeader for all clients of this process.
-var lastLeader atomic.Pointer[string]
 
 // Open connects to a cluster over TCP or QUIC, with mutual TLS. It fails if no node answers before ctx or the request
 // timeout ends, which is 10 s by default.
@@ -38,6 +33,9 @@ var lastLeader atomic.Pointer[string]
 //
 // `lockstep config` shows what a program without options would use.
 //
+// One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them should
+// open a few dozen at a time.
+//
 // Certificates in files may be renewed while the client runs: each new connection uses those that the files
 // have then. A connection outlives its certificate, but not the trust in the authority that issued it.
 //
@@ -51,14 +49,6 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		}
 	}
 	clocks := system.Clocks()
-	if timeout := o.timeout(); timeout > 0 { // it includes the wait for a turn
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	if !o.inBackground {
-		defer openTurns.take(ctx, clocks.Mono)()
-	}
 	found, credentials, err := o.find(clocks)
 	if err != nil {
 		return nil, err
@@ -75,7 +65,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	}
 	c, err := New(ctx, o.config(found), Deps{
 		Network: network, Clocks: clocks, Rand: system.Rand(), Logger: o.logger, Closed: release,
-		Endpoints: func() []string { return o.findAgain(found) }, lastLeader: &lastLeader, takeTurn: laterTurns.takeBriefly,
+		Endpoints: func() []string { return o.findAgain(found) },
 	})
 	if err != nil {
 		release()
@@ -88,15 +78,10 @@ func (o *openOptions) config(found *locate.Found) Config {
 	cfg := DefaultConfig(found.Endpoints...)
 	cfg.Cluster, cfg.Agent, cfg.Connections = found.Cluster.Value, cmp.Or(o.agent, self()), o.connections
 	cfg.PreferEndpoints, cfg.InBackground = o.preferEndpoints, o.inBackground
-	cfg.RequestTimeout = o.timeout()
-	return cfg
-}
-
-func (o *openOptions) timeout() time.Duration {
 	if o.requestTimeoutSet {
-		return o.requestTimeout
+		cfg.RequestTimeout = o.requestTimeout
 	}
-	return DefaultConfig().RequestTimeout
+	return cfg
 }
 
 // self names this process for people, such as "app@web3[4711] worker".

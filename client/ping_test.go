@@ -40,7 +40,7 @@ func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
 	assert.Zero(t, n.ping.lag)
 }
 
-func TestSearchDialsNobodyIfTheNodeHasAnsweredBeforeItsTurn(t *testing.T) {
+func TestSearchDialsNobodyIfTheNodeHasAnsweredMeanwhile(t *testing.T) {
 	run(t, func(t *testing.T) {
 		c := newService(t, "n1", "n2").connect(t, "c")
 		pass(time.Second)

@@ -80,7 +80,7 @@ func (b *bench) progress(format string, args ...any) {
 
 // shape returns the usual set of clients of a cell, in which each client has its own lock.
 func (b *bench) shape(c cell) shape {
-	s := shape{clients: c.Clients, connections: c.Clients, locks: c.Clients, atOnce: usualAtOnce}
+	s := shape{clients: c.Clients, connections: c.Clients, locks: c.Clients}
 	if c.Shared {
 		s.connections = min(c.Clients, b.connections)
 	}

@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// usualAtOnce is how many clients connect or leave at the same time, where that is not what is measured.
-const usualAtOnce = 16
+// concurrentDials is how many clients connect or leave at the same time.
+const concurrentDials = 16
 
-// shape says how many of everything a set of clients has, and how many of its clients connect at once.
-type shape struct{ clients, connections, locks, atOnce int }
+// shape says how many of everything a set of clients has.
+type shape struct{ clients, connections, locks int }
 
 // clientSet is the clients of one measurement.
 type clientSet struct {
@@ -57,7 +57,7 @@ func gather(ctx context.Context, s service, of shape) (*clientSet, error) {
 	// Each set of clients has new paths, because etcd gets slower with the history of a key.
 	prefix := time.Now().UnixMilli()
 	var broken atomic.Bool
-	err := each(of.clients, of.atOnce, func(i int) (err error) {
+	err := each(of.clients, concurrentDials, func(i int) (err error) {
 		if broken.Load() { // or each of the others would wait for its own timeout
 			return nil
 		}
@@ -84,7 +84,7 @@ func (c *clientSet) leave(ctx context.Context) int {
 		}
 		return nil
 	})
-	_ = each(len(c.connections), usualAtOnce, func(i int) error {
+	_ = each(len(c.connections), concurrentDials, func(i int) error {
 		if c.connections[i] == nil {
 			return nil
 		}

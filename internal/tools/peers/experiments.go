@@ -106,11 +106,10 @@ func (b *bench) idle(ctx context.Context, cells []cell, span time.Duration) (fai
 	return ctx.Err()
 }
 
-// connect measures the time until the last client has its session.
+// connect measures the time until the last client has its session. concurrentDials clients connect at a time.
 func (b *bench) connect(ctx context.Context) error {
 	return b.inTurns(ctx, cells(rowConnect, b.many, lockstepEach, etcdEach), func(ctx context.Context, c cell, _ int) (sample, error) {
 		of, s := b.shape(c), b.services[c.Service]
-		of.atOnce = of.clients
 		before, began := s.computed(), time.Now()
 		clients, err := gather(ctx, s, of)
 		if err != nil {

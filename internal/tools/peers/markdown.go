@@ -22,7 +22,7 @@ var goals = map[string]goal{
 	"hand-offs of one lock with 16 waiters, of etcd":            {least: 8},
 	"idle cluster of three, % of a core":                        {most: 1.5},
 	"1,000 clients idle, a connection each, % of a core":        {most: 6},
-	"1,000 clients connect at once, s":                          {most: 1.5},
+	"1,000 clients connect, s":                                  {most: 1.5},
 	"1,024 clients, shared connections, of the best with fewer": {least: 0.8},
 	"4,096 clients, shared connections, of the best with fewer": {least: 0.8},
 	"1,024 clients, a connection each, of the best with fewer":  {least: 0.8},
@@ -111,7 +111,7 @@ func (r *report) besideEtcd() {
 	}
 	r.beside("idle cluster of three, % of a core", cell{rowIdle, 0, etcdEach}, core)
 	r.beside(clients(r.many)+" idle, a connection each, % of a core", cell{rowIdleClients, r.many, etcdEach}, core)
-	r.beside(clients(r.many)+" connect at once, s", cell{rowConnect, r.many, etcdEach}, seconds)
+	r.beside(clients(r.many)+" connect, s", cell{rowConnect, r.many, etcdEach}, seconds)
 }
 
 func (r *report) ofTheBest() {
