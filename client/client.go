@@ -39,8 +39,6 @@ type Client struct {
 	lastOwner atomic.Uint64
 	// lastCall numbers the calls for the observer.
 	lastCall atomic.Uint64
-	// failed is set once a round of attempts has reached no node.
-	failed atomic.Bool
 
 	mu sync.Mutex
 	// endpoints are those of the Config, or what Deps.Endpoints has returned since.

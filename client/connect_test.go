@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,30 +16,17 @@ import (
 	"lockstep/transport"
 )
 
-// heeding is a network on which followers heed the request for the leader.
-type heeding struct {
+// slowNode is a network on which a handshake with one node takes long.
+type slowNode struct {
 	transport.Network
-	cluster *cluster
-	// slow is how long a handshake with the leader takes. If cut is set, the leader does not even accept a socket.
-	slow time.Duration
-	cut  bool
-	// detours counts the handshakes with followers.
-	detours atomic.Int32
+	node  string
+	delay time.Duration
 }
 
-func (n *heeding) Dial(ctx context.Context, address string) (transport.Conn, error) {
-	request, follows := transport.LeaderRequestOf(ctx), n.cluster.Node(strings.Split(address, ":")[0]).Follows()
-	if request != nil {
-		request.Delivered.Store(follows || !n.cut)
-	}
-	switch {
-	case follows && request != nil:
-		return nil, transport.ErrBusy
-	case follows:
-		n.detours.Add(1)
-	default:
+func (n slowNode) Dial(ctx context.Context, address string) (transport.Conn, error) {
+	if strings.HasPrefix(address, n.node+":") {
 		select {
-		case <-mono.After(n.slow):
+		case <-mono.After(n.delay):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -48,31 +34,25 @@ func (n *heeding) Dial(ctx context.Context, address string) (transport.Conn, err
 	return n.Network.Dial(ctx, address)
 }
 
-func TestNewClientGoesStraightToTheLeader(t *testing.T) {
-	for name, want := range map[string]struct {
-		slow, within time.Duration
-		cut          bool
-		detours      int32
-	}{
-		"quick leader":       {},
-		"busy leader":        {slow: time.Second, within: time.Second},
-		"frozen leader":      {slow: time.Hour, within: 1500 * time.Millisecond, detours: 1},
-		"unreachable leader": {slow: time.Hour, cut: true, within: 300 * time.Millisecond, detours: 1},
-	} {
+func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
+	for name, delay := range map[string]time.Duration{"quick leader": 0, "busy leader": time.Second, "frozen leader": time.Hour} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := start(t, nodestest.Config{})
-				c.Leader()
+				leader := c.Leader()
+				<-mono.After(time.Second)
 				for seed := range uint64(6) {
-					<-mono.After(time.Second)
-					inner, _ := c.Client("operator")
-					network, began := &heeding{Network: inner, cluster: c, slow: want.slow, cut: want.cut}, mono.Now()
+					network, _ := c.Client("operator")
+					began := mono.Now()
 					cl, err := client.New(t.Context(), client.DefaultConfig(c.Addresses()...), client.Deps{
-						Network: network, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
+						Network: slowNode{network, leader, delay}, Clocks: c.Clocks(), Rand: rand.New(rand.NewPCG(1, seed)),
 					})
 					require.NoError(t, err)
-					assert.Less(t, mono.Since(began), want.within+50*time.Millisecond)
-					assert.Equal(t, want.detours, network.detours.Load())
+					assert.Less(t, mono.Since(began), min(delay, 300*time.Millisecond)+50*time.Millisecond)
+					<-mono.After(2 * time.Second)
+					status, err := cl.Status(t.Context(), "")
+					require.NoError(t, err)
+					assert.Equal(t, delay < time.Hour, status.Node == leader)
 					cl.Close()
 				}
 			})

@@ -31,13 +31,3 @@ func (n *Node) detectorOf(raft *raftwire.Raft) *detector.Detector {
 		},
 	})
 }
-
-// Follows reports whether another node leads and answers, as far as this one knows.
-func (n *Node) Follows() bool {
-	raft := n.raft.Load()
-	if raft == nil {
-		return false
-	}
-	leader, _ := raft.Leader()
-	return leader != "" && leader != n.cfg.Node && !n.detector.Load().Misses()
-}

@@ -111,7 +111,6 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 		return &codedError{exits.Config, err}
 	}
 	tuneGC()
-	gate.SetFollows(node.Follows)
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
 	gate.SetHost(func(v *secure.Visitor) { api.Serve(v) })

@@ -160,9 +160,6 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 	if n.old {
 		process.KnowOnly(engine.KindRaiseLevel - 1)
 	}
-	if secure := n.world.net.hosts[n.name].secure; secure != nil {
-		secure.SetFollows(process.Follows)
-	}
 	return true
 }
 

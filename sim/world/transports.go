@@ -28,11 +28,10 @@ type host struct {
 	// address is the one on which the machine's node listens.
 	address string
 
-	// Guarded by world.mu. credentials are those of future processes. present and secure belong to the current one.
-	// All are nil with plan.Plain.
+	// Guarded by world.mu. credentials are those of future processes. present belongs to the current one.
+	// Both are nil with plan.Plain.
 	credentials *certs.Credentials
 	present     io.Closer
-	secure      *secure.Gate
 }
 
 // become sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
@@ -69,15 +68,15 @@ func (h *host) transport() transport.Network {
 	if s.Transport == plan.Plain {
 		return h.tcp.Network
 	}
-	h.secure = secure.New(secure.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
+	security := secure.New(secure.Deps{Credentials: func() *certs.Credentials { return own }, Logger: h.world.deps.Logger})
 	if s.Transport == plan.TCP {
-		net := h.tcp.Transport(tcp.TLS(h.secure))
+		net := h.tcp.Transport(tcp.TLS(security))
 		h.present = net
 		return net
 	}
 	net, err := choice.New(
 		choice.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
-		choice.Deps{Gate: h.secure, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
+		choice.Deps{Gate: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
 	)
 	if err != nil {
 		panic("world: the settings make no transport: " + err.Error()) // the bounds of the settings prevent this

@@ -85,7 +85,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		return won.conn, won.err
 	}
 	// The node may have started between the two attempts. That must not decide the transport for the life of the connection.
-	again, cancel := context.WithTimeout(transport.WithLeaderRequest(ctx, nil), leastRetry+min(2*won.took, headStart))
+	again, cancel := context.WithTimeout(ctx, leastRetry+min(2*won.took, headStart))
 	defer cancel()
 	if conn, err := d.networks[d.preferred].Dial(again, address); err == nil {
 		_ = won.conn.Close("the other transport works, too")

@@ -23,8 +23,6 @@ type line struct {
 	transport.Network
 	takes time.Duration
 	err   error
-	// follows says that the node refuses a request for the leader.
-	follows bool
 	// connects says that the socket is connected at once. lost is how many of the first dials get no answer.
 	connects    bool
 	lost        int64
@@ -40,9 +38,6 @@ func blocked() *line { return &line{takes: never, err: secure.ErrNoAnswer} }
 
 func (l *line) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	takes, err := l.takes, l.err
-	if transport.LeaderRequestOf(ctx) != nil && l.follows {
-		err = secure.ErrCrowded
-	}
 	if l.dials.Add(1) <= l.lost {
 		takes, err = never, secure.ErrNoAnswer
 	}
@@ -133,15 +128,5 @@ func TestDialRemembersWhatWorks(t *testing.T) {
 		require.Same(t, overUDP, dial("n2:1"))
 		d.clock.Sleep(rememberFor)
 		require.Same(t, overUDP, dial("n1:1"))
-	})
-}
-
-func TestFollowerIsNotTakenForABlockedTransport(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		overTCP := &line{lost: 1, follows: true}
-		d := newDialer(transport.Auto, false /* node */, &line{}, overTCP)
-		conn, err := d.Dial(transport.WithLeaderRequest(t.Context(), new(transport.LeaderRequest)), "n1:1")
-		require.NoError(t, err)
-		require.Same(t, overTCP, conn.(lineConn).on)
 	})
 }

@@ -35,7 +35,6 @@ type Gate struct {
 	refusals   refusals
 	outdated   outdated
 	handshakes handshakes
-	follows    atomic.Pointer[func() bool]
 	host       atomic.Pointer[func(*Visitor)]
 
 	mu    sync.Mutex
@@ -66,15 +65,6 @@ func Fixed(own *certs.Credentials) *Gate {
 
 // Credentials returns those for the next handshake.
 func (g *Gate) Credentials() *certs.Credentials { return g.deps.Credentials() }
-
-// SetFollows tells the Gate how to answer Follows.
-func (g *Gate) SetFollows(follows func() bool) { g.follows.Store(&follows) }
-
-// Follows reports whether this process is a node that refuses a transport.LeaderRequest now.
-func (g *Gate) Follows() bool {
-	follows := g.follows.Load()
-	return follows != nil && (*follows)()
-}
 
 // Verified is a peer whose certificate was accepted.
 type Verified struct {

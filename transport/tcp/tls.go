@@ -51,16 +51,28 @@ type serving struct {
 func (m mutualTLS) serverConfig() *tls.Config {
 	own, last := m.gate.Credentials(), m.last.Load()
 	if last == nil || last.own != own {
-		last = &serving{own, m.heeding(fullRecords(own.UnverifiedServerTLS(Protocol)))}
+		last = &serving{own, m.withHTTP(fullRecords(own.UnverifiedServerTLS(Protocol)))}
 		m.last.Store(last)
 	}
 	return last.cfg
 }
 
+// withHTTP makes cfg switch to another configuration for dialers that speak HTTP.
+func (m mutualTLS) withHTTP(cfg *tls.Config) *tls.Config {
+	forHTTP := forVisitors(cfg, "h2", "http/1.1", "http/1.0")
+	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if m.gate.Hosts() && visits(hello) {
+			return forHTTP, nil
+		}
+		return nil, nil
+	}
+	return cfg
+}
+
 // Client implements Security.
-func (m mutualTLS) Client(ctx context.Context, socket net.Conn) (Secured, error) {
+func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
 	own := m.gate.Credentials()
-	conn := tls.Client(socket, askingForLeader(ctx, fullRecords(own.ClientTLS(Protocol))))
+	conn := tls.Client(socket, fullRecords(own.ClientTLS(Protocol)))
 	if err := handshake(conn); err != nil {
 		return Secured{}, handshakeError(own, err)
 	}
@@ -99,7 +111,7 @@ func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err 
 		if m.gate.Hosts() {
 			pointToTLS(socket, err)
 		}
-		if stranger.left == maxHandshake && ctx.Err() == nil || errors.Is(err, errFollows) {
+		if stranger.left == maxHandshake && ctx.Err() == nil {
 			arrival.Withdraw()
 		}
 		return Secured{}, err

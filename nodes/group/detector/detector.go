@@ -101,13 +101,6 @@ func (d *Detector) View() *lockstepv1.ViewReply {
 	return d.viewLocked()
 }
 
-// Misses reports whether this node considers its leader dead.
-func (d *Detector) Misses() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.missesLocked()
-}
-
 func (d *Detector) viewLocked() *lockstepv1.ViewReply {
 	term := d.raft.Term()
 	return &lockstepv1.ViewReply{
