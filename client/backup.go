@@ -18,13 +18,9 @@ const (
 	backupPause = 500 * time.Millisecond
 )
 
-// Backup writes a backup of the whole cluster to w, in the format that `lockstep backup restore` reads.
-// It contains everything that was acknowledged before the call. The cluster continues to serve meanwhile.
-// A node other than the leader sends the backup, if one can. Backup retries until ctx ends, for at most the
-// client's request timeout, as long as nothing has been written. After an error, discard what was written.
-// Errors are ErrUnavailable and ErrNotPermitted, or that of w.
-func (a *Admin) Backup(ctx context.Context, w io.Writer) error {
-	c := a.client
+// Backup implements admin.Client.Backup.
+func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
+	c := b.client
 	to := &countingWriter{to: w}
 	begin, cancel := c.withTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -156,7 +157,7 @@ func TestClusterSaysWhenThereIsNoQuorum(t *testing.T) {
 		_, err := s.Lock("/a").Acquire(t.Context())
 		require.ErrorIs(t, err, client.ErrUnavailable)
 		t.Log(err)
-		st, err := cl.Status(t.Context(), c.Address(leader))
+		st, err := admin.New(cl).Status(t.Context(), c.Address(leader))
 		require.NoError(t, err)
 		assert.False(t, st.Quorum)
 		c.Restart(down[0])
@@ -408,7 +409,7 @@ func TestReplicaServesWatchesAndStaleReads(t *testing.T) {
 		defer c.Stop()
 		operator, _ := c.connect(t)
 		defer operator.Close()
-		_, err := operator.Admin().AddReplica(t.Context(), "n4", "n4:1")
+		_, err := admin.New(operator).AddReplica(t.Context(), "n4", "n4:1")
 		require.NoError(t, err)
 		c.Prepare(nodestest.Extra{Host: "n4"})
 		c.Restart("n4")

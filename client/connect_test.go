@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 	"lockstep/transport"
 )
@@ -50,7 +51,7 @@ func TestNewClientConnectsToAnyNodeAndMovesToTheLeader(t *testing.T) {
 					require.NoError(t, err)
 					assert.Less(t, mono.Since(began), min(delay, 300*time.Millisecond)+50*time.Millisecond)
 					<-mono.After(2 * time.Second)
-					status, err := cl.Status(t.Context(), "")
+					status, err := admin.New(cl).Status(t.Context(), "")
 					require.NoError(t, err)
 					assert.Equal(t, delay < time.Hour, status.Node == leader)
 					cl.Close()

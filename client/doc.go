@@ -23,7 +23,7 @@
 //     client keeps. [Client.NewSession] opens another, for locks that must live and die together.
 //   - A [Lock] is a session's handle on a path, and [Locks] is one on several paths.
 //   - A [Lease] holds locks without a session, for whoever knows its secret. [Client.AcquireLease] returns one.
-//   - [Admin] has the calls of operators.
+//   - Package [lockstep/client/admin] has the calls of operators.
 //
 // The packages election, semaphore, rwlock and barrier, below this one, are recipes that are made of locks.
 //

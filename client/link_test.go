@@ -384,14 +384,14 @@ func TestStatusOfOneNode(t *testing.T) {
 		s := newService(t, "n1", "n2")
 		c := s.connect(t, "c")
 		pass(time.Second) // until it has found the leader
-		st, err := c.Status(t.Context(), "n2:1")
+		st, err := c.AdminBackend().Status(t.Context(), "n2:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n2", st.Node)
 		assert.Equal(t, "n1", st.Leader.Node)
-		st, err = c.Status(t.Context(), "")
+		st, err = c.AdminBackend().Status(t.Context(), "")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
-		_, err = c.Status(t.Context(), "nowhere:1")
+		_, err = c.AdminBackend().Status(t.Context(), "nowhere:1")
 		require.ErrorIs(t, err, ErrUnavailable)
 	})
 }
@@ -415,7 +415,7 @@ func TestStatusOfABusyNode(t *testing.T) {
 		c := newService(t, "n1").connect(t, "c")
 		pass(time.Second)
 		c.deps.Network = &busyNetwork{c.deps.Network, 3}
-		st, err := c.Status(t.Context(), "n1:1")
+		st, err := c.AdminBackend().Status(t.Context(), "n1:1")
 		require.NoError(t, err)
 		assert.Equal(t, "n1", st.Node)
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -203,7 +204,7 @@ func afterOneIsLostUnheard(t *testing.T) (err error) {
 		for l, err := range others.ListLocks(t.Context(), "/b").All() {
 			require.NoError(t, err)
 			require.Len(t, l.Holders, 1)
-			require.NoError(t, holder.Admin().Break(t.Context(), "/b", l.Holders[0].Token))
+			require.NoError(t, admin.InSession(holder).Break(t.Context(), "/b", l.Holders[0].Token))
 		}
 		c.Net().HealAll()
 		g := <-done
@@ -222,7 +223,7 @@ func TestOneOfSeveralLocksIsRevoked(t *testing.T) {
 		asked := make(chan string, 3)
 		locks := holder.Locks(several("/a", "/b"), client.WithYield(time.Minute, func(_ context.Context, g *client.Grant) { asked <- g.Path() }))
 		err := locks.Do(t.Context(), func(ctx context.Context, g *client.Grants) error {
-			_, err := operator.Admin().Revoke(t.Context(), "/b", g.Token("/b")) // ctx ends as soon as the holder hears of it
+			_, err := admin.InSession(operator).Revoke(t.Context(), "/b", g.Token("/b")) // ctx ends as soon as the holder hears of it
 			assert.NoError(t, err)
 			<-ctx.Done()
 			assert.Equal(t, "/b", <-asked)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -25,7 +26,7 @@ import (
 type operator struct {
 	t       *testing.T
 	c       *cluster
-	admin   *client.Admin
+	admin   *admin.Client
 	changes int
 	// hosts is the number of hosts so far. host maps each running node to its host.
 	hosts int
@@ -34,7 +35,7 @@ type operator struct {
 
 // must records a change, which the cluster must have accepted, and waits until the leader considers it
 // complete.
-func (o *operator) must(_ []client.MemberInfo, err error) {
+func (o *operator) must(_ []admin.MemberInfo, err error) {
 	o.t.Helper()
 	require.NoError(o.t, err)
 	o.changes++
@@ -150,8 +151,8 @@ func TestFiftyMembershipChangesUnderLoad(t *testing.T) {
 		g, err := precious.Lock("/precious").Acquire(t.Context())
 		require.NoError(t, err)
 
-		admin, _ := c.connect(t)
-		o := &operator{t: t, c: c, admin: admin.Admin(), host: map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"}}
+		ops, _ := c.connect(t)
+		o := &operator{t: t, c: c, admin: admin.New(ops), host: map[string]string{"n1": "n1", "n2": "n2", "n3": "n3"}}
 		for range 5 {
 			before := served.Load()
 			o.round()

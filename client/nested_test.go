@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -31,7 +32,7 @@ func TestNestedCallIsRefusedIfItWouldWaitForItself(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		cl, _ := start(t, nodestest.Config{}).connect(t)
-		require.NoError(t, cl.Admin().SetRules(t.Context(), "/flat", client.RuleHierarchy(false)))
+		require.NoError(t, admin.New(cl).SetRules(t.Context(), "/flat", admin.RuleHierarchy(false)))
 		refused := 0
 		for _, paths := range [][2]string{
 			{"/a", "/a"},

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
 )
@@ -79,10 +80,10 @@ func TestStatusKnowsTheDistances(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := clienttest.Start(t, nodestest.Config{Latency: latency})
 			cl, _ := c.Connect(t)
-			status, err := cl.Status(t.Context(), "")
+			status, err := admin.New(cl).Status(t.Context(), "")
 			for tries := 0; err == nil && len(status.Distances) < 2 && tries < 10; tries++ { // a node measures when it is asked
 				<-c.Clocks().Mono.After(2 * time.Second)
-				status, err = cl.Status(t.Context(), "")
+				status, err = admin.New(cl).Status(t.Context(), "")
 			}
 			require.NoError(t, err)
 			require.Len(t, status.Distances, 2)

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/group/raftwire/memstore"
@@ -312,7 +313,7 @@ func TestRenewedCertificates(t *testing.T) {
 		}
 	}
 	connect := func() error {
-		_, err := c.Status(t.Context(), string(endpoint[:len(endpoint)-1])) // on a new connection
+		_, err := admin.New(c).Status(t.Context(), string(endpoint[:len(endpoint)-1])) // on a new connection
 		return err
 	}
 	now := clockwork.NewRealClock().Now()

@@ -150,7 +150,7 @@ func WithLockDelay(d time.Duration) LockOption {
 }
 
 // WithPersistence makes grants outlive their session. When the session expires or ends, the lock stays
-// held without an owner until an operator, or this principal, revokes it (Admin.Revoke,
+// held without an owner until an operator, or this principal, revokes it (admin.Client.Revoke,
 // `lockstep release PATH --force`), or its hold ends. Use it for work that somebody must inspect before
 // others may continue it.
 func WithPersistence() LockOption {
@@ -174,7 +174,7 @@ func WithOwner(id OwnerID) LockOption {
 const MaxPriority = 1000
 
 // WithPriority sets the request's priority, 0 to 1000. Requests with a higher priority go first
-// if the namespace's policy uses priorities; see Admin.SetRules. A priority only affects the order of
+// if the namespace's policy uses priorities; see admin.Client.SetRules. A priority only affects the order of
 // the queue; it never takes a lock from its holder.
 func WithPriority(n uint32) LockOption { return func(o *lockOptions) { o.priority = n } }
 

@@ -35,26 +35,21 @@ func TestOptionsWithoutMeaningAreRefused(t *testing.T) {
 			_, err := session.SetValue(t.Context(), "/held", []byte("x"), opts...)
 			return err
 		}
-		rules := func(rules ...Rule) error { return session.Admin().SetRules(t.Context(), "/a", rules...) }
 		_, gracelessErr := c.NewSession(t.Context(), WithGrace(0))
 		_, ownWriteErr := g.SetValue(t.Context(), nil, ForToken(g.Token()+1))
 		for name, err := range map[string]error{
-			"a mode, then permits":        acquire(WithMode(ModeShared), WithPermits(1, 3)),
-			"permits, then a mode":        acquire(WithPermits(1, 3), WithMode(ModeShared)),
-			"an owner of the client's":    acquire(WithOwner(1 << 40)),
-			"the client's next owner":     acquire(WithOwner(session.Lock("/b").Owner() + 100)),
-			"no owner":                    acquire(WithOwner(0)),
-			"a hold of no time":           acquire(WithHold(0)),
-			"one of several, with both":   together(LockRequest{Path: "/a", Mode: ModeShared, Permits: 1, Of: 3}),
-			"a conversion with priority":  g.Convert(t.Context(), ModeShared, WithPriority(1)),
-			"a grace period of no time":   gracelessErr,
-			"a write for no grant":        write(ForToken(0)),
-			"a write for two grants":      write(ForToken(g.Token()), ForToken(g.Token()+1)),
-			"a holder's for another":      ownWriteErr,
-			"no policy beside a rule":     rules(RuleHierarchy(true), RulePolicy(0)),
-			"no scheme beside a rule":     rules(RuleDeadlocks(0), RuleHierarchy(true)),
-			"a step of no time":           rules(RuleStep(0), RuleHierarchy(true)),
-			"a seed that changes nothing": rules(RuleSeed(0), RuleHierarchy(true)),
+			"a mode, then permits":       acquire(WithMode(ModeShared), WithPermits(1, 3)),
+			"permits, then a mode":       acquire(WithPermits(1, 3), WithMode(ModeShared)),
+			"an owner of the client's":   acquire(WithOwner(1 << 40)),
+			"the client's next owner":    acquire(WithOwner(session.Lock("/b").Owner() + 100)),
+			"no owner":                   acquire(WithOwner(0)),
+			"a hold of no time":          acquire(WithHold(0)),
+			"one of several, with both":  together(LockRequest{Path: "/a", Mode: ModeShared, Permits: 1, Of: 3}),
+			"a conversion with priority": g.Convert(t.Context(), ModeShared, WithPriority(1)),
+			"a grace period of no time":  gracelessErr,
+			"a write for no grant":       write(ForToken(0)),
+			"a write for two grants":     write(ForToken(g.Token()), ForToken(g.Token()+1)),
+			"a holder's for another":     ownWriteErr,
 		} {
 			var e *Error
 			if assert.ErrorIs(t, err, ErrInvalid, name) && assert.True(t, errors.As(err, &e), name) {

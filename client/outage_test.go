@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
@@ -83,7 +84,7 @@ func TestTimePassesWithoutALeader(t *testing.T) {
 		c.Net().HealAll()
 		mono.Sleep(5 * time.Second)
 		assert.Equal(t, 70*time.Second, held())
-		status, err := cl.Status(t.Context(), "")
+		status, err := admin.New(cl).Status(t.Context(), "")
 		require.NoError(t, err)
 		assert.WithinDuration(t, c.Clocks().Wall(), status.LogClock, 6*time.Second)
 	})
@@ -129,7 +130,7 @@ func TestDoWithSeveralLocksReportsALostOneInAnOutage(t *testing.T) {
 	withCut(t, func(t *testing.T, c *clienttest.Cluster, cl *client.Client, cut func()) {
 		s, other := session(t, cl), c.Session(t)
 		err := s.Locks(several("/a", "/b")).Do(t.Context(), func(_ context.Context, g *client.Grants) error {
-			assert.NoError(t, other.Admin().Break(t.Context(), "/a", g.Token("/a")))
+			assert.NoError(t, admin.InSession(other).Break(t.Context(), "/a", g.Token("/a")))
 			mono.Sleep(time.Second)
 			cut()
 			return nil
@@ -144,7 +145,7 @@ func TestNothingIsBrokenAfterTheContext(t *testing.T) {
 		require.NoError(t, err)
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
-		require.ErrorIs(t, c.Session(t).Admin().Break(ended, "/a", g.Token()), client.ErrUnavailable)
+		require.ErrorIs(t, admin.InSession(c.Session(t)).Break(ended, "/a", g.Token()), client.ErrUnavailable)
 		mono.Sleep(time.Second)
 		assert.True(t, g.Held())
 	})
@@ -157,7 +158,7 @@ func TestErrorIsAboutItsOwnRequest(t *testing.T) {
 		_, err := s.Lock("/b").Acquire(t.Context())
 		require.NoError(t, err)
 		err = cl.Do(t.Context(), "/a", func(ctx context.Context, g *client.Grant) error {
-			go func() { _ = s.Admin().Break(t.Context(), "/a", g.Token()) }()
+			go func() { _ = admin.InSession(s).Break(t.Context(), "/a", g.Token()) }()
 			_, err := cl.Acquire(ctx, "/b")
 			require.ErrorIs(t, err, client.ErrTimeout)
 			require.ErrorIs(t, err, context.Canceled)

@@ -186,3 +186,11 @@ func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
 func notAsked(ctx context.Context, op, path string, family error) *Error {
 	return &Error{Op: op, Path: path, Err: family, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
 }
+
+// forbidden returns the error of a request that was waiting when its principal lost the right.
+func forbidden(op, path string) *Error {
+	return &Error{
+		Op: op, Path: path, Err: ErrNotPermitted, Reason: ReasonForbidden,
+		Detail: fmt.Sprintf("this principal has lost the right to acquire %s while it was waiting: ask an operator for it", path),
+	}
+}

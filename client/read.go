@@ -2,12 +2,10 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/transport"
 )
 
 // ask submits q, waits for its answer, and returns the part of it that get selects.
@@ -198,40 +196,4 @@ func (c *Client) ListWaiters(ctx context.Context, prefix string, opts ...ReadOpt
 		l, err := read(ctx, c, "list waiters", prefix, options, frame, (*lockstepv1.NodeFrame).GetWaiterList)
 		return page[*lockstepv1.Waiter]{l.GetWaiters(), l.GetInfo(), l.GetMore()}, err
 	})
-}
-
-// Status returns the status of the node at endpoint, over a new connection. If endpoint is empty,
-// it asks the node that this client is connected to. A node answers even if there is no leader.
-func (c *Client) Status(ctx context.Context, endpoint string) (Status, error) {
-	frame := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
-	if endpoint == "" {
-		answer, err := read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
-		if err != nil {
-			return Status{}, err
-		}
-		return status(answer), nil
-	}
-	n, err := c.links[0].openOnly(ctx, endpoint, false /* asStranger */)
-	if errors.Is(err, errIdleEpoch) { // the status says what a restored node waits for
-		n, err = c.links[0].openOnly(ctx, endpoint, true /* asStranger */)
-	}
-	if err != nil {
-		return Status{}, ofOperation("status", "", err)
-	}
-	defer n.close(errors.New("asked and answered"))
-	ctx, cancel := c.withTimeout(ctx, statusPatience)
-	defer cancel()
-	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
-	defer stop()
-	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
-		return Status{}, ofOperation("status", "", err)
-	}
-	f := new(lockstepv1.NodeFrame)
-	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
-		return Status{}, ofOperation("status", "", err)
-	}
-	if f.GetStatus() == nil {
-		return Status{}, unexpected("status", "", f)
-	}
-	return status(f.GetStatus()), nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
 )
@@ -55,13 +56,13 @@ func TestNothingWaitsWithARevokedCertificate(t *testing.T) {
 		}
 		<-c.Clocks().Mono.After(time.Second)
 		require.Empty(t, ended)
-		revoked := client.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
-		require.NoError(t, operator.Admin().SetACL(t.Context(), client.ACL{Revoked: []client.RevokedCertificate{revoked}}, 0, false))
+		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 		c.Crash(c.Followers()[0])
 		<-c.Clocks().Mono.After(15 * time.Second)
 		assert.Len(t, ended, len(waits))
 		begun := c.Clocks().Mono.Now()
-		_, err = thief.Status(t.Context(), "")
+		_, err = admin.New(thief).Status(t.Context(), "")
 		require.ErrorIs(t, err, client.ErrNotPermitted)
 		assert.Less(t, c.Clocks().Mono.Since(begun), time.Second, "it is known by now")
 	})
@@ -79,8 +80,8 @@ func TestHolderLearnsThatItsCertificateIsRevoked(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, session.Refusal())
 
-		revoked := client.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
-		require.NoError(t, operator.Admin().SetACL(t.Context(), client.ACL{Revoked: []client.RevokedCertificate{revoked}}, 0, false))
+		revoked := admin.RevokedCertificate{Principal: "thief", Before: c.Clocks().Wall().Add(time.Hour)}
+		require.NoError(t, admin.New(operator).SetACL(t.Context(), admin.ACL{Revoked: []admin.RevokedCertificate{revoked}}, 0, false))
 
 		<-grant.Context().Done()
 		lost := context.Cause(grant.Context())

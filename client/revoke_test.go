@@ -148,32 +148,3 @@ func TestWhoHoldsARevokedLockMayNotEnterItAgain(t *testing.T) {
 		close(yielded)
 	})
 }
-
-func TestOperatorRevokesAndBreaks(t *testing.T) {
-	run(t, func(t *testing.T) {
-		s := newService(t, "n1")
-		operator := s.connect(t, "ooo").session(t)
-		session := s.connect(t, "a").session(t)
-		g, h := acquired(t, session.Lock("/a")), acquired(t, session.Lock("/b"))
-		r, err := operator.Admin().Revoke(t.Context(), "/a", g.Token())
-		require.NoError(t, err)
-		assert.False(t, r.Ended)
-		assert.NotZero(t, r.Number)
-		ctx := h.Context()
-		require.NoError(t, operator.Admin().Break(t.Context(), "/b", h.Token()))
-		<-ctx.Done()
-		require.ErrorIs(t, context.Cause(ctx), ReasonRevoked)
-		_, err = operator.Admin().Revoke(t.Context(), "/b", h.Token())
-		require.ErrorIs(t, err, ReasonNotHeld)
-
-		s.with(func() { s.intercept = func(*lockstepv1.ClientFrame) bool { return true } })
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		_, err = operator.Admin().Revoke(ctx, "/b", h.Token())
-		require.ErrorIs(t, err, ErrUnavailable)
-		require.NotErrorIs(t, err, ErrOutcomeUnknown, "nothing was asked")
-		operator.client.Close()
-		_, err = operator.Admin().Revoke(t.Context(), "/b", h.Token())
-		require.ErrorIs(t, err, ErrSessionExpired)
-	})
-}

@@ -105,56 +105,6 @@ type Rules struct {
 	Seed      uint64        `json:"seed,omitempty"`
 }
 
-// Rule changes one of a namespace's rules.
-type Rule func(*ruleOptions)
-
-type ruleOptions struct {
-	msg *lockstepv1.SetRules
-	// wrong says what is wrong with the rules. It is empty if nothing is.
-	wrong string
-}
-
-// ruleOf returns a rule that set writes into the message. A zero value is refused, because in the
-// message it means that the rule stays as it is.
-func ruleOf[T comparable](name string, value T, set func(*lockstepv1.SetRules)) Rule {
-	return func(o *ruleOptions) {
-		var zero T
-		if value == zero {
-			o.wrong = "the " + name + " is 0: leave the rule out to keep it as it is"
-		}
-		set(o.msg)
-	}
-}
-
-// RuleHierarchy sets whether a lock covers everything below it. It fails with ReasonNamespaceInUse
-// while locks of the namespace are in use.
-func RuleHierarchy(on bool) Rule { return func(o *ruleOptions) { o.msg.Hierarchy = &on } }
-
-// RulePolicy sets the policy that orders waiting requests, including those that wait already.
-func RulePolicy(p Policy) Rule {
-	return ruleOf("policy", p, func(m *lockstepv1.SetRules) { m.Policy = lockstepv1.Policy(p) })
-}
-
-// RuleStep sets how much waiting counts as one step of priority under PolicyHybrid, and how long before its
-// deadline nobody overtakes a request under PolicyDeadline: 1 ms to 1 h.
-func RuleStep(d time.Duration) Rule {
-	return ruleOf("step", d, func(m *lockstepv1.SetRules) { m.StepNs = int64(d) })
-}
-
-// RuleSeed sets the seed for PolicyRandom, from 1.
-func RuleSeed(n uint64) Rule {
-	return ruleOf("seed", n, func(m *lockstepv1.SetRules) { m.Seed = n })
-}
-
-// RuleDeadlocks sets the scheme for handling deadlocks.
-func RuleDeadlocks(d Deadlocks) Rule {
-	return ruleOf("deadlock scheme", d, func(m *lockstepv1.SetRules) { m.Deadlocks = lockstepv1.DeadlockScheme(d) })
-}
-
-// RuleNone removes all rules of a path, with those of the locks below it, so that the rules around it apply. No other rule
-// can be given with it.
-func RuleNone() Rule { return func(o *ruleOptions) { o.msg.Remove = true } }
-
 // ListRules lists all rules that were set. With a path, it lists the rules that apply there. Errors are
 // those of ListLocks.
 func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
@@ -164,37 +114,5 @@ func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption)
 		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListRules{ListRules: m}}
 		l, err := read(ctx, c, "list rules", path, options, frame, (*lockstepv1.NodeFrame).GetRuleList)
 		return page[*lockstepv1.Rules]{items: l.GetRules(), read: l.GetInfo()}, err
-	})
-}
-
-// Deadlock describes a deadlock that was broken by refusing the first of its links.
-type Deadlock struct {
-	Position Position       `json:"position"`
-	Time     LogTime        `json:"time_ns"`
-	Links    []DeadlockLink `json:"links"`
-	// Length is the number of owners in the cycle. Links may have fewer.
-	Length uint32 `json:"length"`
-}
-
-// DeadlockLink is an owner that waited for the next one in the cycle. The last one waited for the
-// first.
-type DeadlockLink struct {
-	Session SessionID `json:"session"`
-	Owner   OwnerID   `json:"owner"`
-	Path    string    `json:"path"`
-	Mode    Mode      `json:"mode"`
-	// Token is the token of the next owner's grant that was in the way. It is 0 if the next owner
-	// was ahead in the queue.
-	Token Token `json:"token,omitempty"`
-}
-
-// ListDeadlocks lists the most recently broken deadlocks, oldest first. Errors are those of ListLocks.
-func (c *Client) ListDeadlocks(ctx context.Context, opts ...ReadOption) *List[Deadlock] {
-	options := readOptionsOf(opts)
-	return list(deadlock, func(*lockstepv1.Deadlock) (page[*lockstepv1.Deadlock], error) {
-		m := &lockstepv1.ListDeadlocks{Consistency: options.consistency()}
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListDeadlocks{ListDeadlocks: m}}
-		l, err := read(ctx, c, "list deadlocks", "", options, frame, (*lockstepv1.NodeFrame).GetDeadlockList)
-		return page[*lockstepv1.Deadlock]{items: l.GetDeadlocks(), read: l.GetInfo()}, err
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -40,7 +41,7 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		two, _ := c.connect(t)
 		a, b := session(t, one), session(t, two)
 		require.NoError(t,
-			a.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(client.DeadlocksDetect), client.RulePolicy(client.PolicyPriority)))
+			admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksDetect), admin.RulePolicy(client.PolicyPriority)))
 		elder, younger := client.WithOwner(7), client.WithOwner(8)
 		_, err := a.Lock("/x", elder).Acquire(t.Context())
 		require.NoError(t, err)
@@ -63,7 +64,7 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		require.NoError(t, held.Release(t.Context()))
 		require.NoError(t, <-got)
 
-		deadlocks, err := two.ListDeadlocks(t.Context()).Collect()
+		deadlocks, _, err := admin.New(two).ListDeadlocks(t.Context())
 		require.NoError(t, err)
 		require.Len(t, deadlocks, 1)
 		assert.Equal(t, []string{"/x", "/y"}, []string{deadlocks[0].Links[0].Path, deadlocks[0].Links[1].Path})
@@ -72,8 +73,8 @@ func TestYoungestOfADeadlockIsTold(t *testing.T) {
 		require.Len(t, rules, 1)
 		assert.Equal(t,
 			client.Rules{Path: "/", Hierarchy: true, Policy: client.PolicyPriority, Deadlocks: client.DeadlocksDetect, Step: time.Second}, rules[0])
-		require.ErrorIs(t, a.Admin().SetRules(t.Context(), "/", client.RuleHierarchy(false)), client.ReasonNamespaceInUse)
-		require.ErrorIs(t, a.Admin().SetRules(t.Context(), "/x/y", client.RuleDeadlocks(client.DeadlocksTimeout)), client.ErrInvalid)
+		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleHierarchy(false)), client.ReasonNamespaceInUse)
+		require.ErrorIs(t, admin.InSession(a).SetRules(t.Context(), "/x/y", admin.RuleDeadlocks(client.DeadlocksTimeout)), client.ErrInvalid)
 	})
 }
 

@@ -402,7 +402,7 @@ func TestClosedClient(t *testing.T) {
 		assert.ErrorIs(t, session.End(t.Context()), ReasonClosed)
 		_, err := c.NewSession(t.Context())
 		require.ErrorIs(t, err, ReasonClosed)
-		_, err = c.Status(t.Context(), "")
+		_, err = c.AdminBackend().Status(t.Context(), "")
 		require.ErrorIs(t, err, ReasonClosed)
 		for _, err := range c.Watch(t.Context(), "/") {
 			require.ErrorIs(t, err, ReasonClosed)

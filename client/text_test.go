@@ -27,9 +27,6 @@ func TestTextThatCannotBeSent(t *testing.T) {
 			_, calls["value"] = c.Value(t.Context(), text)
 			_, calls["list"] = c.ListLocks(t.Context(), text).Collect()
 			_, calls["explain"] = c.Explain(t.Context(), text, 1)
-			_, calls["revoke"] = c.Admin().Revoke(t.Context(), text, 1)
-			_, calls["add member"] = c.Admin().AddMember(t.Context(), text, "n1:1")
-			calls["set rules"] = c.Admin().SetRules(t.Context(), text, RuleSeed(1))
 			for _, err := range c.Watch(t.Context(), text) {
 				calls["watch"] = err
 			}

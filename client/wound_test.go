@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/nodes/nodestest"
 )
 
@@ -31,7 +32,7 @@ func TestOlderOwnerGetsWhatAYoungerOneHolds(t *testing.T) {
 		one, _ := c.connect(t)
 		two, _ := c.connect(t)
 		a, b := session(t, one), session(t, two)
-		require.NoError(t, a.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(client.DeadlocksWoundWait)))
+		require.NoError(t, admin.InSession(a).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
 		elder, younger := client.WithOwner(7), client.WithOwner(8)
 		x, err := a.Lock("/x", elder).Acquire(t.Context())
 		require.NoError(t, err)
@@ -58,7 +59,7 @@ func TestYoungerOwnerLosesItsPlace(t *testing.T) {
 		c := start(t, nodestest.Config{})
 		one, _ := c.connect(t)
 		s := session(t, one)
-		require.NoError(t, s.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(client.DeadlocksWoundWait)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(client.DeadlocksWoundWait)))
 		x, err := s.Lock("/x").Acquire(t.Context())
 		require.NoError(t, err)
 		elder := client.WithOwner(70)
@@ -138,7 +139,7 @@ func soleSession(t *testing.T, scheme client.Deadlocks) *client.Session {
 	c := start(t, nodestest.Config{})
 	one, _ := c.connect(t)
 	s := session(t, one)
-	require.NoError(t, s.Admin().SetRules(t.Context(), "/", client.RuleDeadlocks(scheme)))
+	require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/", admin.RuleDeadlocks(scheme)))
 	mono.Sleep(10 * time.Second) // by then, the service keeps the ages itself
 	return s
 }

@@ -79,21 +79,14 @@ func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts .
 			Detail: fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(msg.GetData()), MaxValue),
 		}
 	}
-	r := s.newWrite(opWrite, path)
+	r := s.newRequest(opWrite, path, nil)
+	r.withdraws = true // otherwise it might take effect after the caller has written something else
 	msg.Header, r.frame.Body = &r.header, &lockstepv1.ClientFrame_SetValue{SetValue: msg}
 	set, err := change(ctx, r, (*lockstepv1.NodeFrame).GetValueSet)
 	return Version(set.GetVersion()), err
 }
 
 const opWrite = "write value"
-
-// newWrite returns a request for change that writes a value, rules or rights. It is withdrawn when its caller stops waiting.
-// Otherwise it might take effect after the caller has written something else.
-func (s *Session) newWrite(op, path string) *request {
-	r := s.newRequest(op, path, nil)
-	r.withdraws = true
-	return r
-}
 
 // change sends a request that has no decider yet, waits for its outcome, and returns the part of its answer that get selects.
 func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFrame) *A) (*A, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 )
 
@@ -80,7 +81,7 @@ func TestAuthorityReplacedTwelveTimesUnderLoad(t *testing.T) {
 		folders = append(folders, filepath.Join(c.Data, n.Name))
 	}
 	// step runs a command, renews all certificates, and waits until the nodes use them.
-	step := func(name string, done func(*client.Certificates) bool) {
+	step := func(name string, done func(*admin.Certificates) bool) {
 		run("authority", name, "--dir", pki)
 		run(append([]string{"renew", "--authority", pki}, folders...)...)
 		for _, n := range c.Nodes {
@@ -98,9 +99,9 @@ func TestAuthorityReplacedTwelveTimesUnderLoad(t *testing.T) {
 	began := time.Now()
 	for range replacements {
 		before := rounds.Load()
-		step("add", func(now *client.Certificates) bool { return len(now.Authorities) == 2 && now.Issuer == former })
-		step("use", func(now *client.Certificates) bool { return now.Issuer != former })
-		step("drop", func(now *client.Certificates) bool { return len(now.Authorities) == 1 })
+		step("add", func(now *admin.Certificates) bool { return len(now.Authorities) == 2 && now.Issuer == former })
+		step("use", func(now *admin.Certificates) bool { return now.Issuer != former })
+		step("drop", func(now *admin.Certificates) bool { return len(now.Authorities) == 1 })
 		former = c.Status(c.Nodes[0]).Certificates.Issuer
 		harness.Eventually(t, "clients go on", func() bool { return rounds.Load() > before })
 	}

@@ -18,6 +18,7 @@ import (
 
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 	"lockstep/engine"
 )
@@ -177,7 +178,7 @@ func clientsGetThroughWhileBusy(t *testing.T, all []installedClient) {
 	clientScript(t, c.Data, "lockstep acl quota 'busy-*' --requests 1 --data .")
 	observer, holders := c.Client(t), map[string]*harness.Process{}
 	for _, l := range all {
-		password, _, err := observer.Admin().IssuePassword(t.Context(), "busy-"+l.name, "", client.PasswordLimits{})
+		password, _, err := admin.New(observer).IssuePassword(t.Context(), "busy-"+l.name, "", admin.PasswordLimits{})
 		require.NoError(t, err)
 		holders[password] = l.start(t, c.Data, []string{"LOCKSTEP_PASSWORD=" + password}, "driver", "hold", "/"+l.name, "12")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 )
 
@@ -112,7 +113,7 @@ func (l installedClient) provesWhoItIs(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	observer, foreign, path := c.Client(t), t.TempDir(), "/credentials/"+l.name
 	harness.Prepare(t, foreign, 1)
-	password, issued, err := observer.Admin().IssuePassword(t.Context(), "ci", "", client.PasswordLimits{})
+	password, issued, err := admin.New(observer).IssuePassword(t.Context(), "ci", "", admin.PasswordLimits{})
 	require.NoError(t, err)
 	ca := "LOCKSTEP_CA=" + c.Data + "/client/ca.pem"
 	hold := func(data string, env ...string) *harness.Process {
@@ -127,7 +128,7 @@ func (l installedClient) provesWhoItIs(t *testing.T, c *harness.Cluster) {
 	p.Send("")
 	p.Line(t, "released")
 
-	_, err = observer.Admin().RevokePassword(t.Context(), issued.ID)
+	_, err = admin.New(observer).RevokePassword(t.Context(), issued.ID)
 	require.NoError(t, err)
 	hold("", ca, "LOCKSTEP_PASSWORD="+password).Line(t, "failed Denied")
 	require.Contains(t, hold(foreign).Line(t, "failed ConfigError"), "certificate")

@@ -15,15 +15,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 )
 
-func history(t *testing.T, c *harness.Cluster, args ...string) client.History {
+func history(t *testing.T, c *harness.Cluster, args ...string) admin.History {
 	t.Helper()
 	code, out := c.Run(t, append([]string{"history", "-o", "json"}, args...)...)
 	require.Contains(t, []int{0, 69}, code, "69: nothing was found, and a node is down: %s", out)
-	var h client.History
+	var h admin.History
 	document := out[max(0, strings.IndexByte(out, '{')):] // what stands around it was on standard error
 	require.NoError(t, json.NewDecoder(strings.NewReader(document)).Decode(&h), out)
 	return h
@@ -71,7 +71,7 @@ func TestHistoryNamesWhoBrokeALock(t *testing.T) {
 	assert.Zero(t, quiet.Wait(t))
 	assert.Equal(t, said, quiet.Output(), "nothing is taken from a command that has ended")
 
-	check := func(h client.History) client.HistoryRecord {
+	check := func(h admin.History) admin.HistoryRecord {
 		require.Len(t, h.Records, 1, h)
 		r := h.Records[0]
 		assert.Equal(t, "the deployment is stuck", r.Reason)
@@ -81,7 +81,7 @@ func TestHistoryNamesWhoBrokeALock(t *testing.T) {
 		assert.NotEmpty(t, r.Host)
 		return r
 	}
-	var first client.HistoryRecord
+	var first admin.HistoryRecord
 	harness.Eventually(t, "the record to be written", func() bool {
 		h := history(t, c, "/deploy", "--action", "broken", "--since", "1h")
 		if len(h.Records) == 0 {

@@ -14,20 +14,20 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/e2e/harness"
 	"lockstep/internal/pki"
 	"lockstep/transport/certs"
 )
 
 // members returns the members that the command line lists.
-func members(t *testing.T, c *harness.Cluster) map[string]client.MemberInfo {
+func members(t *testing.T, c *harness.Cluster) map[string]admin.MemberInfo {
 	t.Helper()
 	code, out := c.Run(t, "members", "-o", "json")
 	require.Zero(t, code, out)
-	var list struct{ Members []client.MemberInfo }
+	var list struct{ Members []admin.MemberInfo }
 	require.NoError(t, json.Unmarshal([]byte(out), &list))
-	all := map[string]client.MemberInfo{}
+	all := map[string]admin.MemberInfo{}
 	for _, m := range list.Members {
 		all[m.Node] = m
 	}
@@ -47,7 +47,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	wiped.Kill(t)
 	c.Wipe(t, wiped)
 	wiped.Start(t)
-	var status *client.Status
+	var status *admin.Status
 	harness.Eventually(t, "the node to say what to do", func() bool {
 		status = c.Status(wiped)
 		return status != nil && contains(status.Waits, "lockstep members replace "+wiped.Name)

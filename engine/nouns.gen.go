@@ -448,10 +448,10 @@ const (
 	// EventValueCleared: Path, Session, Token; also Reason if the value was cleared because the
 	// grant with Token ended.
 	EventValueCleared EventKind = 20
-	// EventRulesSet: Path; see Admin.SetRules.
+	// EventRulesSet: Path; see admin.Client.SetRules.
 	// The rules of a namespace have changed.
 	EventRulesSet EventKind = 25
-	// EventACLSet: Path ("/"), Session, Principal; see Admin.SetACL.
+	// EventACLSet: Path ("/"), Session, Principal; see admin.Client.SetACL.
 	// The access control list has changed.
 	EventACLSet EventKind = 26
 	// EventRevoking: Path, Session, Owner, Mode, Token, Revocation, Reason. The holder is asked to

@@ -13,6 +13,7 @@ import (
 
 	"lockstep/chaos/random"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/linearizability/history"
 	"lockstep/transport"
 	"lockstep/transport/clocks/system"
@@ -31,11 +32,11 @@ func (w *Cluster) Replace(ctx context.Context, name string) error {
 		return err
 	}
 	defer c.Close()
-	for members, err := c.Admin().ReplaceMember(ctx, name); ; members, err = c.Admin().ListMembers(ctx) {
+	for members, err := admin.New(c).ReplaceMember(ctx, name); ; members, err = admin.New(c).ListMembers(ctx) {
 		if err != nil {
 			return err
 		}
-		if slices.ContainsFunc(members, func(m client.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
+		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
 		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {

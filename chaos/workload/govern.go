@@ -7,6 +7,7 @@ import (
 
 	"lockstep/chaos/fault"
 	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // Operator is the principal of the client that sets access control lists.
@@ -15,29 +16,29 @@ const Operator = "operator"
 // Govern replaces the access control list, as an operator. It writes even if nothing changes, so that no
 // earlier change can follow.
 func Govern(ctx context.Context, c *client.Client, list fault.AccessList) error {
-	var next client.ACL
+	var next admin.ACL
 	for _, r := range list.Rules {
-		right, err := client.ParseRights(r.Right)
+		right, err := admin.ParseRights(r.Right)
 		if err != nil {
 			return err
 		}
-		next.Rules = append(next.Rules, client.AccessRule{Principal: r.Principal, Path: r.Path, Rights: right})
+		next.Rules = append(next.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Rights: right})
 	}
 	if len(next.Rules) > 0 {
-		next.Rules = append(next.Rules, client.AccessRule{Principal: Operator, Path: "/", Rights: client.RightAdmin})
+		next.Rules = append(next.Rules, admin.AccessRule{Principal: Operator, Path: "/", Rights: admin.RightAdmin})
 	}
-	slices.SortFunc(next.Rules, func(a, b client.AccessRule) int {
+	slices.SortFunc(next.Rules, func(a, b admin.AccessRule) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Principal, b.Principal))
 	})
 	for _, q := range list.Quotas {
-		next.Quotas = append(next.Quotas, client.Quota{
+		next.Quotas = append(next.Quotas, admin.Quota{
 			Principal: q.Principal, Namespace: q.Namespace, Sessions: q.Sessions, Locks: q.Locks, Waiters: q.Waiters,
 		})
 	}
-	slices.SortFunc(next.Quotas, func(a, b client.Quota) int { return cmp.Compare(a.Principal, b.Principal) })
-	now, err := c.Access(ctx)
+	slices.SortFunc(next.Quotas, func(a, b admin.Quota) int { return cmp.Compare(a.Principal, b.Principal) })
+	now, err := admin.New(c).Access(ctx)
 	if err != nil {
 		return err
 	}
-	return c.Admin().SetACL(ctx, next, now.Version, true /* sure */)
+	return admin.New(c).SetACL(ctx, next, now.Version, true /* sure */)
 }

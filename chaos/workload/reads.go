@@ -5,6 +5,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/linearizability/history"
 )
 
@@ -79,7 +80,7 @@ func (w *worker) askStatus(ctx context.Context, a *plan.AskStatus) bool {
 		address = w.deps.Address(a.Node)
 	}
 	op := w.call(history.Call{Worker: w.name, Operation: history.OpStatus, Path: a.Node})
-	status, err := w.client.Status(ctx, address)
+	status, err := admin.New(w.client).Status(ctx, address)
 	if err != nil {
 		w.failed(op, history.OpStatus, err)
 		return false

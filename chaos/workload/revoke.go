@@ -6,6 +6,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // revokePatience bounds a revocation, which would never end without a quorum.
@@ -27,9 +28,9 @@ func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
 		}
 		for _, h := range l.Holders {
 			if a.Now {
-				err = session.Admin().Break(ctx, l.Path, h.Token)
+				err = admin.InSession(session).Break(ctx, l.Path, h.Token)
 			} else {
-				_, err = session.Admin().Revoke(ctx, l.Path, h.Token)
+				_, err = admin.InSession(session).Revoke(ctx, l.Path, h.Token)
 			}
 			did = did || err == nil
 		}

@@ -7,6 +7,7 @@ import (
 
 	"lockstep/chaos/plan"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/linearizability/history"
 )
 
@@ -57,27 +58,27 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
 		Hierarchy: history.Switch(t.Hierarchy), Policy: history.Policy(t.Waiting.Queue), Scheme: history.Scheme(t.Waiting.Deadlocks),
 	}))
-	err := session.Admin().SetRules(ctx, t.Path, rules...)
+	err := admin.InSession(session).SetRules(ctx, t.Path, rules...)
 	return p.concluded(op, history.OpSetRules, err), errors.Is(err, client.ReasonNamespaceInUse)
 }
 
 // rulesOf converts a namespace's rules to the client's types.
-func rulesOf(t plan.Namespace) (rules []client.Rule) {
+func rulesOf(t plan.Namespace) (rules []admin.Rule) {
 	w := t.Waiting
 	if t.Hierarchy != plan.AsItIs {
-		rules = append(rules, client.RuleHierarchy(t.Hierarchy == plan.On))
+		rules = append(rules, admin.RuleHierarchy(t.Hierarchy == plan.On))
 	}
 	if w.Queue != 0 {
-		rules = append(rules, client.RulePolicy(client.Policy(w.Queue)))
+		rules = append(rules, admin.RulePolicy(client.Policy(w.Queue)))
 	}
 	if w.Deadlocks != 0 {
-		rules = append(rules, client.RuleDeadlocks(client.Deadlocks(w.Deadlocks)))
+		rules = append(rules, admin.RuleDeadlocks(client.Deadlocks(w.Deadlocks)))
 	}
 	if w.Step != 0 {
-		rules = append(rules, client.RuleStep(w.Step))
+		rules = append(rules, admin.RuleStep(w.Step))
 	}
 	if w.Seed != 0 {
-		rules = append(rules, client.RuleSeed(uint64(w.Seed)))
+		rules = append(rules, admin.RuleSeed(uint64(w.Seed)))
 	}
 	return rules
 }

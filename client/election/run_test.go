@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/client/election"
 	"lockstep/nodes/nodestest"
@@ -83,7 +84,7 @@ func TestRunCampaignsWhereItMayNotWait(t *testing.T) {
 				c := clienttest.Start(t, nodestest.Config{})
 				one, _ := c.Connect(t)
 				other, _ := c.Connect(t)
-				require.NoError(t, one.Admin().SetRules(t.Context(), "/elections", client.RuleDeadlocks(scheme)))
+				require.NoError(t, admin.New(one).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(scheme)))
 				began, resign, results := make(chan string, 10), make(chan struct{}), make(chan error, 2)
 				run := func(name string, c *client.Client) {
 					results <- election.Run(t.Context(), c, role, func(ctx context.Context) error {
@@ -113,7 +114,7 @@ func TestRunKeepsItsAgeWhileItIsRefused(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		candidate, _ := c.Connect(t)
 		s := c.Session(t)
-		require.NoError(t, s.Admin().SetRules(t.Context(), "/elections", client.RuleDeadlocks(client.DeadlocksWaitDie)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/elections", admin.RuleDeadlocks(client.DeadlocksWaitDie)))
 		older, err := s.Lock(role, client.WithMode(client.ModeShared)).Acquire(t.Context())
 		require.NoError(t, err)
 		ctx, stop := context.WithCancel(t.Context())

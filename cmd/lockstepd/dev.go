@@ -16,6 +16,7 @@ import (
 	"golang.org/x/term"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstepd/internal/dev"
 	"lockstep/internal/launch"
 	"lockstep/internal/settings"
@@ -117,7 +118,7 @@ func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.He
 	var wg sync.WaitGroup
 	for _, m := range p.Members {
 		wg.Go(func() {
-			s, err := a.client.Status(ctx, m.Address)
+			s, err := admin.New(a.client).Status(ctx, m.Address)
 			mu.Lock()
 			defer mu.Unlock()
 			if err == nil {
@@ -131,7 +132,7 @@ func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.He
 	wg.Wait()
 	if first := p.Members[0].Node; a.steer && h.Leader != "" && h.Leader != first && h.Answering == len(p.Members) {
 		a.steer = false
-		_, _ = a.client.Admin().TransferLeadership(ctx, first) // any leader will do
+		_, _ = admin.New(a.client).TransferLeadership(ctx, first) // any leader will do
 		return dev.Health{Answering: h.Answering}
 	}
 	if h.Leader != "" {

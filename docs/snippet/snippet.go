@@ -18,7 +18,7 @@ var (
 
 // available are the packages that statements may use without an import.
 var available = map[string]string{
-	"election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
+	"admin": "lockstep/client/admin", "election": "lockstep/client/election", "errors": "errors", "fence": "lockstep/client/fence",
 	"fmt": "fmt", "probe": "lockstep/internal/probe", "time": "time",
 }
 

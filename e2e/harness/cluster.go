@@ -21,6 +21,7 @@ import (
 
 	"lockstep/chaos/process/relay"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/launch"
 	"lockstep/internal/point"
 	"lockstep/transport/certs"
@@ -235,10 +236,10 @@ func (c *Cluster) Client(t testing.TB, options ...client.Option) *client.Client 
 }
 
 // Status returns the status of one node, or nil if the node does not answer.
-func (c *Cluster) Status(n *Node) *client.Status {
+func (c *Cluster) Status(n *Node) *admin.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
 	defer cancel()
-	s, err := c.status.Status(ctx, n.Address)
+	s, err := admin.New(c.status).Status(ctx, n.Address)
 	if err != nil {
 		return nil
 	}

@@ -9,7 +9,7 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // ErrFile means that a file has no access control list that can be used.
@@ -17,9 +17,9 @@ var ErrFile = errors.New("the file with the rights")
 
 // file has the fields that `lockstep acl -o yaml` prints. Parse ignores those that only inform.
 type file struct {
-	Rules     []client.AccessRule
-	Quotas    []client.Quota
-	Revoked   []client.RevokedCertificate
+	Rules     []admin.AccessRule
+	Quotas    []admin.Quota
+	Revoked   []admin.RevokedCertificate
 	Version   uint64
 	Principal string
 	Operator  bool
@@ -27,7 +27,7 @@ type file struct {
 
 // Parse reads a list in the format of `lockstep acl -o yaml` or -o json. version is 0 if the file names
 // none.
-func Parse(data []byte) (acl client.ACL, version uint64, err error) {
+func Parse(data []byte) (acl admin.ACL, version uint64, err error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
 	var f file
@@ -36,7 +36,7 @@ func Parse(data []byte) (acl client.ACL, version uint64, err error) {
 	} else if err != nil {
 		return acl, 0, fmt.Errorf("%w cannot be used: %s", ErrFile, strings.TrimPrefix(err.Error(), "yaml: "))
 	}
-	acl = client.ACL{Rules: f.Rules, Quotas: f.Quotas, Revoked: f.Revoked}
+	acl = admin.ACL{Rules: f.Rules, Quotas: f.Quotas, Revoked: f.Revoked}
 	for _, r := range acl.Rules {
 		if r.Rights == 0 {
 			return acl, 0, fmt.Errorf("%w gives no rights to %q at %q: write for example \"rights: acquire,value\"", ErrFile, r.Principal, r.Path)

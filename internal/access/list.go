@@ -5,13 +5,13 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/engine/rights"
 )
 
 // List translates a list for the package that decides on rights, so that predictions and decisions
 // agree.
-func List(acl client.ACL) *rights.List {
+func List(acl admin.ACL) *rights.List {
 	l := new(rights.List)
 	for _, r := range acl.Rules {
 		l.Rules = append(l.Rules, rights.Rule{Principal: r.Principal, Path: r.Path, Verbs: rights.Verbs(r.Rights)})
@@ -27,16 +27,16 @@ func List(acl client.ACL) *rights.List {
 }
 
 // ACL translates the list of a cluster into what clients see of it.
-func ACL(l rights.List) client.ACL {
-	acl := client.ACL{Rules: []client.AccessRule{}, Quotas: []client.Quota{}, Revoked: []client.RevokedCertificate{}}
+func ACL(l rights.List) admin.ACL {
+	acl := admin.ACL{Rules: []admin.AccessRule{}, Quotas: []admin.Quota{}, Revoked: []admin.RevokedCertificate{}}
 	for _, r := range l.Rules {
-		acl.Rules = append(acl.Rules, client.AccessRule{Principal: r.Principal, Path: r.Path, Rights: client.Rights(r.Verbs)})
+		acl.Rules = append(acl.Rules, admin.AccessRule{Principal: r.Principal, Path: r.Path, Rights: admin.Rights(r.Verbs)})
 	}
 	for _, q := range l.Quotas {
-		acl.Quotas = append(acl.Quotas, client.Quota(q))
+		acl.Quotas = append(acl.Quotas, admin.Quota(q))
 	}
 	for _, r := range l.Revoked {
-		revoked := client.RevokedCertificate{Principal: r.Principal, Serial: r.Serial}
+		revoked := admin.RevokedCertificate{Principal: r.Principal, Serial: r.Serial}
 		if r.Before != 0 {
 			revoked.Before = time.Unix(r.Before, 0).UTC()
 		}
@@ -46,7 +46,7 @@ func ACL(l rights.List) client.ACL {
 }
 
 // Allow returns the list with further rights for a principal at a path.
-func Allow(acl client.ACL, rule client.AccessRule) client.ACL {
+func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
 	acl.Rules = slices.Clone(acl.Rules)
 	for i := range acl.Rules {
 		if r := &acl.Rules[i]; r.Principal == rule.Principal && r.Path == rule.Path {
@@ -59,20 +59,20 @@ func Allow(acl client.ACL, rule client.AccessRule) client.ACL {
 }
 
 // least leaves out rights that others include.
-func least(r client.Rights) client.Rights {
+func least(r admin.Rights) admin.Rights {
 	switch {
-	case r&client.RightAdmin != 0:
-		return client.RightAdmin
-	case r != client.RightRead:
-		return r &^ client.RightRead
+	case r&admin.RightAdmin != 0:
+		return admin.RightAdmin
+	case r != admin.RightRead:
+		return r &^ admin.RightRead
 	default:
 		return r
 	}
 }
 
 // Remove returns the list without the rules of a principal: those at a path, or all if path is empty.
-func Remove(acl client.ACL, principal, path string) client.ACL {
-	acl.Rules = slices.DeleteFunc(slices.Clone(acl.Rules), func(r client.AccessRule) bool {
+func Remove(acl admin.ACL, principal, path string) admin.ACL {
+	acl.Rules = slices.DeleteFunc(slices.Clone(acl.Rules), func(r admin.AccessRule) bool {
 		return r.Principal == principal && (path == "" || r.Path == path)
 	})
 	return acl
@@ -80,13 +80,13 @@ func Remove(acl client.ACL, principal, path string) client.ACL {
 
 // SetQuota returns the list with the changed quota of a principal, or of a namespace if the name begins
 // with a slash. A quota without bounds is removed.
-func SetQuota(acl client.ACL, name string, change func(*client.Quota)) client.ACL {
-	none := client.Quota{Principal: name}
+func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
+	none := admin.Quota{Principal: name}
 	if strings.HasPrefix(name, "/") {
-		none = client.Quota{Namespace: name}
+		none = admin.Quota{Namespace: name}
 	}
 	acl.Quotas = slices.Clone(acl.Quotas)
-	i := slices.IndexFunc(acl.Quotas, func(q client.Quota) bool { return q.Principal == none.Principal && q.Namespace == none.Namespace })
+	i := slices.IndexFunc(acl.Quotas, func(q admin.Quota) bool { return q.Principal == none.Principal && q.Namespace == none.Namespace })
 	if i < 0 {
 		acl.Quotas = append(acl.Quotas, none)
 		i = len(acl.Quotas) - 1
@@ -99,15 +99,15 @@ func SetQuota(acl client.ACL, name string, change func(*client.Quota)) client.AC
 }
 
 // Revoke returns the list with another revocation. It replaces an earlier one of the same certificates.
-func Revoke(acl client.ACL, r client.RevokedCertificate) client.ACL {
+func Revoke(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
 	acl = Accept(acl, r)
 	acl.Revoked = append(acl.Revoked, r)
 	return acl
 }
 
 // Accept returns the list without a revocation.
-func Accept(acl client.ACL, r client.RevokedCertificate) client.ACL {
-	acl.Revoked = slices.DeleteFunc(slices.Clone(acl.Revoked), func(other client.RevokedCertificate) bool {
+func Accept(acl admin.ACL, r admin.RevokedCertificate) admin.ACL {
+	acl.Revoked = slices.DeleteFunc(slices.Clone(acl.Revoked), func(other admin.RevokedCertificate) bool {
 		return other.Principal == r.Principal && other.Serial == r.Serial
 	})
 	return acl
@@ -115,9 +115,9 @@ func Accept(acl client.ACL, r client.RevokedCertificate) client.ACL {
 
 // Readmitted returns the revocations of a list that another one would end. A later revocation of the same
 // certificates replaces an earlier one, and ends nothing.
-func Readmitted(before, after client.ACL) (ended []client.RevokedCertificate) {
+func Readmitted(before, after admin.ACL) (ended []admin.RevokedCertificate) {
 	for _, r := range before.Revoked {
-		if !slices.ContainsFunc(after.Revoked, func(other client.RevokedCertificate) bool {
+		if !slices.ContainsFunc(after.Revoked, func(other admin.RevokedCertificate) bool {
 			return other.Principal == r.Principal && other.Serial == r.Serial && !other.Before.Before(r.Before)
 		}) {
 			ended = append(ended, r)
@@ -127,19 +127,19 @@ func Readmitted(before, after client.ACL) (ended []client.RevokedCertificate) {
 }
 
 // Equal reports whether two lists have the same entries in the same order.
-func Equal(a, b client.ACL) bool {
+func Equal(a, b admin.ACL) bool {
 	return slices.Equal(a.Rules, b.Rules) && slices.Equal(a.Quotas, b.Quotas) && slices.Equal(a.Revoked, b.Revoked)
 }
 
 // May reports whether a principal has a right at a path, and by which rule. The rule is empty if there
 // are no rules at all.
-func May(acl client.ACL, principal string, right client.Rights, path string) (by client.AccessRule, may bool) {
+func May(acl admin.ACL, principal string, right admin.Rights, path string) (by admin.AccessRule, may bool) {
 	rule, may := List(acl).Of(principal).By(rights.Verbs(right), path)
-	return client.AccessRule{Principal: rule.Principal, Path: rule.Path, Rights: client.Rights(rule.Verbs)}, may
+	return admin.AccessRule{Principal: rule.Principal, Path: rule.Path, Rights: admin.Rights(rule.Verbs)}, may
 }
 
 // RevokesPassword reports whether a list revokes a password together with the certificates of its principal.
-func RevokesPassword(acl client.ACL, p client.Password) bool {
-	_, revoked := List(client.ACL{Revoked: acl.Revoked}).Revokes(p.Principal, "", p.Issued.Unix())
+func RevokesPassword(acl admin.ACL, p admin.Password) bool {
+	_, revoked := List(admin.ACL{Revoked: acl.Revoked}).Revokes(p.Principal, "", p.Issued.Unix())
 	return revoked
 }

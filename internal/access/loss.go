@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/engine"
 	"lockstep/engine/rights"
 )
@@ -23,7 +24,7 @@ type Loss struct {
 }
 
 // Losses predicts who loses the right to something that it uses now, by principal.
-func Losses(before, after client.ACL, sessions []client.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) []Loss {
+func Losses(before, after admin.ACL, sessions []client.SessionInfo, locks []client.LockInfo, waiters []client.WaiterInfo) []Loss {
 	old, next := List(before), List(after)
 	principals := map[client.SessionID]string{}
 	losses := map[string]*Loss{}
@@ -65,9 +66,9 @@ func Losses(before, after client.ACL, sessions []client.SessionInfo, locks []cli
 
 // Refusal predicts why the cluster would refuse to change before to after, and returns "" if it would not.
 // The author is the operator who makes the change, and sure says that --yes has confirmed it.
-func Refusal(before, after client.ACL, author string, sure bool) string {
+func Refusal(before, after admin.ACL, author string, sure bool) string {
 	next := List(after)
-	revokes := func(r client.RevokedCertificate) bool {
+	revokes := func(r admin.RevokedCertificate) bool {
 		return r.Principal == author && r.Serial == "" && !slices.Contains(before.Revoked, r)
 	}
 	wrong := next.Check(func(path string) string {

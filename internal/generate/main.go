@@ -98,6 +98,10 @@ func generate(root string) (map[string][]byte, error) {
 	client.enums(false /* withNotes */)
 	client.copies()
 	add("client", client.imported(), &client.text)
+
+	admin := g.load("lockstep/client/admin")
+	admin.copies()
+	add("client/admin", admin.imported(), &admin.text)
 	return files, g.err
 }
 

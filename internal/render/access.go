@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/access"
 	"lockstep/internal/quote"
 )
 
 // Access is the output of `lockstep acl`.
 type Access struct {
-	client.ACL
+	admin.ACL
 	Version   uint64          `json:"version"`
 	Principal string          `json:"principal"`
 	Operator  bool            `json:"operator"`
@@ -21,8 +22,8 @@ type Access struct {
 }
 
 // NewAccess returns what to print about an access control list.
-func NewAccess(a *client.Access) Access {
-	acl := client.ACL{Rules: listed(a.Rules), Quotas: listed(a.Quotas), Revoked: listed(a.Revoked)}
+func NewAccess(a *admin.Access) Access {
+	acl := admin.ACL{Rules: listed(a.Rules), Quotas: listed(a.Quotas), Revoked: listed(a.Revoked)}
 	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
 }
 
@@ -71,14 +72,14 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 // AccessChange is the output of the commands that change the access control list.
 type AccessChange struct {
 	// Changed is set if the list was changed, and not only tried.
-	Changed bool                `json:"changed"`
-	Added   []client.AccessRule `json:"added"`
-	Removed []client.AccessRule `json:"removed"`
+	Changed bool               `json:"changed"`
+	Added   []admin.AccessRule `json:"added"`
+	Removed []admin.AccessRule `json:"removed"`
 	// The quotas and revocations that only one of the two lists has.
-	AddedQuotas   []client.Quota              `json:"added_quotas,omitempty"`
-	RemovedQuotas []client.Quota              `json:"removed_quotas,omitempty"`
-	Revoked       []client.RevokedCertificate `json:"revoked,omitempty"`
-	Readmitted    []client.RevokedCertificate `json:"readmitted,omitempty"`
+	AddedQuotas   []admin.Quota              `json:"added_quotas,omitempty"`
+	RemovedQuotas []admin.Quota              `json:"removed_quotas,omitempty"`
+	Revoked       []admin.RevokedCertificate `json:"revoked,omitempty"`
+	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
 	// Losses says who loses the right to something that it uses now.
 	Losses []access.Loss `json:"losses"`
 	// Refusal says why the cluster would refuse a change that was only tried.
@@ -124,7 +125,7 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 }
 
 // quota describes a quota in the words of `lockstep acl`.
-func quota(q client.Quota) string {
+func quota(q admin.Quota) string {
 	var parts []string
 	bound := func(name string, most uint32) {
 		if most > 0 {
@@ -141,7 +142,7 @@ func quota(q client.Quota) string {
 }
 
 // Certificates names the certificates that a revocation is about.
-func Certificates(r client.RevokedCertificate) string {
+func Certificates(r admin.RevokedCertificate) string {
 	of := onlyIf(r.Principal != "", " of "+quote.Text(r.Principal))
 	if r.Serial != "" {
 		return fmt.Sprintf("certificates%s with serial number %s", of, quote.Text(r.Serial))
@@ -176,12 +177,12 @@ func some(paths []string) string {
 
 // AccessTest is the output of `lockstep acl test`.
 type AccessTest struct {
-	Principal string        `json:"principal"`
-	Right     client.Rights `json:"right"`
-	Path      string        `json:"path"`
-	Allowed   bool          `json:"allowed"`
+	Principal string       `json:"principal"`
+	Right     admin.Rights `json:"right"`
+	Path      string       `json:"path"`
+	Allowed   bool         `json:"allowed"`
 	// Rule gives the right. It is empty if there are no rules at all.
-	Rule client.AccessRule `json:"rule,omitzero"`
+	Rule admin.AccessRule `json:"rule,omitzero"`
 }
 
 // WriteAccessTest prints whether a principal may do something, and why.

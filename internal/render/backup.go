@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/engine"
 	"lockstep/internal/access"
 	"lockstep/nodes/backup"
@@ -21,7 +22,7 @@ type Backup struct {
 	Sessions []BackupSession `json:"sessions"`
 	Rules    []BackupRules   `json:"rules"`
 	// ACL has the format that `lockstep acl load` reads.
-	ACL client.ACL `json:"acl"`
+	ACL admin.ACL `json:"acl"`
 	// Passwords has the IDs of the passwords.
 	Passwords []string `json:"passwords,omitempty"`
 }

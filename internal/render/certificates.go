@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // early is how long before a certificate expires the warnings begin.
@@ -83,7 +83,7 @@ func Expiry(what string, until, now time.Time) []string {
 }
 
 // validity returns the cell for the certificate of a node.
-func validity(c *client.Certificates) string {
+func validity(c *admin.Certificates) string {
 	if c == nil {
 		return ""
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // Explained is the output of `lockstep explain`.
@@ -19,7 +20,7 @@ type Explained struct {
 	// Do lists what an operator can do.
 	Do []Advice `json:"do"`
 	// Taken lists when operators have lately taken the lock or one below it away, the latest first.
-	Taken []client.HistoryRecord `json:"taken_away,omitempty"`
+	Taken []admin.HistoryRecord `json:"taken_away,omitempty"`
 	// Unknown is why there may be more of them.
 	Unknown string `json:"taken_away_unknown,omitempty"`
 	// Facts is the data from which the sentences were made.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/quote"
 )
 
@@ -24,7 +25,7 @@ type HistoryView struct {
 }
 
 // WriteHistory prints what the audit log says, the latest first.
-func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error {
+func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error {
 	if f != Table {
 		return Document(w, f, h)
 	}
@@ -46,7 +47,7 @@ func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error
 		t.add(r.Time.In(v.Zone).Format(time.DateTime), what, r.Path, r.Principal, cmp.Or(clientOf(r), r.Host), held, unlessZero(r.Token), why(r))
 	}
 	// Rows without a path read as rows about the prefix.
-	t.column("PATH", slices.ContainsFunc(h.Records, func(r client.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
+	t.column("PATH", slices.ContainsFunc(h.Records, func(r admin.HistoryRecord) bool { return cmp.Or(r.Path, "/") != v.Prefix }))
 	var p page
 	p.table(t)
 	p.WriteString(v.notes(h))
@@ -54,7 +55,7 @@ func WriteHistory(w io.Writer, f Format, h *client.History, v HistoryView) error
 }
 
 // Unknown says why an answer without records does not mean that there are none, or returns "".
-func Unknown(h *client.History) string {
+func Unknown(h *admin.History) string {
 	var missing []string
 	for _, n := range h.Nodes {
 		if n.Problem != "" {
@@ -73,7 +74,7 @@ func Unknown(h *client.History) string {
 }
 
 // clientOf returns what the client of a record says about itself, and the number of its lease.
-func clientOf(r *client.HistoryRecord) string {
+func clientOf(r *admin.HistoryRecord) string {
 	if r.Lease {
 		return numbered(r.Session, r.Lease, r.Client)
 	}
@@ -81,7 +82,7 @@ func clientOf(r *client.HistoryRecord) string {
 }
 
 // why names the operator, if there is one, the reason, and the node that relayed the request.
-func why(r *client.HistoryRecord) string {
+func why(r *admin.HistoryRecord) string {
 	text := r.Reason
 	if r.By != "" {
 		text = "by " + client.Revoker{Principal: r.By, Label: r.ByClient, Reason: r.Reason}.String()
@@ -94,7 +95,7 @@ func why(r *client.HistoryRecord) string {
 }
 
 // notes says what the history does not show.
-func (v HistoryView) notes(h *client.History) string {
+func (v HistoryView) notes(h *admin.History) string {
 	var notes []string
 	if h.More {
 		notes = append(notes, "There are older records. To see more of them, use --limit.")
@@ -124,7 +125,7 @@ func (v HistoryView) notes(h *client.History) string {
 }
 
 // leftOut says which records are missing, and how many.
-func leftOut(gap client.HistoryGap) string {
+func leftOut(gap admin.HistoryGap) string {
 	text := "Some records"
 	if gap.Lost > 0 {
 		text = fmt.Sprintf("Up to %d records", gap.Lost)
@@ -138,7 +139,7 @@ func TakenAway(path string, by *client.Revoker) string {
 }
 
 // taken says who took a lock away from whom.
-func taken(r *client.HistoryRecord, now time.Time) string {
+func taken(r *admin.HistoryRecord, now time.Time) string {
 	from, did := cmp.Or(clientOf(r), r.Principal, "a holder that had gone"), "took %[4]s away from %[3]s"
 	if r.Action == "revoking" {
 		did = "asked %[3]s to release %[4]s"

@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 var (
 	noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	past = &client.History{
-		Records: []client.HistoryRecord{
+	past = &admin.History{
+		Records: []admin.HistoryRecord{
 			{
 				Time: noon, Action: "broken", Path: "/deploy", Principal: "ci", Host: "build-7", Client: "ci@build-7[4711] make", Session: 7,
 				Mode: "exclusive", Token: 42, HeldMS: 5_400_000, By: "alice", ByClient: "alice@laptop[12] release",
@@ -31,14 +31,14 @@ var (
 			},
 		},
 		More: true,
-		Missing: []client.HistoryGap{
+		Missing: []admin.HistoryGap{
 			{FromStart: true, Until: noon.Add(-30 * time.Minute)},
 			{Until: noon.Add(-20 * time.Minute)},
 			{Until: noon.Add(-20 * time.Hour)},
 			{Of: "use", Principal: "mallory", Lost: 48211, Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
 			{Of: "refused", Since: noon.Add(-3 * time.Hour), Until: noon.Add(-time.Hour)},
 		},
-		Nodes: []client.HistoryNode{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Problem: "it did not answer"}},
+		Nodes: []admin.HistoryNode{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Problem: "it did not answer"}},
 	}
 )
 
@@ -53,30 +53,30 @@ func TestExplainNamesOperators(t *testing.T) {
 
 // Whoever asks whether somebody took a lock away must not read "no" if a node has not been asked.
 func TestNothingFoundIsNotNothing(t *testing.T) {
-	whole := client.History{Nodes: past.Nodes[:2]}
+	whole := admin.History{Nodes: past.Nodes[:2]}
 	assert.Empty(t, Unknown(&whole))
-	assert.Contains(t, Unknown(&client.History{Nodes: past.Nodes}), "n3: it did not answer")
-	assert.NotEmpty(t, Unknown(&client.History{Nodes: past.Nodes[:2], More: true}))
+	assert.Contains(t, Unknown(&admin.History{Nodes: past.Nodes}), "n3: it did not answer")
+	assert.NotEmpty(t, Unknown(&admin.History{Nodes: past.Nodes[:2], More: true}))
 	assert.Empty(t, Unknown(past), "a record that was found is an answer")
 }
 
-func historyTable(t *testing.T, v HistoryView, records ...client.HistoryRecord) string {
+func historyTable(t *testing.T, v HistoryView, records ...admin.HistoryRecord) string {
 	t.Helper()
 	var b strings.Builder
 	v.Zone = time.UTC
-	require.NoError(t, WriteHistory(&b, Table, &client.History{Records: records}, v))
+	require.NoError(t, WriteHistory(&b, Table, &admin.History{Records: records}, v))
 	return b.String()
 }
 
 func TestHistoryNamesLocksBelowThePrefix(t *testing.T) {
-	r := client.HistoryRecord{Action: "granted", Path: "/deploy/prod"}
+	r := admin.HistoryRecord{Action: "granted", Path: "/deploy/prod"}
 	assert.Contains(t, historyTable(t, HistoryView{Prefix: "/deploy"}, r, r), "/deploy/prod")
 	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/deploy/prod"}, r, r), "PATH")
-	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, client.HistoryRecord{Action: "rights-set"}), "PATH")
+	assert.NotContains(t, historyTable(t, HistoryView{Prefix: "/"}, admin.HistoryRecord{Action: "rights-set"}), "PATH")
 }
 
 func TestHistoryMarksRestores(t *testing.T) {
-	before, after := client.HistoryRecord{Action: "granted", Epoch: 1}, client.HistoryRecord{Action: "released", Epoch: 7}
+	before, after := admin.HistoryRecord{Action: "granted", Epoch: 1}, admin.HistoryRecord{Action: "released", Epoch: 7}
 	assert.Regexp(t, "WHY\n.*released.*\n.*new epoch.*\n.*granted.*\n.*granted.*\n$",
 		historyTable(t, HistoryView{Epoch: 7}, after, before, before))
 	assert.Regexp(t, "WHY\n.*new epoch.*\n.*granted", historyTable(t, HistoryView{Epoch: 7}, before), "nothing has happened since")

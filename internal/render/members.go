@@ -3,13 +3,13 @@ package render
 import (
 	"io"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // WriteMembers prints the members of the cluster.
-func WriteMembers(w io.Writer, f Format, members []client.MemberInfo) error {
+func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
 	if f != Table {
-		return Document(w, f, map[string][]client.MemberInfo{"members": members})
+		return Document(w, f, map[string][]admin.MemberInfo{"members": members})
 	}
 	t := newTable("NODE", "ADDRESS", "VOTE", "DISK", "STATE")
 	var plans []string

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/access"
 	"lockstep/internal/quote"
 )
@@ -26,12 +27,12 @@ const (
 type Password struct {
 	// Text is the password itself. Only the command that issues it has it.
 	Text string `json:"password,omitempty"`
-	client.Password
+	admin.Password
 	State PasswordState `json:"state"`
 }
 
 // NewPassword returns what to print about a password.
-func NewPassword(p client.Password, list client.ACL, now time.Time) Password {
+func NewPassword(p admin.Password, list admin.ACL, now time.Time) Password {
 	state := PasswordValid
 	if access.RevokesPassword(list, p) {
 		state = PasswordRevoked
@@ -60,7 +61,7 @@ type Passwords struct {
 }
 
 // NewPasswords returns the passwords of a list by principal, the oldest first.
-func NewPasswords(a *client.Access, now time.Time) Passwords {
+func NewPasswords(a *admin.Access, now time.Time) Passwords {
 	all := []Password{}
 	for _, p := range a.Passwords {
 		all = append(all, NewPassword(p, a.ACL, now))

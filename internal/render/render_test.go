@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/access"
 	"lockstep/internal/locate"
 )
@@ -65,20 +66,20 @@ var (
 		},
 		Read: client.ReadInfo{Linearizable: true},
 	}
-	rights = client.Access{
-		ACL: client.ACL{
-			Rules: []client.AccessRule{
-				{Principal: "ops", Path: "/", Rights: client.RightAdmin},
-				{Principal: "team-a", Path: "/team-a", Rights: client.RightAdmin},
-				{Principal: "team-a", Path: "/team-a/builds", Rights: client.RightAcquire | client.RightValue},
+	rights = admin.Access{
+		ACL: admin.ACL{
+			Rules: []admin.AccessRule{
+				{Principal: "ops", Path: "/", Rights: admin.RightAdmin},
+				{Principal: "team-a", Path: "/team-a", Rights: admin.RightAdmin},
+				{Principal: "team-a", Path: "/team-a/builds", Rights: admin.RightAcquire | admin.RightValue},
 			},
-			Quotas: []client.Quota{
+			Quotas: []admin.Quota{
 				{Principal: "*", Sessions: 1000, Requests: 500, PriorityBelow: 100}, {Principal: "ci", Locks: 50}, {Namespace: "/", Locks: 100_000},
 			},
-			Revoked: []client.RevokedCertificate{{Principal: "ann", Before: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"}},
+			Revoked: []admin.RevokedCertificate{{Principal: "ann", Before: time.Unix(1_800_000_000, 0).UTC()}, {Principal: "bob", Serial: "5f0a"}},
 		},
 		Version: 7, Principal: "ops", Operator: true, Read: client.ReadInfo{Linearizable: true},
-		Usage: []client.Usage{
+		Usage: []admin.Usage{
 			{Principal: "ci", Sessions: 12, Locks: 40, Waiters: 3, Left: 2, Values: 1, ValueBytes: 4096, Memory: 1 << 20},
 			{Principal: "ops", Sessions: 1, Rules: 2},
 		},
@@ -133,7 +134,7 @@ var (
 )
 
 func node(name, role string, index uint64) Node {
-	s := &client.Status{
+	s := &admin.Status{
 		Node: name, Version: "v1", Cluster: "dev", ClusterID: "6b1f0c9d", Epoch: 1, Role: role, Term: 4, Position: position(index, 1),
 		Serving: role == "leader", Quorum: role == "leader", Sessions: 1, Locks: 2, LastToken: 17, SnapshotIndex: 64, Uptime: 93 * time.Minute,
 	}
@@ -160,11 +161,11 @@ func TestGolden(t *testing.T) {
 		}},
 		{"deadlocks", func(w io.Writer, f Format) error {
 			return WriteDeadlocks(w, f, Deadlocks{
-				Deadlocks: []client.Deadlock{
-					{Position: position(40, 1), Length: 2, Links: []client.DeadlockLink{
+				Deadlocks: []admin.Deadlock{
+					{Position: position(40, 1), Length: 2, Links: []admin.DeadlockLink{
 						{Session: 8, Owner: 1, Path: "/b", Token: 6}, {Session: 9, Owner: 1, Path: "/a"},
 					}},
-					{Position: position(42, 1), Length: 1, Links: []client.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
+					{Position: position(42, 1), Length: 1, Links: []admin.DeadlockLink{{Session: 11, Owner: 1, Path: "/a", Token: 7}}},
 				},
 				Clients: map[client.SessionID]string{8: "ci@build[17] make", 9: ""}, Read: client.ReadInfo{Linearizable: true},
 			})
@@ -199,13 +200,13 @@ func TestGolden(t *testing.T) {
 			return WriteStatus(w, f, NewCluster([]Node{first, down("n2"), replica}))
 		}},
 		{"members", func(w io.Writer, f Format) error {
-			n1 := client.MemberInfo{
+			n1 := admin.MemberInfo{
 				Member: client.Member{Node: "n1", Address: "10.0.0.1:7411", Voter: true}, Leader: true, Connected: true, Disk: "6b1f",
 			}
-			n2 := client.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
-			n3 := client.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
-			n4 := client.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
-			return WriteMembers(w, f, []client.MemberInfo{n1, n2, n3, n4})
+			n2 := admin.MemberInfo{Member: client.Member{Node: "n2", Address: "10.0.0.2:7411"}, Connected: true, Disk: "0c9d"}
+			n3 := admin.MemberInfo{Member: client.Member{Node: "n3", Address: "10.0.0.3:7411"}, Joining: true}
+			n4 := admin.MemberInfo{Member: client.Member{Node: "n4", Address: "10.0.0.4:7411"}, Joining: true, Replaces: "n1"}
+			return WriteMembers(w, f, []admin.MemberInfo{n1, n2, n3, n4})
 		}},
 		{"status_hidden", func(w io.Writer, f Format) error {
 			n := node("n1", "leader", 98)
@@ -213,26 +214,26 @@ func TestGolden(t *testing.T) {
 			return WriteStatus(w, f, NewCluster([]Node{n}))
 		}},
 		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&rights)) }},
-		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&client.Access{})) }},
+		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
 			return WriteLeft(w, f, Left{Left: []LeftThing{
-				{Left: client.Left{Path: "/a", Kind: client.LeftLock, Token: 7, Principal: "team-a"}, Freed: true},
-				{Left: client.Left{Path: "/a", Kind: client.LeftLockDelay, Token: 8, Principal: "team-a"}},
-				{Left: client.Left{Path: "/b", Kind: client.LeftValue, Principal: "team-a"}, Problem: "the lock is not free"},
+				{Left: admin.Left{Path: "/a", Kind: admin.LeftLock, Token: 7, Principal: "team-a"}, Freed: true},
+				{Left: admin.Left{Path: "/a", Kind: admin.LeftLockDelay, Token: 8, Principal: "team-a"}},
+				{Left: admin.Left{Path: "/b", Kind: admin.LeftValue, Principal: "team-a"}, Problem: "the lock is not free"},
 			}, Read: rights.Read})
 		}},
 		{"left_none", func(w io.Writer, f Format) error { return WriteLeft(w, f, Left{}) }},
 		{"acl", func(w io.Writer, f Format) error { return WriteAccess(w, f, NewAccess(&rights)) }},
 		{"acl_own", func(w io.Writer, f Format) error {
-			own := client.Access{ACL: client.ACL{Rules: rights.Rules[1:2]}, Principal: "team-a", Read: rights.Read}
+			own := admin.Access{ACL: admin.ACL{Rules: rights.Rules[1:2]}, Principal: "team-a", Read: rights.Read}
 			return WriteAccess(w, f, NewAccess(&own))
 		}},
 		{"acl_none", func(w io.Writer, f Format) error {
-			return WriteAccess(w, f, NewAccess(&client.Access{Operator: true, Read: rights.Read}))
+			return WriteAccess(w, f, NewAccess(&admin.Access{Operator: true, Read: rights.Read}))
 		}},
 		{"acl_change", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
-				Removed: rights.Rules[1:2], Added: []client.AccessRule{},
+				Removed: rights.Rules[1:2], Added: []admin.AccessRule{},
 				Losses: []access.Loss{{
 					Principal: "team-a", Held: []string{"/team-a/1", "/team-a/2", "/team-a/3", "/team-a/4"},
 					Waiting: []string{"/team-a/5"}, Everything: true,
@@ -241,19 +242,19 @@ func TestGolden(t *testing.T) {
 		}},
 		{"acl_change_bounds", func(w io.Writer, f Format) error {
 			return WriteAccessChange(w, f, AccessChange{
-				Changed: true, Added: []client.AccessRule{}, Removed: []client.AccessRule{},
-				RemovedQuotas: []client.Quota{{Principal: "ci", Locks: 5}},
-				AddedQuotas:   []client.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
-				Revoked:       []client.RevokedCertificate{{Principal: "ann", Before: noon}},
-				Readmitted:    []client.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
+				Changed: true, Added: []admin.AccessRule{}, Removed: []admin.AccessRule{},
+				RemovedQuotas: []admin.Quota{{Principal: "ci", Locks: 5}},
+				AddedQuotas:   []admin.Quota{{Principal: "ci", Locks: 50, Requests: 2000, PriorityBelow: 1}, {Namespace: "/", Locks: 7}},
+				Revoked:       []admin.RevokedCertificate{{Principal: "ann", Before: noon}},
+				Readmitted:    []admin.RevokedCertificate{{Principal: "bob", Serial: "5f0a"}, {Serial: "91"}},
 			})
 		}},
 		{"acl_test", func(w io.Writer, f Format) error {
 			return WriteAccessTest(w, f,
-				AccessTest{Principal: "team-a", Right: client.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
+				AccessTest{Principal: "team-a", Right: admin.RightValue, Path: "/team-a/1", Allowed: true, Rule: rights.Rules[1]})
 		}},
 		{"acl_test_no", func(w io.Writer, f Format) error {
-			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Right: client.RightValue, Path: "/team-a/1"})
+			return WriteAccessTest(w, f, AccessTest{Principal: "team-b", Right: admin.RightValue, Path: "/team-a/1"})
 		}},
 		{"status_waits", func(w io.Writer, f Format) error {
 			wiped := node("n3", "follower", 0)
@@ -280,11 +281,11 @@ func TestGolden(t *testing.T) {
 			return WriteHistory(w, f, past, HistoryView{Prefix: "/", Since: noon.Add(-time.Hour), Zone: time.UTC})
 		}},
 		{"history_of_one_lock", func(w io.Writer, f Format) error {
-			one := client.History{Records: past.Records[:2], Missing: past.Missing[:1], Nodes: past.Nodes[:1]}
+			one := admin.History{Records: past.Records[:2], Missing: past.Missing[:1], Nodes: past.Nodes[:1]}
 			return WriteHistory(w, f, &one, HistoryView{Prefix: "/deploy", Zone: time.UTC})
 		}},
 		{"history_none", func(w io.Writer, f Format) error {
-			none := client.History{Records: []client.HistoryRecord{}, Missing: []client.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
+			none := admin.History{Records: []admin.HistoryRecord{}, Missing: []admin.HistoryGap{{FromStart: true}}, Nodes: past.Nodes[:1]}
 			return WriteHistory(w, f, &none, HistoryView{Prefix: "/deploy", Zone: time.UTC})
 		}},
 		{"config", func(w io.Writer, f Format) error { return WriteConfig(w, f, config) }},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 )
 
 // Rules is the output of `lockstep policy`.
@@ -35,7 +36,7 @@ func WriteRules(w io.Writer, f Format, l Rules) error {
 
 // Deadlocks is the output of `lockstep deadlocks`.
 type Deadlocks struct {
-	Deadlocks []client.Deadlock `json:"deadlocks"`
+	Deadlocks []admin.Deadlock `json:"deadlocks"`
 	// Clients has the labels of the sessions, as far as they are known.
 	Clients map[client.SessionID]string `json:"clients,omitempty"`
 	Read    client.ReadInfo             `json:"read"`
@@ -71,7 +72,7 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 
 // inTheWay says what kept a request of a deadlock waiting. The lock may be held by the command of the next request, or by one
 // around that: both stay while the request waits.
-func inTheWay(d client.Deadlock, i int) string {
+func inTheWay(d admin.Deadlock, i int) string {
 	next, token := fmt.Sprintf("number %d", (i+1)%int(max(d.Length, 1))+1), d.Links[i].Token
 	switch {
 	case token == 0:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/point"
 	"lockstep/internal/quote"
 )
@@ -17,9 +18,9 @@ const checkPorts = "check UDP and TCP between them, and their setting `transport
 
 // Node is the status of one node in `lockstep status`.
 type Node struct {
-	Node    string         `json:"node"`
-	Address string         `json:"address"`
-	Status  *client.Status `json:"status,omitempty"`
+	Node    string        `json:"node"`
+	Address string        `json:"address"`
+	Status  *admin.Status `json:"status,omitempty"`
 	// Problem is why the node does not answer or does not participate in the cluster.
 	Problem string `json:"problem,omitempty"`
 	// Silent is set if nothing answers at the node's address, not even with a refusal.
@@ -101,7 +102,7 @@ func (c *Cluster) Position() (furthest client.Position) {
 }
 
 // indexOf returns the index in the log that a node has reached.
-func indexOf(s *client.Status) uint64 { return point.Point(s.Position).Index() }
+func indexOf(s *admin.Status) uint64 { return point.Point(s.Position).Index() }
 
 // WriteStatus prints the status of the cluster.
 func WriteStatus(w io.Writer, f Format, c Cluster) error {
@@ -109,7 +110,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		return Document(w, f, c)
 	}
 	t := newTable("NODE", "ADDRESS", "ROLE", "TERM>", "POSITION>", "LAG>", "SNAPSHOT>", "UP>", "CERTIFICATE", "VERSION")
-	var leader *client.Status
+	var leader *admin.Status
 	answering, voters := 0, 0
 	for _, n := range c.Nodes {
 		s := n.Status
@@ -189,7 +190,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 }
 
 // backupState says when a node wrote its last backup, and why it cannot write another one.
-func backupState(node string, b *client.ScheduledBackups, now time.Time) string {
+func backupState(node string, b *admin.ScheduledBackups, now time.Time) string {
 	last := "none yet"
 	if b.Last != nil {
 		last = span(now.Sub(*b.Last)) + " ago"

@@ -7,33 +7,33 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/settings"
 	"lockstep/nodes/backup"
 )
 
 func TestStatusWarnsInTime(t *testing.T) {
-	node := func(name string, change func(*client.Status)) Node {
-		s := &client.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: 5e9, Distances: []client.Distance{
+	node := func(name string, change func(*admin.Status)) Node {
+		s := &admin.Status{Node: name, HeartbeatTimeout: 750 * time.Millisecond, DiskFree: 5e9, Distances: []admin.Distance{
 			{Node: "n9", RoundTrip: 300 * time.Millisecond},
 		}}
 		change(s)
 		return Node{Node: name, Status: s}
 	}
 	limit := uint64(settings.Default().Disk.MinFree)
-	fine := node("n1", func(*client.Status) {})
+	fine := node("n1", func(*admin.Status) {})
 	for name, c := range map[string]struct {
-		change func(*client.Status)
+		change func(*admin.Status)
 		want   string
 	}{
-		"disk": {func(s *client.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
+		"disk": {func(s *admin.Status) { s.DiskFree = 4e8 }, "the disk of n2 is nearly full"},
 		"disk at the limit": {
-			func(s *client.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)",
+			func(s *admin.Status) { s.DiskFree = limit }, "does not start with less than disk.min-free (256.0 MiB by default)",
 		},
-		"disk below it": {func(s *client.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
-		"audit":         {func(s *client.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
+		"disk below it": {func(s *admin.Status) { s.DiskFree = limit - 1 }, "THE NODE WOULD NOT START AGAIN"},
+		"audit":         {func(s *admin.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
-			func(s *client.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
+			func(s *admin.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
 			"n2 and n9 are too far apart for their timeouts: a message and its answer take 800ms, and raft.heartbeat-timeout is 750ms; " +
 				"set raft.heartbeat-timeout and raft.election-timeout to 4s",
 		},
@@ -50,7 +50,7 @@ func TestStatusWarnsInTime(t *testing.T) {
 }
 
 func TestNodeThatDoesNotHearTheLeaderIsATrouble(t *testing.T) {
-	c := Cluster{Nodes: []Node{{Node: "n2", Status: &client.Status{Role: "candidate"}}}}
+	c := Cluster{Nodes: []Node{{Node: "n2", Status: &admin.Status{Role: "candidate"}}}}
 	assert.Empty(t, c.Troubles(), "it is an election")
 	c.Quorum, c.Leader = true, "n1"
 	assert.Contains(t, strings.Join(c.Troubles(), ""), "n2 runs, but does not hear the leader n1")
@@ -64,6 +64,6 @@ func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
 }
 
 func TestUnreadableBackupsAreNotCalledNone(t *testing.T) {
-	assert.Contains(t, backupState("n1", &client.ScheduledBackups{}, noon), "none yet")
-	assert.NotContains(t, backupState("n1", &client.ScheduledBackups{Problem: "permission denied"}, noon), "none yet")
+	assert.Contains(t, backupState("n1", &admin.ScheduledBackups{}, noon), "none yet")
+	assert.NotContains(t, backupState("n1", &admin.ScheduledBackups{Problem: "permission denied"}, noon), "none yet")
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/access"
 )
 
@@ -17,16 +18,16 @@ type Usage struct {
 
 // PrincipalUsage is what a principal uses, and its quota.
 type PrincipalUsage struct {
-	client.Usage
-	Quota client.Quota `json:"quota,omitzero"`
+	admin.Usage
+	Quota admin.Quota `json:"quota,omitzero"`
 }
 
 // NewUsage returns what principals use, next to their quotas.
-func NewUsage(a *client.Access) Usage {
+func NewUsage(a *admin.Access) Usage {
 	u := Usage{Principals: []PrincipalUsage{}, Read: a.Read}
 	quotas := access.List(a.ACL)
 	for _, used := range a.Usage {
-		u.Principals = append(u.Principals, PrincipalUsage{used, client.Quota(quotas.QuotaOf(used.Principal))})
+		u.Principals = append(u.Principals, PrincipalUsage{used, admin.Quota(quotas.QuotaOf(used.Principal))})
 	}
 	return u
 }
@@ -64,7 +65,7 @@ type Left struct {
 
 // LeftThing is something that outlives its session.
 type LeftThing struct {
-	client.Left
+	admin.Left
 	// Freed is set if it was removed, and Problem says why it could not be.
 	Freed   bool   `json:"freed,omitempty"`
 	Problem string `json:"problem,omitempty"`

@@ -27,7 +27,7 @@ var (
 	anyCode = regexp.MustCompile("(?ms)^```.*?^```")
 	inline  = regexp.MustCompile("`([^`\n]+)`")
 	// apiCall is what an expression begins with that is about the Go client.
-	apiCall = regexp.MustCompile(`^(lockstep|client|fence|session|lock|grant)\.[A-Z]`)
+	apiCall = regexp.MustCompile(`^(lockstep|client|admin|fence|session|lock|grant)\.[A-Z]`)
 	member  = regexp.MustCompile(`^([A-Z]\w+)\.([A-Z]\w+)$`)
 	failure = regexp.MustCompile(`^(?:Err|Reason)[A-Z]\w+$`)
 )
@@ -61,6 +61,7 @@ func TestWrongDocumentedCodeIsFound(t *testing.T) {
 		"unknown name":   {"Use `client.Inside(client.ModeShared)`.", "page.md:1: undefined: client.Inside"},
 		"wrong argument": {"\n\nUse `client.WithPermits(\"2\", 5)`.", "page.md:3:"},
 		"unknown error":  {"It fails with `ErrForgotten`.", "undefined: client.ErrForgotten"},
+		"admin method":   {"See `admin.Client.Forget`.", "Forget undefined"},
 		"unknown method": {"See `Grant.Forget`.", "page.md:1: v.Forget undefined"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -90,6 +91,8 @@ func mentions(page, text string, named map[string]bool) []string {
 		code, line := text[m[2]:m[3]], 1+strings.Count(text[:m[2]], "\n")
 		if parts := member.FindStringSubmatch(code); parts != nil && named[parts[1]] {
 			sources = append(sources, piece(page, line, fmt.Sprintf("func(v *client.%s) { use(v.%s) }(nil)", parts[1], parts[2])))
+		} else if method, ok := strings.CutPrefix(code, "admin.Client."); ok {
+			sources = append(sources, piece(page, line, "use(admin.New(c)."+method+")"))
 		} else if failure.MatchString(code) {
 			sources = append(sources, piece(page, line, "use(client."+code+")"))
 		} else if apiCall.MatchString(code) {

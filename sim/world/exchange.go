@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"lockstep/chaos/fault"
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
 	"lockstep/sim/disk"
@@ -69,7 +69,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 		w.deps.Record.Record(history.Disk{Name: name, Holds: history.HoldsOwn})
 	}
 	w.mu.Unlock()
-	_, err = w.change(ctx, func(ctx context.Context, a *client.Admin) ([]client.MemberInfo, error) {
+	_, err = w.change(ctx, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
 		if members, err := a.ReplaceMember(ctx, name); err != nil {
 			return members, err
 		}

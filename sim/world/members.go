@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/engine"
 	"lockstep/linearizability/history"
 	"lockstep/nodes"
@@ -28,7 +28,7 @@ func (w *World) AddNonvoter(ctx context.Context, name string) error {
 		n.start()
 	}
 	w.mu.Unlock()
-	_, err = w.change(ctx, func(ctx context.Context, a *client.Admin) ([]client.MemberInfo, error) {
+	_, err = w.change(ctx, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.AddReplica(ctx, name, w.address(name))
 	})
 	return err
@@ -36,7 +36,7 @@ func (w *World) AddNonvoter(ctx context.Context, name string) error {
 
 // Promote implements fault.Membership. It returns an error until the member has its vote.
 func (w *World) Promote(ctx context.Context, name string) error {
-	members, err := w.change(ctx, func(ctx context.Context, a *client.Admin) ([]client.MemberInfo, error) {
+	members, err := w.change(ctx, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.PromoteMember(ctx, name)
 	})
 	if err != nil {
@@ -50,7 +50,7 @@ func (w *World) Remove(ctx context.Context, name string) error {
 	// The request may come long after its fault, and end a leadership.
 	w.tell(w.operator.name, history.ProcessStarted, "removes "+name)
 	defer w.tell(w.operator.name, history.ProcessStopped, "")
-	_, err := w.change(ctx, func(ctx context.Context, a *client.Admin) ([]client.MemberInfo, error) {
+	_, err := w.change(ctx, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.RemoveMember(ctx, name)
 	})
 	return err

@@ -11,6 +11,7 @@ import (
 	"lockstep/chaos/random"
 	"lockstep/chaos/workload"
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/linearizability/history"
 	"lockstep/sim/gate"
 	"lockstep/transport/simnet"
@@ -76,19 +77,19 @@ var errNoVote = errors.New("world: the member has no vote yet")
 
 // change connects the operator and asks the cluster for a change. The cluster may refuse it.
 func (w *World) change(
-	ctx context.Context, ask func(context.Context, *client.Admin) ([]client.MemberInfo, error),
-) ([]client.MemberInfo, error) {
+	ctx context.Context, ask func(context.Context, *admin.Client) ([]admin.MemberInfo, error),
+) ([]admin.MemberInfo, error) {
 	c, leave, err := w.operate(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	return ask(ctx, c.Admin())
+	return ask(ctx, admin.New(c))
 }
 
 // promoted returns an error unless a node has a vote.
-func promoted(members []client.MemberInfo, name string) error {
-	if slices.ContainsFunc(members, func(m client.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
+func promoted(members []admin.MemberInfo, name string) error {
+	if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s", errNoVote, name)

@@ -336,9 +336,9 @@ const (
 	// Path, Session, Token; also Reason if the value was cleared because the
 	// grant with Token ended.
 	EventKind_EVENT_KIND_VALUE_CLEARED EventKind = 20
-	// Path; see Admin.SetRules.
+	// Path; see admin.Client.SetRules.
 	EventKind_EVENT_KIND_RULES_SET EventKind = 25 // The rules of a namespace have changed.
-	// Path ("/"), Session, Principal; see Admin.SetACL.
+	// Path ("/"), Session, Principal; see admin.Client.SetACL.
 	EventKind_EVENT_KIND_ACL_SET EventKind = 26 // The access control list has changed.
 	// Path, Session, Owner, Mode, Token, Revocation, Reason. The holder is asked to
 	// release the grant.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
 )
 
@@ -30,7 +30,7 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
 		var l render.Deadlocks
 		var err error
-		l.Deadlocks, err = query.Collect(c.ListDeadlocks(ctx, read.Options()...), &l.Read)
+		l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
 		if err == nil && len(l.Deadlocks) == 0 {
 			err = mayRead(ctx, c, read)
 		}
@@ -68,7 +68,7 @@ func whoWaited(ctx context.Context, c *client.Client, l render.Deadlocks, option
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyPatience)
 	defer cancel()
-	ended, _ := c.Admin().History(ctx, client.HistoryQuery{ // without an answer, their numbers have to do
+	ended, _ := admin.New(c).History(ctx, admin.HistoryQuery{ // without an answer, their numbers have to do
 		Prefix: "/", Actions: []string{"session-ended", "session-expired"}, Since: l.Read.At(l.Deadlocks[0].Time), Wait: awaitNode,
 	})
 	if ended != nil {

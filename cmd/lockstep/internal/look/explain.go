@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -54,10 +55,10 @@ const (
 
 // takenAway returns who took the lock away lately, as far as the audit logs know, and why they may not know it.
 // Unless exact is set, the locks below count, too.
-func takenAway(ctx context.Context, c *client.Client, path string, exact bool) (taken []client.HistoryRecord, unknown string) {
+func takenAway(ctx context.Context, c *client.Client, path string, exact bool) (taken []admin.HistoryRecord, unknown string) {
 	ctx, cancel := context.WithTimeout(ctx, historyPatience)
 	defer cancel()
-	h, err := c.Admin().History(ctx, client.HistoryQuery{
+	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
 		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
 		Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 	"lockstep/internal/span"
@@ -27,7 +27,7 @@ func historyActions() (names []string) {
 }
 
 func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	q, actions := client.HistoryQuery{}, historyActions()
+	q, actions := admin.HistoryQuery{}, historyActions()
 	since := moment{now: time.Now}
 	cmd := &cobra.Command{
 		Use:        "history [PREFIX]",
@@ -90,7 +90,7 @@ Without --action, it shows all except session-opened and session-ended.`,
 		// The search may take longer than --timeout, which bounds each of its requests.
 		patience := time.AfterFunc(searchesLong, func() { out.Notef("still searching: the audit logs are large, or a node does not answer") })
 		defer patience.Stop()
-		h, err := c.Admin().History(cmd.Context(), q)
+		h, err := admin.New(c).History(cmd.Context(), q)
 		if err != nil && (h == nil || len(h.Records) == 0) {
 			return err
 		}
@@ -111,7 +111,7 @@ var errUnsearched error = &cli.Error{
 	Hint: "ask again when all nodes answer: lockstep status",
 }
 
-func writeHistory(out cli.Output, format render.Format, h *client.History, v render.HistoryView) error {
+func writeHistory(out cli.Output, format render.Format, h *admin.History, v render.HistoryView) error {
 	unknown := render.Unknown(h)
 	if unknown == "" || format != render.Table {
 		if err := render.WriteHistory(out.Stdout, format, h, v); err != nil || unknown == "" {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -162,6 +163,6 @@ func logTime(ctx context.Context, c *client.Client, prefix string, flags *cli.Re
 	for l, err := range c.ListLocks(ctx, prefix, append(flags.Options(), client.ReadPageSize(1))...).All() {
 		return l.Now, err
 	}
-	status, err := c.Status(ctx, "") // only locks come with the time
+	status, err := admin.New(c).Status(ctx, "") // only locks come with the time
 	return status.LogTime, err
 }

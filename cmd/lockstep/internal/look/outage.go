@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
@@ -40,7 +41,7 @@ func sayOutages(ctx context.Context, out cli.Output, serves func(context.Context
 // led reports whether the node to which the client is connected knows a leader with a quorum.
 func led(c *client.Client) func(context.Context) bool {
 	return func(ctx context.Context) bool {
-		status, err := c.Status(ctx, "")
+		status, err := admin.New(c).Status(ctx, "")
 		return err == nil && status.Quorum
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 )
@@ -93,7 +94,7 @@ func watch(
 // timed returns the times of a listing. One without locks has none, so it gets those of the node.
 func timed(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
 	if log == 0 {
-		if status, err := c.Status(ctx, ""); err == nil {
+		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			return status.LogTime, status.LogClock
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/access"
 	"lockstep/internal/configfile"
@@ -78,7 +79,7 @@ If you are no operator, you see the rules that apply to you.`,
 func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		found, err := c.Access(ctx, read.Options()...)
+		found, err := admin.New(c).Access(ctx, read.Options()...)
 		if err != nil {
 			return err
 		}
@@ -123,14 +124,14 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 	}
 	flags := changesACL(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		rule := client.AccessRule{Principal: args[0], Path: args[1], Rights: client.RightAdmin}
+		rule := admin.AccessRule{Principal: args[0], Path: args[1], Rights: admin.RightAdmin}
 		if err := checkRulePath(cmd, rule.Path); err != nil {
 			return err
 		}
 		switch {
 		case len(args) == 3:
 			var err error
-			rule.Rights, err = client.ParseRights(args[2])
+			rule.Rights, err = admin.ParseRights(args[2])
 			if err != nil {
 				return cli.Usagef("lockstep acl allow: %w", err)
 			}
@@ -139,9 +140,9 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 				"admin makes it an operator",
 				rule.Principal)
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
-			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&client.RightAdmin == 0) {
-				return client.ACL{}, fmt.Errorf("%w; first say who is an operator, such as yourself: lockstep acl allow %s / admin",
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&admin.RightAdmin == 0) {
+				return admin.ACL{}, fmt.Errorf("%w; first say who is an operator, such as yourself: lockstep acl allow %s / admin",
 					errFirstRule, quote.Arg(now.Principal))
 			}
 			return access.Allow(now.ACL, rule), nil
@@ -167,7 +168,7 @@ shows it.` + lossHelp,
 		if err := checkRulePath(cmd, path); err != nil && len(args) == 2 {
 			return err
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			next := access.Remove(now.ACL, principal, path)
 			if len(next.Rules) == len(now.Rules) {
 				return next, cli.Usagef("lockstep acl remove: there is no such rule; to see all rules: lockstep acl")
@@ -195,7 +196,7 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.Flags().StringVar(&file, "file", "", "test the rules of this `file`, in the format of \"lockstep acl -o yaml\"")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		right, err := client.ParseRights(args[1])
+		right, err := admin.ParseRights(args[1])
 		if err == nil && strings.Contains(args[1], ",") {
 			err = errors.New("test one right at a time")
 		}
@@ -213,7 +214,7 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 			return testACL(out, *read.Format, list, args[0], right, args[2])
 		}
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			now, err := c.Access(ctx, read.Options()...)
+			now, err := admin.New(c).Access(ctx, read.Options()...)
 			if err != nil {
 				return err
 			}
@@ -229,7 +230,7 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 	return cmd
 }
 
-func testACL(out cli.Output, format render.Format, list client.ACL, principal string, right client.Rights, path string) error {
+func testACL(out cli.Output, format render.Format, list admin.ACL, principal string, right admin.Rights, path string) error {
 	by, allowed := access.May(list, principal, right, path)
 	if err := render.WriteAccessTest(out.Stdout, format,
 		render.AccessTest{Principal: principal, Right: right, Path: path, Allowed: allowed, Rule: by}); err != nil {
@@ -263,7 +264,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
 		if err != nil {
 			return err
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if version != 0 && version != now.Version {
 				return next, &client.Error{
 					Op: "load " + args[0], Err: client.ErrInvalid, Reason: client.ReasonValueChanged,
@@ -285,7 +286,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
 }
 
 // readACL reads a list from a file, or from standard input if name is "-".
-func readACL(name string) (list client.ACL, version uint64, err error) {
+func readACL(name string) (list admin.ACL, version uint64, err error) {
 	var data []byte
 	if name == "-" {
 		data, err = io.ReadAll(os.Stdin)
@@ -307,7 +308,7 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 
 // changeACL changes the access control list. It starts over if somebody else changes it meanwhile.
 func changeACL(
-	ctx context.Context, conn *cli.Connector, out cli.Output, flags *aclFlags, change func(now *client.Access) (client.ACL, error),
+	ctx context.Context, conn *cli.Connector, out cli.Output, flags *aclFlags, change func(now *admin.Access) (admin.ACL, error),
 ) error {
 	conn.Label = cli.Label("acl") // several people may use the certificate of an operator
 	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
@@ -342,7 +343,7 @@ func changeACL(
 				}
 				return errLosses
 			}
-			err = c.Admin().SetACL(ctx, next, now.Version, flags.yes)
+			err = admin.New(c).SetACL(ctx, next, now.Version, flags.yes)
 			switch {
 			case errors.Is(err, client.ReasonValueChanged):
 				continue
@@ -356,8 +357,8 @@ func changeACL(
 }
 
 // accessAsOperator returns the whole access control list, or an error for op if the client is no operator.
-func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*client.Access, error) {
-	now, err := c.Access(ctx, options...)
+func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*admin.Access, error) {
+	now, err := admin.New(c).Access(ctx, options...)
 	if err == nil && !now.Operator {
 		return nil, &client.Error{
 			Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
@@ -373,7 +374,7 @@ func missing[T comparable](of, from []T) []T {
 }
 
 // losses says who would lose the right to something that it uses now.
-func losses(ctx context.Context, c *client.Client, before, after client.ACL) ([]access.Loss, error) {
+func losses(ctx context.Context, c *client.Client, before, after admin.ACL) ([]access.Loss, error) {
 	if slices.Equal(before.Rules, after.Rules) {
 		return nil, nil
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/access"
 )
@@ -33,7 +33,7 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
 		Args: cli.ExactArgs("PRINCIPAL or /NAMESPACE"),
 	}
 	flags := changesACL(cmd)
-	var given client.Quota
+	var given admin.Quota
 	for _, b := range quotaBounds {
 		cmd.Flags().Uint32Var(b.of(&given), b.name, 0, b.usage)
 	}
@@ -42,8 +42,8 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
 		if len(set) == 0 {
 			return cli.Usagef("lockstep acl quota: no bound is given: write for example --locks 100")
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
-			return access.SetQuota(now.ACL, args[0], func(q *client.Quota) {
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
+			return access.SetQuota(now.ACL, args[0], func(q *admin.Quota) {
 				for _, b := range set {
 					*b.of(q) = *b.of(&given)
 				}
@@ -56,16 +56,16 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
 // quotaBound is a flag for one of the bounds of a quota.
 type quotaBound struct {
 	name, usage string
-	of          func(*client.Quota) *uint32
+	of          func(*admin.Quota) *uint32
 }
 
 var quotaBounds = []quotaBound{
-	{"sessions", "open sessions", func(q *client.Quota) *uint32 { return &q.Sessions }},
-	{"locks", "locks held or waited for", func(q *client.Quota) *uint32 { return &q.Locks }},
-	{"waiters", "waiting requests", func(q *client.Quota) *uint32 { return &q.Waiters }},
-	{"watches", "watches at each node", func(q *client.Quota) *uint32 { return &q.Watches }},
-	{"requests", "requests in a second, at each node", func(q *client.Quota) *uint32 { return &q.Requests }},
-	{"priority-below", "requests must have a lower priority than this", func(q *client.Quota) *uint32 { return &q.PriorityBelow }},
+	{"sessions", "open sessions", func(q *admin.Quota) *uint32 { return &q.Sessions }},
+	{"locks", "locks held or waited for", func(q *admin.Quota) *uint32 { return &q.Locks }},
+	{"waiters", "waiting requests", func(q *admin.Quota) *uint32 { return &q.Waiters }},
+	{"watches", "watches at each node", func(q *admin.Quota) *uint32 { return &q.Watches }},
+	{"requests", "requests in a second, at each node", func(q *admin.Quota) *uint32 { return &q.Requests }},
+	{"priority-below", "requests must have a lower priority than this", func(q *admin.Quota) *uint32 { return &q.PriorityBelow }},
 }
 
 func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -99,7 +99,7 @@ it has a new one, so that needs --yes.`,
 		"revoke certificates that were issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
 	cmd.Flags().BoolVar(&undo, "undo", false, "accept the certificates again")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		r := client.RevokedCertificate{Principal: args[0], Before: time.Now().UTC().Truncate(time.Second)}
+		r := admin.RevokedCertificate{Principal: args[0], Before: time.Now().UTC().Truncate(time.Second)}
 		if before != "" {
 			at, err := time.Parse(time.RFC3339, before)
 			if err != nil {
@@ -117,7 +117,7 @@ it has a new one, so that needs --yes.`,
 				return cli.Usagef("lockstep acl revoke: --serial %s: want hexadecimal digits", serial)
 			}
 		}
-		all := []client.RevokedCertificate{r}
+		all := []admin.RevokedCertificate{r}
 		if node, is := strings.CutPrefix(r.Principal, ofNodes); is && serial == "" && before == "" && !undo {
 			var err error
 			all, err = unusedCertificates(cmd.Context(), conn, out, node)
@@ -125,7 +125,7 @@ it has a new one, so that needs --yes.`,
 				return err
 			}
 		}
-		return changeACL(cmd.Context(), conn, out, flags, func(now *client.Access) (client.ACL, error) {
+		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if undo {
 				next := access.Accept(now.ACL, r)
 				if len(next.Revoked) == len(now.Revoked) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 )
@@ -20,7 +21,7 @@ var errUnused error = &cli.Error{Text: "nothing has been revoked", Code: cli.Exi
 // no member, it uses none.
 func unusedCertificates(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
-) (unused []client.RevokedCertificate, err error) {
+) (unused []admin.RevokedCertificate, err error) {
 	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, n := range query.Nodes(ctx, c) {
 			if node != "*" && node != n.Node {
@@ -33,10 +34,10 @@ func unusedCertificates(
 			used := n.Status.Certificates
 			out.Notef("%s uses the certificate issued at %s, with serial number %s, which stays valid.",
 				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
-			unused = append(unused, client.RevokedCertificate{Principal: ofNodes + n.Node, Before: used.Issued})
+			unused = append(unused, admin.RevokedCertificate{Principal: ofNodes + n.Node, Before: used.Issued})
 		}
 		if len(unused) == 0 {
-			unused = append(unused, client.RevokedCertificate{Principal: ofNodes + node, Before: time.Now().UTC().Truncate(time.Second)})
+			unused = append(unused, admin.RevokedCertificate{Principal: ofNodes + node, Before: time.Now().UTC().Truncate(time.Second)})
 		}
 		return nil
 	})

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
-	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
 )
 
@@ -28,7 +28,7 @@ Operators see the 1,000 principals that use most, and others themselves.` + cli.
 	}
 	read := cli.AddReadFlags(conn, cmd)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		found, err := c.Access(ctx, read.Options()...)
+		found, err := admin.New(c).Access(ctx, read.Options()...)
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,8 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 				ctx = cmd.Context() // it takes minutes to list and free a million locks
 			}
 			var l render.Left
-			all, err := query.Collect(c.ListLeft(ctx, prefix, principal, read.Options()...), &l.Read)
+			all, info, err := admin.New(c).ListLeft(ctx, prefix, principal, read.Options()...)
+			l.Read = info
 			if err != nil {
 				return err
 			}
@@ -89,7 +90,7 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 				l.Left = append(l.Left, render.LeftThing{Left: x})
 			}
 			if free {
-				if err := remove(ctx, remover.Admin(), l.Left); err != nil {
+				if err := remove(ctx, admin.InSession(remover), l.Left); err != nil {
 					return err
 				}
 			}
@@ -107,14 +108,14 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 
 // remove removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
 // cannot be cleared, and some rules cannot change while their namespace has locks.
-func remove(ctx context.Context, admin *client.Admin, all []render.LeftThing) error {
-	for _, kind := range []client.LeftKind{client.LeftLock, client.LeftValue, client.LeftRules} {
+func remove(ctx context.Context, operator *admin.Client, all []render.LeftThing) error {
+	for _, kind := range []admin.LeftKind{admin.LeftLock, admin.LeftValue, admin.LeftRules} {
 		var freeing errgroup.Group
 		freeing.SetLimit(freedAtOnce)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				freeing.Go(func() error {
-					err := admin.Free(ctx, x.Left)
+					err := operator.Free(ctx, x.Left)
 					x.Freed = err == nil
 					if err != nil {
 						x.Problem = cli.Message(err)

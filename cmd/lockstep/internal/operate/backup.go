@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/backups"
 	"lockstep/internal/render"
@@ -103,7 +104,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 			cluster, write = c.Cluster(), func(w io.Writer) error {
 				progress := &progress{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
 				defer progress.end()
-				return c.Admin().Backup(cmd.Context(), progress)
+				return admin.New(c).Backup(cmd.Context(), progress)
 			}
 		}
 		if to == "-" {

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
@@ -24,10 +25,10 @@ func completeMember(conn *cli.Connector) cobra.CompletionFunc {
 }
 
 // completeAccess completes the first argument from the access control list.
-func completeAccess(conn *cli.Connector, find func(*client.Access) []cobra.Completion) cobra.CompletionFunc {
+func completeAccess(conn *cli.Connector, find func(*admin.Access) []cobra.Completion) cobra.CompletionFunc {
 	return cli.FirstOnly(func(cmd *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return cli.Complete(conn, cmd, func(ctx context.Context, c *client.Client) []cobra.Completion {
-			now, err := c.Access(ctx)
+			now, err := admin.New(c).Access(ctx)
 			if err != nil {
 				return nil
 			}
@@ -36,7 +37,7 @@ func completeAccess(conn *cli.Connector, find func(*client.Access) []cobra.Compl
 	})
 }
 
-func passwordIDs(now *client.Access) (ids []cobra.Completion) {
+func passwordIDs(now *admin.Access) (ids []cobra.Completion) {
 	for _, p := range now.Passwords {
 		ids = append(ids, cobra.CompletionWithDesc(p.ID, p.Principal+" "+p.Note))
 	}
@@ -44,7 +45,7 @@ func passwordIDs(now *client.Access) (ids []cobra.Completion) {
 }
 
 // principals returns those that have a rule or a password.
-func principals(now *client.Access) (names []cobra.Completion) {
+func principals(now *admin.Access) (names []cobra.Completion) {
 	for _, r := range now.Rules {
 		if !strings.HasSuffix(r.Principal, "*") {
 			names = append(names, r.Principal)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 	"lockstep/internal/suggest"
@@ -73,7 +74,7 @@ refuses the change.`,
 func listMembers(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	format := render.OutputFlag(cmd)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, _ []string) error {
-		members, err := c.Admin().ListMembers(ctx)
+		members, err := admin.New(c).ListMembers(ctx)
 		if err != nil {
 			return err
 		}
@@ -81,11 +82,11 @@ func listMembers(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	})
 }
 
-func memberOf(members []client.MemberInfo, node string) (m client.MemberInfo, found bool) {
-	if i := slices.IndexFunc(members, func(m client.MemberInfo) bool { return m.Node == node }); i >= 0 {
+func memberOf(members []admin.MemberInfo, node string) (m admin.MemberInfo, found bool) {
+	if i := slices.IndexFunc(members, func(m admin.MemberInfo) bool { return m.Node == node }); i >= 0 {
 		return members[i], true
 	}
-	return client.MemberInfo{}, false
+	return admin.MemberInfo{}, false
 }
 
 // changeError adds to an error whether the members may have been changed.

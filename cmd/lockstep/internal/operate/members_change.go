@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 	"lockstep/internal/settings"
@@ -39,12 +40,12 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
 		if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
 			return cli.Usagef("lockstep members add: %w", err)
 		}
-		goal, add := vote, (*client.Admin).AddMember
+		goal, add := vote, (*admin.Client).AddMember
 		if *replica {
-			goal, add = copies, (*client.Admin).AddReplica
+			goal, add = copies, (*admin.Client).AddReplica
 		}
-		change := func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
-			members, err := add(c.Admin(), ctx, node, address)
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := add(admin.New(c), ctx, node, address)
 			return members, node + " is now a member of cluster " + c.Cluster() +
 				", without a vote" + map[bool]string{false: " yet"}[*replica] + ". " + start(c, node, address), err
 		}
@@ -73,8 +74,8 @@ demote" takes the vote back.` + waitHelp,
 	}
 	noWait := waiting(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		change := func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
-			members, err := c.Admin().PromoteMember(ctx, args[0])
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := admin.New(c).PromoteMember(ctx, args[0])
 			return members, args[0] + " gets a vote as soon as it has caught up.", err
 		}
 		return changeAndWait(cmd.Context(), conn, out, args[0], vote, *noWait, change)
@@ -89,7 +90,7 @@ func demoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Takes the vote of a node, which stays in the cluster as a replica. A leader transfers its
 leadership first. The cluster refuses this if it needs the vote.`,
 		Example: `  lockstep members demote n4`,
-	}, (*client.Admin).DemoteMember, "%s is a replica of cluster %s. It has no vote, and serves watches and stale reads.\n")
+	}, (*admin.Client).DemoteMember, "%s is a replica of cluster %s. It has no vote, and serves watches and stale reads.\n")
 }
 
 func removeMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -99,18 +100,18 @@ func removeMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Removes the node. A leader transfers its leadership first. The cluster refuses to remove a voter
 if the remaining voters that answer would not form a quorum.`,
 		Example: `  lockstep members remove n4`,
-	}, (*client.Admin).RemoveMember, "%s is no longer a member of cluster %s. Stop it if it is still running.\n")
+	}, (*admin.Client).RemoveMember, "%s is no longer a member of cluster %s. Stop it if it is still running.\n")
 }
 
 // changeCommand completes a command that changes a member and then prints done, with the names of the
 // node and of the cluster.
 func changeCommand(
 	conn *cli.Connector, out cli.Output, cmd *cobra.Command,
-	change func(*client.Admin, context.Context, string) ([]client.MemberInfo, error), done string,
+	change func(*admin.Client, context.Context, string) ([]admin.MemberInfo, error), done string,
 ) *cobra.Command {
 	cmd.Args, cmd.ValidArgsFunction = cli.ExactArgs("NODE"), completeMember(conn)
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		members, err := c.Admin().ListMembers(ctx)
+		members, err := admin.New(c).ListMembers(ctx)
 		if err != nil {
 			return changeError(err)
 		}
@@ -120,7 +121,7 @@ func changeCommand(
 				Detail: "no such member: " + args[0] + "; to see the members, run `lockstep members`",
 			}
 		}
-		members, err = change(c.Admin(), ctx, args[0])
+		members, err = change(admin.New(c), ctx, args[0])
 		if err != nil {
 			return changeError(err)
 		}
@@ -154,8 +155,8 @@ out ADDRESS.` + waitHelp,
 	noWait := waiting(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
-			change := func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
-				members, err := c.Admin().ReplaceMember(ctx, args[0])
+			change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+				members, err := admin.New(c).ReplaceMember(ctx, args[0])
 				return members, args[0] + " may return with a new disk. " +
 					"If it is not running, start it on an empty data directory with its old configuration.", err
 			}
@@ -167,8 +168,8 @@ out ADDRESS.` + waitHelp,
 				return cli.Usagef("lockstep members replace: %w", err)
 			}
 		}
-		change := func(ctx context.Context, c *client.Client) ([]client.MemberInfo, string, error) {
-			members, err := c.Admin().ReplaceMemberBy(ctx, old, node, address)
+		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
+			members, err := admin.New(c).ReplaceMemberBy(ctx, old, node, address)
 			next := fmt.Sprintf("%s takes the place of %s as soon as it has caught up.", node, old)
 			if m, _ := memberOf(members, node); !m.Connected {
 				next += " " + start(c, node, m.Address)
@@ -206,9 +207,9 @@ wrong. If these nodes are down on purpose, add --force.`,
 				return cli.Usagef("lockstep members set-address: %w", err)
 			}
 			return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-				set := c.Admin().SetMemberAddress
+				set := admin.New(c).SetMemberAddress
 				if force {
-					set = c.Admin().ForceMemberAddress
+					set = admin.New(c).ForceMemberAddress
 				}
 				if _, err := set(ctx, node, address); err != nil {
 					return changeError(err)
@@ -235,7 +236,7 @@ returns when the new leader serves. Locks, waiting requests and sessions are not
 		Args:              cli.MinArgs(0, "NODE"),
 		ValidArgsFunction: completeMember(conn),
 		RunE: conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-			members, err := c.Admin().TransferLeadership(ctx, cli.OptionalArg(args, 0))
+			members, err := admin.New(c).TransferLeadership(ctx, cli.OptionalArg(args, 0))
 			if err != nil {
 				return changeError(err)
 			}

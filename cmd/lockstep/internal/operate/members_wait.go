@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 )
@@ -19,7 +20,7 @@ import (
 // goal is the state of a member that a command waits for. reached is what the command then prints, with
 // the member's name.
 type goal struct {
-	met     func(client.MemberInfo) bool
+	met     func(admin.MemberInfo) bool
 	reached string
 	// applied is set if the node's state must also have everything that the cluster had when the command
 	// began.
@@ -27,12 +28,12 @@ type goal struct {
 }
 
 var (
-	vote = goal{met: func(m client.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, reached: "%s has a vote."}
+	vote = goal{met: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, reached: "%s has a vote."}
 	// copies is the goal for a replica.
-	copies = goal{met: client.MemberInfo.Replica, reached: "%s has all data, and serves watches and stale reads.", applied: true}
+	copies = goal{met: admin.MemberInfo.Replica, reached: "%s has all data, and serves watches and stale reads.", applied: true}
 	// back is the goal for a member that returns with a new disk, with or without a vote.
 	back = goal{
-		met: func(m client.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s is back with its new disk.", applied: true,
+		met: func(m admin.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s is back with its new disk.", applied: true,
 	}
 )
 
@@ -44,7 +45,7 @@ func waiting(cmd *cobra.Command) *bool {
 // changeAndWait makes a change, prints the next step for the user, and waits until the node meets the goal.
 func changeAndWait(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string, g goal, noWait bool,
-	change func(context.Context, *client.Client) (members []client.MemberInfo, next string, err error),
+	change func(context.Context, *client.Client) (members []admin.MemberInfo, next string, err error),
 ) error {
 	c, err := conn.Open(ctx)
 	if err != nil {
@@ -68,10 +69,10 @@ func changeAndWait(
 }
 
 // await waits until a node meets the goal, and prints its progress.
-func await(ctx context.Context, out cli.Output, c *client.Client, node string, g goal, members []client.MemberInfo) error {
+func await(ctx context.Context, out cli.Output, c *client.Client, node string, g goal, members []admin.MemberInfo) error {
 	var begun client.Position
 	if g.applied {
-		status, err := c.Status(ctx, "")
+		status, err := admin.New(c).Status(ctx, "")
 		if err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 		m, found := memberOf(members, node)
 		met := found && g.met(m)
 		if met && g.applied {
-			status, err := c.Status(ctx, m.Address)
+			status, err := admin.New(c).Status(ctx, m.Address)
 			met = err == nil && status.Position.Compare(begun) >= 0
 		}
 		now := "Waiting for " + node + " to start..."
@@ -113,7 +114,7 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 			return context.Cause(ctx)
 		}
 		var err error
-		members, err = c.Admin().ListMembers(ctx)
+		members, err = admin.New(c).ListMembers(ctx)
 		if err != nil {
 			return err
 		}
@@ -125,14 +126,14 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 func checkTrust(ctx context.Context, c *client.Client, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if _, err := c.Status(ctx, address); errors.Is(err, client.ErrNotPermitted) {
+	if _, err := admin.New(c).Status(ctx, address); errors.Is(err, client.ErrNotPermitted) {
 		return err
 	}
 	return nil
 }
 
 // adviseOnVoters says what the number of voters means, if it is even.
-func adviseOnVoters(out cli.Output, members []client.MemberInfo) error {
+func adviseOnVoters(out cli.Output, members []admin.MemberInfo) error {
 	voters := 0
 	for _, m := range members {
 		if m.Voter || m.Joining {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/access"
 	"lockstep/internal/quote"
@@ -51,7 +52,7 @@ func listPasswords(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		now.Passwords = slices.DeleteFunc(now.Passwords, func(p client.Password) bool { return len(args) > 0 && p.Principal != args[0] })
+		now.Passwords = slices.DeleteFunc(now.Passwords, func(p admin.Password) bool { return len(args) > 0 && p.Principal != args[0] })
 		return render.WritePasswords(out.Stdout, *read.Format, render.NewPasswords(now, time.Now()))
 	})
 }
@@ -78,8 +79,8 @@ no caller uses it any more.`,
 		if err != nil {
 			return err
 		}
-		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, list client.ACL) error {
-			text, p, err := admin.IssuePassword(ctx, args[0], *note, wanted)
+		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, list admin.ACL) error {
+			text, p, err := operator.IssuePassword(ctx, args[0], *note, wanted)
 			if err != nil {
 				return err
 			}
@@ -93,7 +94,7 @@ no caller uses it any more.`,
 }
 
 // adviseOnPassword says if a new password opens more or less than the operator may think.
-func adviseOnPassword(out cli.Output, p client.Password, list client.ACL) {
+func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := quote.Arg(p.Principal)
 	if cli.IsTerminal(out.Stderr) {
 		out.Notef("the password of %s has the ID %s. Keep it now: nobody can show it again.", who, p.ID)
@@ -131,8 +132,8 @@ What a caller may do, and how much, depends on its principal: see "lockstep acl 
 		if err != nil {
 			return err
 		}
-		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, list client.ACL) error {
-			p, err := admin.LimitPassword(ctx, passwordID(args[0]), edit)
+		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, list admin.ACL) error {
+			p, err := operator.LimitPassword(ctx, passwordID(args[0]), edit)
 			if err != nil {
 				return err
 			}
@@ -157,8 +158,8 @@ If you have found a password where it should not be, you may give all of it inst
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return changePasswords(conn, cmd, func(ctx context.Context, admin *client.Admin, _ client.ACL) error {
-			p, err := admin.RevokePassword(ctx, passwordID(args[0]))
+		return changePasswords(conn, cmd, func(ctx context.Context, operator *admin.Client, _ admin.ACL) error {
+			p, err := operator.RevokePassword(ctx, passwordID(args[0]))
 			if err != nil {
 				return err
 			}
@@ -168,19 +169,19 @@ If you have found a password where it should not be, you may give all of it inst
 	return cmd
 }
 
-func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(context.Context, *client.Admin, client.ACL) error) error {
+func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(context.Context, *admin.Client, admin.ACL) error) error {
 	conn.Label = cli.Label("passwords") // several people may use the certificate of an operator
 	return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 		now, err := accessAsOperator(ctx, c, cmd.Name()+" password")
 		if err != nil {
 			return err
 		}
-		return change(ctx, c.Admin(), now.ACL)
+		return change(ctx, admin.New(c), now.ACL)
 	})
 }
 
 // sayAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
-func sayAffectedPasswords(out cli.Output, now *client.Access, next client.ACL) {
+func sayAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	for _, p := range now.Passwords {
 		which := fmt.Sprintf("the password %s of %s", p.ID, quote.Text(p.Principal))
 		switch before, after := access.RevokesPassword(now.ACL, p), access.RevokesPassword(next, p); {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/span"
 )
@@ -29,7 +29,7 @@ func limitsPassword(cmd *cobra.Command) *passwordFlags {
 }
 
 // parse returns the limits. It refuses an empty value, because a variable that is not set must not lift a limit.
-func (f *passwordFlags) parse(now time.Time) (limits client.PasswordLimits, err error) {
+func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
 		limits.Expires = expiryOf(f.expires, now)
 		if !limits.Expires.After(now) {
@@ -51,13 +51,13 @@ func (f *passwordFlags) parse(now time.Time) (limits client.PasswordLimits, err 
 }
 
 // edit returns a function that replaces the limits which the command line names.
-func (f *passwordFlags) edit(now time.Time) (func(*client.PasswordLimits), error) {
+func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error) {
 	expires, from := f.cmd.Flags().Changed("expires"), f.cmd.Flags().Changed("from")
 	if !expires && !from {
 		return nil, cli.Usagef("%s: name a limit: --expires, --from, or both", f.cmd.CommandPath())
 	}
 	wanted, err := f.parse(now)
-	return func(l *client.PasswordLimits) {
+	return func(l *admin.PasswordLimits) {
 		if expires {
 			l.Expires = wanted.Expires
 		}

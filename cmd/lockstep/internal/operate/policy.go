@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -82,7 +83,7 @@ nothing in the namespace is locked.
 					return err
 				}
 				defer cli.EndSession(out, session)
-				if err := session.Admin().SetRules(ctx, path, rules...); err != nil {
+				if err := admin.InSession(session).SetRules(ctx, path, rules...); err != nil {
 					return err
 				}
 			}
@@ -98,11 +99,11 @@ nothing in the namespace is locked.
 }
 
 // rules returns the rules that the flags set.
-func (f *policyFlags) rules() (rules []client.Rule, err error) {
+func (f *policyFlags) rules() (rules []admin.Rule, err error) {
 	switch f.hierarchy {
 	case "":
 	case "on", "off":
-		rules = append(rules, client.RuleHierarchy(f.hierarchy == "on"))
+		rules = append(rules, admin.RuleHierarchy(f.hierarchy == "on"))
 	default:
 		return nil, cli.Usagef("lockstep policy: --hierarchy %s: want on or off", f.hierarchy)
 	}
@@ -111,26 +112,26 @@ func (f *policyFlags) rules() (rules []client.Rule, err error) {
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --queue: %w", err)
 		}
-		rules = append(rules, client.RulePolicy(policy))
+		rules = append(rules, admin.RulePolicy(policy))
 	}
 	if f.deadlocks != "" {
 		scheme, err := client.ParseDeadlocks(f.deadlocks)
 		if err != nil {
 			return nil, cli.Usagef("lockstep policy: --deadlocks: %w", err)
 		}
-		rules = append(rules, client.RuleDeadlocks(scheme))
+		rules = append(rules, admin.RuleDeadlocks(scheme))
 	}
 	if f.step != 0 {
-		rules = append(rules, client.RuleStep(f.step))
+		rules = append(rules, admin.RuleStep(f.step))
 	}
 	if f.seed != 0 {
-		rules = append(rules, client.RuleSeed(f.seed))
+		rules = append(rules, admin.RuleSeed(f.seed))
 	}
 	if f.reset {
 		if len(rules) > 0 {
 			return nil, cli.Usagef("lockstep policy: --reset removes all rules: set others afterwards")
 		}
-		rules = append(rules, client.RuleNone())
+		rules = append(rules, admin.RuleNone())
 	}
 	return rules, nil
 }

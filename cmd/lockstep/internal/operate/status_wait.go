@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -46,13 +47,13 @@ func settled(ctx context.Context, c *client.Client, within, patience time.Durati
 }
 
 // listed returns the members that the leader lists, or an error if no leader answers.
-func listed(ctx context.Context, c *client.Client) ([]client.MemberInfo, error) {
+func listed(ctx context.Context, c *client.Client) ([]admin.MemberInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, query.StatusTimeout)
 	defer cancel()
-	return c.Admin().ListMembers(ctx)
+	return admin.New(c).ListMembers(ctx)
 }
 
-func nodesOf(members []client.MemberInfo) (nodes []client.Member) {
+func nodesOf(members []admin.MemberInfo) (nodes []client.Member) {
 	for _, m := range members {
 		nodes = append(nodes, m.Member)
 	}
@@ -60,7 +61,7 @@ func nodesOf(members []client.MemberInfo) (nodes []client.Member) {
 }
 
 // absent returns the members that the leader does not reach, or that have not joined yet.
-func absent(members []client.MemberInfo) (names []string) {
+func absent(members []admin.MemberInfo) (names []string) {
 	if len(members) == 0 {
 		return []string{"the leader"}
 	}

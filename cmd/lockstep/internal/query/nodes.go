@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/render"
 )
@@ -27,7 +28,7 @@ func Nodes(ctx context.Context, c *client.Client) []render.Node {
 func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) []render.Node {
 	members := c.Members()
 	if len(members) == 0 { // the node that answers knows no members
-		if status, err := c.Status(ctx, ""); err == nil {
+		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			return []render.Node{{Node: status.Node, Status: &status}}
 		}
 	}
@@ -35,7 +36,7 @@ func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) 
 	askEndpoint(ctx, c, nodes, patience/8)
 	// The members may be the initial list of a node that has lost its disk. The node with the
 	// highest position has the current list.
-	newest := new(client.Status)
+	newest := new(admin.Status)
 	for _, n := range nodes {
 		if n.Status != nil && n.Status.Position.Compare(newest.Position) > 0 {
 			newest = n.Status
@@ -64,7 +65,7 @@ func Statuses(ctx context.Context, c *client.Client, members []client.Member, pa
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, patience)
 			defer cancel()
-			status, err := c.Status(ctx, m.Address)
+			status, err := admin.New(c).Status(ctx, m.Address)
 			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
 			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
@@ -89,7 +90,7 @@ func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, pat
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	status, err := c.Status(ctx, "")
+	status, err := admin.New(c).Status(ctx, "")
 	for i, n := range nodes {
 		if err == nil && n.Silent && n.Node == status.Node {
 			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, and not at its own address"
@@ -99,7 +100,7 @@ func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, pat
 
 // answered combines a member with the status that came from its address. If another node answers there, its status
 // would mislead: it asks for a new disk, while the disks of both nodes may be fine.
-func answered(m client.Member, status *client.Status) render.Node {
+func answered(m client.Member, status *admin.Status) render.Node {
 	if status.Node == m.Node {
 		return render.Node{Node: m.Node, Address: m.Address, Status: status}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/internal/render"
 )
 
@@ -54,7 +55,7 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	if err != nil {
 		return t, err
 	}
-	access, err := s.Client.Access(ctx, options...)
+	access, err := admin.New(s.Client).Access(ctx, options...)
 	if err != nil {
 		return t, err
 	}
@@ -94,7 +95,7 @@ func first[T any](list *client.List[T]) (items []T, more bool, err error) {
 
 // rates compares the counters of the nodes with those of the last sample.
 func (s *Sampler) rates(t *render.Top, now time.Time) {
-	before := map[string]*client.Status{}
+	before := map[string]*admin.Status{}
 	for _, n := range s.last.Nodes {
 		before[n.Node] = n.Status
 	}

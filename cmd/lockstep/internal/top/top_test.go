@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/internal/render"
 	"lockstep/nodes/nodestest"
@@ -25,7 +26,7 @@ func TestSamples(t *testing.T) {
 		cl, _ := c.Connect(t)
 		s := c.Session(t, client.WithLabel("builder"))
 		nodes := func(ctx context.Context, c *client.Client) []render.Node {
-			status, err := c.Status(ctx, "")
+			status, err := admin.New(c).Status(ctx, "")
 			require.NoError(t, err)
 			return []render.Node{{Node: status.Node, Status: &status}}
 		}
@@ -75,7 +76,7 @@ func key(r rune) tea.Msg { return tea.KeyPressMsg{Code: r, Text: string(r)} }
 
 func TestScreen(t *testing.T) {
 	busy := render.Top{
-		Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(client.Status)}}},
+		Cluster: render.Cluster{Cluster: "dev", Leader: "n1", Quorum: true, Nodes: []render.Node{{Node: "n1", Status: new(admin.Status)}}},
 	}
 	for i := range 100 {
 		busy.Locks = append(busy.Locks,

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/internal/quote"
 	"lockstep/internal/render"
@@ -60,7 +61,7 @@ func freePersistent(ctx context.Context, out cli.Output, c *client.Client, all *
 	}
 	defer cli.EndSession(out, session)
 	for _, g := range all.All() {
-		_, revoked := session.Admin().Revoke(ctx, g.Path(), g.State().Token)
+		_, revoked := admin.InSession(session).Revoke(ctx, g.Path(), g.State().Token)
 		if !errors.Is(revoked, client.ReasonNotHeld) {
 			err = errors.Join(err, revoked)
 		}

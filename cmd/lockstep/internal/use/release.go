@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/cmd/lockstep/internal/cli"
 	"lockstep/cmd/lockstep/internal/query"
 	"lockstep/internal/render"
@@ -160,11 +161,11 @@ func release(ctx context.Context, out cli.Output, c *client.Client, path string,
 
 // take takes one grant from its holder, and reports whether it has ended.
 func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string, t client.Token) (ended bool, err error) {
-	why := client.RevokeReason(f.reason)
+	why := admin.RevokeReason(f.reason)
 	if f.now {
-		return true, s.Admin().Break(ctx, path, t, why)
+		return true, admin.InSession(s).Break(ctx, path, t, why)
 	}
-	asked, err := s.Admin().Revoke(ctx, path, t, why)
+	asked, err := admin.InSession(s).Revoke(ctx, path, t, why)
 	return asked.Ended, err
 }
 

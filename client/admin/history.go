@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 )
 
 // HistoryQuery selects records of the audit log.
@@ -55,12 +56,12 @@ type HistoryRecord struct {
 	Host      string `json:"host,omitempty"`
 	Client    string `json:"client,omitempty"`
 	// Session is the session of the client, or the number of its lease if Lease is set.
-	Session SessionID `json:"session,omitempty"`
-	Lease   bool      `json:"lease,omitempty"`
-	Mode    string    `json:"mode,omitempty"`
-	Token   Token     `json:"token,omitempty"`
+	Session client.SessionID `json:"session,omitempty"`
+	Lease   bool             `json:"lease,omitempty"`
+	Mode    string           `json:"mode,omitempty"`
+	Token   client.Token     `json:"token,omitempty"`
 	// Previous is the token before a conversion.
-	Previous Token `json:"previous,omitempty"`
+	Previous client.Token `json:"previous,omitempty"`
 	// HeldMS is how long an ended grant lasted, in milliseconds.
 	HeldMS int64 `json:"held_ms,omitempty"`
 	// By is the operator who caused it, and ByClient what the operator's client says about itself.
@@ -109,7 +110,7 @@ type HistoryNode struct {
 // History searches the audit logs of all nodes. Any node can answer, even without a quorum. A search of many records takes
 // several requests, each of which continues where the last one stopped. When ctx ends, History returns what it has found so
 // far with the error. Errors are ErrUnavailable, ErrNotPermitted and ErrInvalid.
-func (a *Admin) History(ctx context.Context, q HistoryQuery) (*History, error) {
+func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	const op = "history"
 	if q.Limit <= 0 {
 		q.Limit = defaultHistory
@@ -118,18 +119,23 @@ func (a *Admin) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	if !q.Since.IsZero() {
 		m.SinceNs = q.Since.UnixNano()
 	}
-	options := readOptions{wrong: wrongText("the principal", q.Principal)}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListHistory{ListHistory: m}}
 	all := &History{Records: []HistoryRecord{}}
+	if err := a.backend.CheckString(op, "the principal", q.Principal); err != nil {
+		return all, err
+	}
 	for {
 		m.Limit = uint32(q.Limit - len(all.Records))
-		page, err := read(ctx, a.client, op, q.Prefix, options, frame, (*lockstepv1.NodeFrame).GetHistory)
+		f, err := a.backend.Read(ctx, op, q.Prefix, nil, func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame { return frame })
+		page, err := expect(op, f.GetHistory(), err)
 		if err != nil {
 			all.More = true
 			return all, err
 		}
 		if err := all.add(page); err != nil {
-			return nil, &Error{Op: op, Path: q.Prefix, Err: ErrInvalid, Reason: ReasonVersion, Detail: "a record cannot be read", Cause: err}
+			return nil, &client.Error{
+				Op: op, Path: q.Prefix, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: "a record cannot be read", Cause: err,
+			}
 		}
 		m.Before = page.GetNext()
 		all.More = m.GetBefore() != nil

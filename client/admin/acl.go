@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 )
 
 // Rights is a set of things that a principal may do at a path and everywhere below it.
@@ -56,7 +57,8 @@ func ParseRights(s string) (r Rights, err error) {
 	for name := range strings.SplitSeq(s, ",") {
 		i := slices.Index(rightNames[:], strings.TrimSpace(name))
 		if i < 0 {
-			return 0, invalid("", "there is no right %q: want one or more of %s", name, strings.Join(rightNames[:], ", "))
+			detail := fmt.Sprintf("unknown right %q: want one or more of %s", name, strings.Join(rightNames[:], ", "))
+			return 0, &client.Error{Err: client.ErrInvalid, Detail: detail}
 		}
 		r |= 1 << i
 	}
@@ -120,19 +122,23 @@ type Access struct {
 	// Usage is what principals use, those who use most first. A caller that is no operator gets its own.
 	Usage []Usage `json:"usage"`
 	// Passwords are in order of ID. Only operators get them.
-	Passwords []Password `json:"passwords,omitempty"`
-	Read      ReadInfo   `json:"-"`
+	Passwords []Password      `json:"passwords,omitempty"`
+	Read      client.ReadInfo `json:"-"`
 }
 
 // Access returns who may do what. Errors are those of ListLocks.
-func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*Access, error) {
-	options := readOptionsOf(opts)
-	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: options.consistency()}}}
-	l, err := read(ctx, c, "read rights", "", options, frame, (*lockstepv1.NodeFrame).GetAcl)
+func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
+	const op = "read rights"
+	f, err := a.backend.Read(ctx, op, "", opts, func(consistency *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_GetAcl{GetAcl: &lockstepv1.GetACL{Consistency: consistency}}}
+	})
+	m, err := expect(op, f.GetAcl(), err)
 	if err != nil {
 		return nil, err
 	}
-	return access(l), nil
+	result := access(m)
+	result.Read = a.backend.ReadInfo(m.GetInfo())
+	return result, nil
 }
 
 // SetACL replaces the access control list. version is that of the list that the caller has changed; if
@@ -144,42 +150,32 @@ func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*Access, error
 // does if the caller would lose its own rights as an operator or revoke its own certificates, and if the
 // list has no rules any more. Other errors are ErrNotPermitted, ErrInvalid, ErrUnavailable,
 // ErrOutcomeUnknown and ErrSessionExpired.
-func (a *Admin) SetACL(ctx context.Context, list ACL, version uint64, sure bool) error {
-	if wrong := list.wrongText(); wrong != "" {
-		return &Error{Op: "set rights", Err: ErrInvalid, Detail: wrong}
+func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, sure bool) error {
+	if err := a.checkStrings("set rights", &list); err != nil {
+		return err
 	}
 	return a.setACL(ctx, "set rights", &lockstepv1.SetACL{Acl: wireACL(&list), Version: version, Sure: sure})
 }
 
-func (a *Admin) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
-	s, err := a.session(ctx)
-	if err != nil {
-		return err
-	}
-	w := s.newWrite(op, "")
-	m.Header, w.frame.Body = &w.header, &lockstepv1.ClientFrame_SetAcl{SetAcl: m}
-	_, err = change(ctx, w, (*lockstepv1.NodeFrame).GetDone)
+func (a *Client) setACL(ctx context.Context, op string, m *lockstepv1.SetACL) error {
+	f, err := a.backend.Write(ctx, op, "", true /* withdraw */, func(h *lockstepv1.RequestHeader) *lockstepv1.ClientFrame {
+		m.Header = h
+		return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: m}}
+	})
+	_, err = expect(op, f.GetDone(), err)
 	return err
 }
 
-// wrongText says why the first text of the list cannot be sent, or returns "".
-func (l *ACL) wrongText() (wrong string) {
+// checkStrings returns an error for the first string of the list that cannot be sent.
+func (a *Client) checkStrings(op string, l *ACL) (err error) {
 	for _, r := range l.Rules {
-		wrong = cmp.Or(wrong, wrongText("the principal and the path", r.Principal+r.Path))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the path", r.Principal+r.Path))
 	}
 	for _, q := range l.Quotas {
-		wrong = cmp.Or(wrong, wrongText("the principal and the namespace", q.Principal+q.Namespace))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the namespace", q.Principal+q.Namespace))
 	}
 	for _, r := range l.Revoked {
-		wrong = cmp.Or(wrong, wrongText("the principal and the serial number", r.Principal+r.Serial))
+		err = cmp.Or(err, a.backend.CheckString(op, "the principal and the serial number", r.Principal+r.Serial))
 	}
-	return wrong
-}
-
-// forbidden returns the error of a request that was waiting when its principal lost the right.
-func forbidden(op, path string) *Error {
-	return &Error{
-		Op: op, Path: path, Err: ErrNotPermitted, Reason: ReasonForbidden,
-		Detail: fmt.Sprintf("this principal has lost the right to acquire %s while it was waiting: ask an operator for it", path),
-	}
+	return err
 }

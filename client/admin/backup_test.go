@@ -1,4 +1,4 @@
-package client_test
+package admin_test
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
@@ -35,7 +36,7 @@ func TestBackupIsCurrent(t *testing.T) {
 			grant, err := session.Lock("/held").Acquire(t.Context())
 			require.NoError(t, err)
 			var file bytes.Buffer
-			require.NoError(t, cl.Admin().Backup(t.Context(), &file))
+			require.NoError(t, admin.New(cl).Backup(t.Context(), &file))
 			h, state, err := backup.Read(&file)
 			require.NoError(t, err)
 			assert.Equal(t, uint64(grant.Token()), h.LastToken, "round %d", i)
@@ -71,15 +72,15 @@ func TestBackupWithoutQuorumOrSpaceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clienttest.Start(t, nodestest.Config{})
 		cl, _ := c.Connect(t)
-		require.ErrorIs(t, cl.Admin().Backup(t.Context(), &full{free: 100}), errFull)
-		require.NoError(t, cl.Admin().Backup(t.Context(), io.Discard), "the node is ready for the next one")
+		require.ErrorIs(t, admin.New(cl).Backup(t.Context(), &full{free: 100}), errFull)
+		require.NoError(t, admin.New(cl).Backup(t.Context(), io.Discard), "the node is ready for the next one")
 		for _, name := range c.Followers() {
 			c.Crash(name)
 		}
 		<-c.Clocks().Mono.After(time.Millisecond) // the last proof of a quorum must not be from this instant
 		begun := c.Clocks().Mono.Now()
 		var file bytes.Buffer
-		err := cl.Admin().Backup(t.Context(), &file)
+		err := admin.New(cl).Backup(t.Context(), &file)
 		require.ErrorIs(t, err, client.ErrUnavailable)
 		assert.Contains(t, err.Error(), "current")
 		assert.Zero(t, file.Len())
@@ -95,7 +96,7 @@ func TestRefusedBackupIsNotAskedForAgain(t *testing.T) {
 		cl, host := c.ConnectAs(t, "guest")
 		c.Crash(c.Followers()[0])
 		begun := c.Clocks().Mono.Now()
-		err := cl.Admin().Backup(t.Context(), io.Discard)
+		err := admin.New(cl).Backup(t.Context(), io.Discard)
 		require.ErrorIs(t, err, client.ErrNotPermitted)
 		var refused *client.Error
 		require.ErrorAs(t, err, &refused)

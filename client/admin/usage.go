@@ -1,9 +1,11 @@
-package client
+package admin
 
 import (
 	"context"
+	"fmt"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 )
 
 // Usage is what a principal uses, with what outlived its sessions.
@@ -32,7 +34,7 @@ type Left struct {
 	Path string   `json:"path"`
 	Kind LeftKind `json:"kind"`
 	// Token is that of the lock, or of the grant that the lock delay follows.
-	Token Token `json:"token,omitempty"`
+	Token client.Token `json:"token,omitempty"`
 	// Principal is charged for it.
 	Principal string `json:"principal"`
 }
@@ -54,32 +56,53 @@ const (
 var leftNames = []string{LeftLock: "lock", LeftLockDelay: "lock delay", LeftValue: "value", LeftRules: "rules"}
 
 // String returns the name of the kind.
-func (k LeftKind) String() string { return nameOf(leftNames, "unknown", uint8(k)) }
+func (k LeftKind) String() string {
+	if k == 0 || int(k) >= len(leftNames) {
+		return fmt.Sprintf("unknown(%d)", uint8(k))
+	}
+	return leftNames[k]
+}
 
 // MarshalText implements encoding.TextMarshaler.
 func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
 // ListLeft lists what outlives the session that made it, at and below prefix. With a principal, it lists only what that one
-// is charged for. Otherwise it is like ListLocks.
-func (c *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...ReadOption) *List[Left] {
-	options := readOptionsOf(opts)
-	return list(leftInfo, func(last *lockstepv1.Left) (page[*lockstepv1.Left], error) {
-		m := &lockstepv1.ListLeft{Prefix: prefix, Principal: principal, Consistency: options.consistency(), Limit: options.page, After: last}
-		frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: m}}
-		l, err := read(ctx, c, "list what was left behind", prefix, options, frame, (*lockstepv1.NodeFrame).GetLeftList)
-		return page[*lockstepv1.Left]{l.GetLeft(), l.GetInfo(), l.GetMore()}, err
-	})
+// is charged for. The ReadInfo describes the last page. It returns the same errors as [client.Client.ListLocks].
+func (a *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...client.ReadOption) ([]Left, client.ReadInfo, error) {
+	const op = "list what was left behind"
+	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
+		return nil, client.ReadInfo{}, err
+	}
+	var all []Left
+	var last *lockstepv1.Left
+	for {
+		f, err := a.backend.Read(ctx, op, prefix, opts, func(consistency *lockstepv1.Consistency, pageSize uint32) *lockstepv1.ClientFrame {
+			m := &lockstepv1.ListLeft{Prefix: prefix, Principal: principal, Consistency: consistency, Limit: pageSize, After: last}
+			return &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListLeft{ListLeft: m}}
+		})
+		page, err := expect(op, f.GetLeftList(), err)
+		if err != nil {
+			return nil, client.ReadInfo{}, err
+		}
+		for _, l := range page.GetLeft() {
+			all = append(all, leftInfo(l))
+			last = l
+		}
+		if !page.GetMore() || len(page.GetLeft()) == 0 {
+			return all, a.backend.ReadInfo(page.GetInfo()), nil
+		}
+	}
 }
 
 // Free removes something that was left behind: it frees a persistent lock, clears a value, or removes rules. A lock delay
 // passes by itself, so nothing happens to it. Errors are those of Revoke, SetValue and SetRules.
-func (a *Admin) Free(ctx context.Context, l Left) error {
+func (a *Client) Free(ctx context.Context, l Left) error {
 	switch l.Kind {
 	case LeftLock:
 		_, err := a.Revoke(ctx, l.Path, l.Token)
 		return err
 	case LeftValue:
-		s, err := a.session(ctx)
+		s, err := a.backend.Session(ctx)
 		if err == nil {
 			_, err = s.SetValue(ctx, l.Path, nil)
 		}

@@ -1,14 +1,15 @@
-package client
+package admin
 
 import (
 	"context"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 )
 
 // MemberInfo describes a member of the cluster from the leader's point of view.
 type MemberInfo struct {
-	Member
+	client.Member
 	Leader bool `json:"leader"`
 	// Connected is set if the member is connected to the leader.
 	Connected bool `json:"connected"`
@@ -27,75 +28,70 @@ type MemberInfo struct {
 func (m MemberInfo) Replica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers asks the leader for the members of the cluster. It fails with ErrUnavailable.
-func (a *Admin) ListMembers(ctx context.Context) ([]MemberInfo, error) {
-	q := newQuery("list members", "")
-	q.frame.Body = &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}
-	return a.askMembers(ctx, q)
+func (a *Client) ListMembers(ctx context.Context) ([]MemberInfo, error) {
+	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ListMembers{ListMembers: &lockstepv1.ListMembers{}}}
+	return a.askMembers(ctx, "list members", frame)
 }
-
-// The following methods change the members of the cluster and return them. Repeating a call is safe.
-// If the cluster refuses the change, they fail with ReasonMembership, and Error.Detail says why and what
-// to do. They also fail with ErrUnavailable and ErrOutcomeUnknown.
 
 // AddMember adds a node to the cluster. address is where the other nodes reach it. Start the new node
 // without a list of members; it gets a vote as soon as it has caught up.
-func (a *Admin) AddMember(ctx context.Context, node, address string) ([]MemberInfo, error) {
+func (a *Client) AddMember(ctx context.Context, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "add member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD, Node: node, Address: address})
 }
 
 // AddReplica adds a node that gets no vote. It has all data, and serves watches and stale reads.
-func (a *Admin) AddReplica(ctx context.Context, node, address string) ([]MemberInfo, error) {
+func (a *Client) AddReplica(ctx context.Context, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "add replica "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_ADD_REPLICA, Node: node, Address: address})
 }
 
 // PromoteMember gives a replica a vote as soon as it has caught up.
-func (a *Admin) PromoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
+func (a *Client) PromoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "promote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_PROMOTE, Node: node})
 }
 
 // DemoteMember makes a member a replica, unless the cluster needs its vote.
-func (a *Admin) DemoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
+func (a *Client) DemoteMember(ctx context.Context, node string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "demote member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_DEMOTE, Node: node})
 }
 
 // ReplaceMember lets a new, empty disk replace a member's lost disk. The member has no vote until the
 // new disk has caught up.
-func (a *Admin) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, error) {
+func (a *Client) ReplaceMember(ctx context.Context, node string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "replace member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Node: node})
 }
 
 // ReplaceMemberBy lets another node take the place of a member, which may be lost. The new node joins
 // without a vote. When it has caught up, it takes over the vote, and the old member is removed. address
 // may be empty if the new node is a replica already.
-func (a *Admin) ReplaceMemberBy(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
+func (a *Client) ReplaceMemberBy(ctx context.Context, old, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "replace member "+old, &lockstepv1.ChangeMember{
 		Change: lockstepv1.ChangeMember_CHANGE_REPLACE, Old: old, Node: node, Address: address,
 	})
 }
 
 // SetMemberAddress moves a member to another address. It keeps its disk and its vote.
-func (a *Admin) SetMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
+func (a *Client) SetMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "move member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address})
 }
 
 // ForceMemberAddress is like SetMemberAddress, but the cluster does not refuse it if too few other voters answer at their
 // addresses.
-func (a *Admin) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
+func (a *Client) ForceMemberAddress(ctx context.Context, node, address string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "move member "+node,
 		&lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_SET_ADDRESS, Node: node, Address: address, Force: true})
 }
 
 // RemoveMember removes a node from the cluster, unless the cluster needs its vote.
-func (a *Admin) RemoveMember(ctx context.Context, node string) ([]MemberInfo, error) {
+func (a *Client) RemoveMember(ctx context.Context, node string) ([]MemberInfo, error) {
 	return a.changeMember(ctx, "remove member "+node, &lockstepv1.ChangeMember{Change: lockstepv1.ChangeMember_CHANGE_REMOVE, Node: node})
 }
 
 // TransferLeadership makes a voter the leader, and returns when it serves. An empty node selects the
 // most up-to-date voter besides the current leader.
-func (a *Admin) TransferLeadership(ctx context.Context, node string) ([]MemberInfo, error) {
+func (a *Client) TransferLeadership(ctx context.Context, node string) ([]MemberInfo, error) {
 	members, err := a.ListMembers(ctx)
 	if err != nil {
 		return nil, err
@@ -109,18 +105,17 @@ func (a *Admin) TransferLeadership(ctx context.Context, node string) ([]MemberIn
 	return a.changeMember(ctx, "transfer the leadership", change)
 }
 
-func (a *Admin) changeMember(ctx context.Context, op string, change *lockstepv1.ChangeMember) ([]MemberInfo, error) {
-	if wrong := wrongText("the name and address", change.GetNode()+change.GetAddress()+change.GetOld()); wrong != "" {
-		return nil, &Error{Op: op, Err: ErrInvalid, Detail: wrong}
+func (a *Client) changeMember(ctx context.Context, op string, change *lockstepv1.ChangeMember) ([]MemberInfo, error) {
+	if err := a.backend.CheckString(op, "the name and address", change.GetNode()+change.GetAddress()+change.GetOld()); err != nil {
+		return nil, err
 	}
-	change.Client = a.client.cfg.Agent
-	q := newQuery(op, "")
-	q.changes, q.frame.Body = true, &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}
-	return a.askMembers(ctx, q)
+	change.Client = a.backend.Agent()
+	return a.askMembers(ctx, op, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ChangeMember{ChangeMember: change}})
 }
 
-func (a *Admin) askMembers(ctx context.Context, q *query) ([]MemberInfo, error) {
-	list, err := ask(ctx, a.client.links[0], q, (*lockstepv1.NodeFrame).GetMemberList)
+func (a *Client) askMembers(ctx context.Context, op string, frame *lockstepv1.ClientFrame) ([]MemberInfo, error) {
+	f, err := a.backend.Send(ctx, op, frame.GetChangeMember() != nil, frame)
+	list, err := expect(op, f.GetMemberList(), err)
 	if err != nil {
 		return nil, err
 	}

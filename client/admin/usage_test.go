@@ -1,4 +1,4 @@
-package client_test
+package admin_test
 
 import (
 	"testing"
@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
 )
@@ -23,8 +24,8 @@ func TestWhatATeamLeavesBehindIsListedAndFreed(t *testing.T) {
 		clockwork.NewRealClock().Sleep(10 * time.Second) // all members know the rules
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
-		require.NoError(t, ops.Admin().SetACL(t.Context(), client.ACL{Rules: []client.AccessRule{
-			{Principal: "team", Path: "/team", Rights: client.RightAdmin}, {Principal: "operator", Path: "/", Rights: client.RightAdmin},
+		require.NoError(t, admin.New(ops).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
+			{Principal: "team", Path: "/team", Rights: admin.RightAdmin}, {Principal: "operator", Path: "/", Rights: admin.RightAdmin},
 		}}, 0, false))
 		s, err := team.NewSession(t.Context())
 		require.NoError(t, err)
@@ -34,33 +35,33 @@ func TestWhatATeamLeavesBehindIsListedAndFreed(t *testing.T) {
 		}
 		_, err = s.SetValue(t.Context(), "/team/value", []byte("12345"))
 		require.NoError(t, err)
-		require.NoError(t, s.Admin().SetRules(t.Context(), "/team", client.RulePolicy(client.PolicyPriority)))
+		require.NoError(t, admin.InSession(s).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))
 		require.NoError(t, s.End(t.Context()))
 
-		used := func(who *client.Client) map[string]client.Usage {
-			found, err := who.Access(t.Context())
+		used := func(who *client.Client) map[string]admin.Usage {
+			found, err := admin.New(who).Access(t.Context())
 			require.NoError(t, err)
-			all := map[string]client.Usage{}
+			all := map[string]admin.Usage{}
 			for _, u := range found.Usage {
 				u.Requests, u.Busiest = 0, "" // it depends on when somebody asks
-				if u != (client.Usage{Principal: u.Principal}) {
+				if u != (admin.Usage{Principal: u.Principal}) {
 					all[u.Principal] = u
 				}
 			}
 			return all
 		}
-		want := client.Usage{Principal: "team", Locks: 3, Left: 3, Values: 1, ValueBytes: 5, Rules: 1, Memory: used(ops)["team"].Memory}
+		want := admin.Usage{Principal: "team", Locks: 3, Left: 3, Values: 1, ValueBytes: 5, Rules: 1, Memory: used(ops)["team"].Memory}
 		assert.Equal(t, want, used(ops)["team"])
-		assert.Equal(t, map[string]client.Usage{"team": want}, used(team))
+		assert.Equal(t, map[string]admin.Usage{"team": want}, used(team))
 
-		left, err := ops.ListLeft(t.Context(), "/", "team", client.ReadPageSize(2)).Collect()
+		left, _, err := admin.New(ops).ListLeft(t.Context(), "/", "team", client.ReadPageSize(2))
 		require.NoError(t, err)
 		require.Len(t, left, 5)
-		nobodys, err := ops.ListLeft(t.Context(), "/", "nobody").Collect()
+		nobodys, _, err := admin.New(ops).ListLeft(t.Context(), "/", "nobody")
 		require.NoError(t, err)
 		assert.Empty(t, nobodys)
 		for _, l := range left {
-			require.NoError(t, ops.Admin().Free(t.Context(), l), "%+v", l)
+			require.NoError(t, admin.New(ops).Free(t.Context(), l), "%+v", l)
 		}
 		assert.NotContains(t, used(ops), "team")
 	})

@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
 	"lockstep/transport/password"
 )
 
@@ -34,34 +35,26 @@ type PasswordLimits struct {
 //
 // Errors are ErrNotPermitted, ErrInvalid, ErrUnavailable, ErrOutcomeUnknown and ErrSessionExpired. After the last
 // three, the list may have a password that nobody knows.
-func (a *Admin) IssuePassword(ctx context.Context, principal, note string, limits PasswordLimits) (string, Password, error) {
+func (a *Client) IssuePassword(ctx context.Context, principal, note string, limits PasswordLimits) (string, Password, error) {
 	const op = "issue password"
-	if wrong := wrongText("the principal and the note", principal+" "+note); wrong != "" {
-		return "", Password{}, &Error{Op: op, Err: ErrInvalid, Detail: wrong}
+	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {
+		return "", Password{}, err
 	}
 	text, id := password.New()
 	hash, m := password.Hash(text), limits.change(id)
-	m.Principal, m.Note, m.Hash, m.Issued = principal, note, hash[:], a.client.deps.Clocks.Wall().Unix()
+	m.Principal, m.Note = principal, note
+	m.Hash = hash[:]
+	m.Issued = a.backend.Now().Unix()
 	if err := a.changePassword(ctx, op, func(*Access) (*lockstepv1.Password, error) { return m, nil }); err != nil {
 		return "", Password{}, err
 	}
-	now, err := a.client.Access(ctx)
-	if err != nil {
-		return "", Password{}, err
-	}
-	issued, err := now.password(op, id)
-	if err != nil { // a leader of an earlier version ignores the field
-		return "", Password{}, &Error{
-			Op: op, Err: ErrInvalid, Reason: ReasonVersion, Detail: "the cluster has not kept the password: upgrade all its members first",
-		}
-	}
-	return text, issued, nil
+	return text, passwordOf(m), nil
 }
 
 // LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if somebody else
 // changes the access control list meanwhile. Callers that the new limits exclude are cut off. Errors are those of IssuePassword;
 // an unknown ID is ErrInvalid.
-func (a *Admin) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
+func (a *Client) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
 	const op = "limit password"
 	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
 		p, err = now.password(op, id)
@@ -78,7 +71,7 @@ func (a *Admin) LimitPassword(ctx context.Context, id string, edit func(*Passwor
 
 // RevokePassword removes a password forever, and returns its description. Its callers are cut off. Their sessions and leases
 // go on until their time ends. Errors are those of LimitPassword.
-func (a *Admin) RevokePassword(ctx context.Context, id string) (p Password, err error) {
+func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err error) {
 	const op = "revoke password"
 	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
 		p, err = now.password(op, id)
@@ -88,9 +81,9 @@ func (a *Admin) RevokePassword(ctx context.Context, id string) (p Password, err 
 }
 
 // changePassword sends the present access control list with one change. It starts over if somebody else was faster.
-func (a *Admin) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
+func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
 	for {
-		now, err := a.client.Access(ctx)
+		now, err := a.Access(ctx)
 		if err != nil {
 			return err
 		}
@@ -100,7 +93,7 @@ func (a *Admin) changePassword(ctx context.Context, op string, changeOf func(*Ac
 		}
 		// The rest of the list stays as it is, so there is nothing to confirm.
 		err = a.setACL(ctx, op, &lockstepv1.SetACL{Acl: wireACL(&now.ACL), Version: now.Version, Sure: true, Password: m})
-		if !errors.Is(err, ReasonValueChanged) {
+		if !errors.Is(err, client.ReasonValueChanged) {
 			return err
 		}
 	}
@@ -112,11 +105,17 @@ func (a *Access) password(op, id string) (Password, error) {
 	case i >= 0:
 		return a.Passwords[i], nil
 	case !a.Operator:
-		return Password{}, &Error{Op: op, Err: ErrNotPermitted, Reason: ReasonForbidden, Detail: "only operators manage passwords: ask one"}
+		return Password{}, &client.Error{
+			Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden, Detail: "only operators manage passwords: ask one",
+		}
 	case !password.IsID(id):
-		return Password{}, &Error{Op: op, Err: ErrInvalid, Detail: "the ID of a password is the 12 digits after " + password.Prefix}
+		return Password{}, &client.Error{
+			Op: op, Err: client.ErrInvalid, Detail: "the ID of a password is the 12 digits after " + password.Prefix,
+		}
 	default:
-		return Password{}, &Error{Op: op, Err: ErrInvalid, Detail: "no password has the ID " + id + ": `lockstep passwords` lists them"}
+		return Password{}, &client.Error{
+			Op: op, Err: client.ErrInvalid, Detail: "no password has the ID " + id + ": `lockstep passwords` lists them",
+		}
 	}
 }
 

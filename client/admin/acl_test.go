@@ -1,4 +1,4 @@
-package client_test
+package admin_test
 
 import (
 	"testing"
@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
+	"lockstep/client/admin"
 	"lockstep/client/clienttest"
 	"lockstep/nodes/nodestest"
 )
@@ -20,19 +21,19 @@ func TestRightsOfClients(t *testing.T) {
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
 
-		now, err := ops.Access(t.Context())
+		now, err := admin.New(ops).Access(t.Context())
 		require.NoError(t, err)
 		assert.True(t, now.Operator)
-		list := client.ACL{
-			Rules: []client.AccessRule{
-				{Principal: "team", Path: "/team", Rights: client.RightAcquire | client.RightValue},
-				{Principal: "operator", Path: "/", Rights: client.RightAdmin},
+		list := admin.ACL{
+			Rules: []admin.AccessRule{
+				{Principal: "team", Path: "/team", Rights: admin.RightAcquire | admin.RightValue},
+				{Principal: "operator", Path: "/", Rights: admin.RightAdmin},
 			},
-			Quotas: []client.Quota{{Principal: "*", Locks: 2}},
+			Quotas: []admin.Quota{{Principal: "*", Locks: 2}},
 		}
-		require.NoError(t, ops.Admin().SetACL(t.Context(), list, now.Version, false))
-		require.ErrorIs(t, ops.Admin().SetACL(t.Context(), list, now.Version, false), client.ReasonValueChanged)
-		own, err := team.Access(t.Context())
+		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, now.Version, false))
+		require.ErrorIs(t, admin.New(ops).SetACL(t.Context(), list, now.Version, false), client.ReasonValueChanged)
+		own, err := admin.New(team).Access(t.Context())
 		require.NoError(t, err)
 		assert.Equal(t, "team", own.Principal)
 		assert.Equal(t, list.Rules[:1], own.Rules)
@@ -43,8 +44,8 @@ func TestRightsOfClients(t *testing.T) {
 		require.ErrorIs(t, err, client.ReasonForbidden)
 		_, err = team.ListLocks(t.Context(), "/other").Collect()
 		require.ErrorIs(t, err, client.ReasonForbidden)
-		require.ErrorIs(t, team.Admin().SetACL(t.Context(), list, own.Version, true), client.ReasonForbidden)
-		require.ErrorIs(t, ops.Admin().SetACL(t.Context(), client.ACL{}, own.Version, false), client.ReasonLockout)
+		require.ErrorIs(t, admin.New(team).SetACL(t.Context(), list, own.Version, true), client.ReasonForbidden)
+		require.ErrorIs(t, admin.New(ops).SetACL(t.Context(), admin.ACL{}, own.Version, false), client.ReasonLockout)
 
 		held, err := ops.Acquire(t.Context(), "/team/1")
 		require.NoError(t, err)
@@ -55,7 +56,7 @@ func TestRightsOfClients(t *testing.T) {
 		}()
 		synctest.Wait()
 		list.Rules = list.Rules[1:]
-		require.NoError(t, ops.Admin().SetACL(t.Context(), list, own.Version, false))
+		require.NoError(t, admin.New(ops).SetACL(t.Context(), list, own.Version, false))
 		err = <-waits
 		require.ErrorIs(t, err, client.ReasonForbidden)
 		assert.ErrorContains(t, err, "lost the right to acquire /team/1 while it was waiting")
@@ -71,17 +72,17 @@ func TestTeamSetsTheRulesOfItsNamespace(t *testing.T) {
 		c.Leader()
 		ops, _ := c.Connect(t)
 		team, _ := c.ConnectAs(t, "team")
-		now, err := ops.Access(t.Context())
+		now, err := admin.New(ops).Access(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, ops.Admin().SetACL(t.Context(), client.ACL{Rules: []client.AccessRule{
-			{Principal: "team", Path: "/team", Rights: client.RightAdmin},
-			{Principal: "operator", Path: "/", Rights: client.RightAdmin},
+		require.NoError(t, admin.New(ops).SetACL(t.Context(), admin.ACL{Rules: []admin.AccessRule{
+			{Principal: "team", Path: "/team", Rights: admin.RightAdmin},
+			{Principal: "operator", Path: "/", Rights: admin.RightAdmin},
 		}}, now.Version, false))
 		session, err := team.NewSession(t.Context())
 		require.NoError(t, err)
-		require.NoError(t, session.Admin().SetRules(t.Context(), "/team", client.RulePolicy(client.PolicyPriority)))
+		require.NoError(t, admin.InSession(session).SetRules(t.Context(), "/team", admin.RulePolicy(client.PolicyPriority)))
 		for _, path := range []string{"/", "/other"} {
-			require.ErrorIs(t, session.Admin().SetRules(t.Context(), path, client.RulePolicy(client.PolicyPriority)), client.ReasonForbidden)
+			require.ErrorIs(t, admin.InSession(session).SetRules(t.Context(), path, admin.RulePolicy(client.PolicyPriority)), client.ReasonForbidden)
 		}
 	})
 }

@@ -1,0 +1,58 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+)
+
+// Client sends the requests of operators. It is safe for concurrent use. It has no state of its own, so it is cheap to
+// create and need not be closed.
+type Client struct{ backend backend }
+
+// New returns a Client that uses the connections and the default session of c.
+func New(c *client.Client) *Client { return &Client{c.AdminBackend()} }
+
+// InSession returns a Client that revokes grants, and changes rules and rights, in the session s.
+func InSession(s *client.Session) *Client { return &Client{s.AdminBackend()} }
+
+// backend is what this package needs of package client. op and path name a request in errors.
+type backend interface {
+	// Read sends the read that build returns for the consistency and the page size of the options.
+	Read(
+		ctx context.Context, op, path string, opts []client.ReadOption, build func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame,
+	) (*lockstepv1.NodeFrame, error)
+	// Send sends an idempotent request outside of any session. If it changes something, its outcome may be unknown.
+	Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error)
+	// Write sends the request that build returns in the session, where it takes effect at most once. With withdraw, the
+	// request is cancelled when its caller stops waiting, so that it cannot overwrite a later write. Otherwise it continues.
+	Write(
+		ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+	) (*lockstepv1.NodeFrame, error)
+	// Session returns the session of Write.
+	Session(ctx context.Context) (*client.Session, error)
+
+	// Status and Backup open connections of their own.
+	Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error)
+	Backup(ctx context.Context, w io.Writer) error
+
+	// CheckString returns an error if s cannot be sent. name says what s is.
+	CheckString(op, name, s string) error
+	// ReadInfo translates a message.
+	ReadInfo(m *lockstepv1.ReadInfo) client.ReadInfo
+	// Agent returns the name of the client, and Now reads its wall clock.
+	Agent() string
+	Now() time.Time
+}
+
+// expect returns the body of an answer, or an error if the request has failed or the node has sent another kind of answer.
+func expect[T any](op string, body *T, err error) (*T, error) {
+	if err == nil && body == nil {
+		err = &client.Error{Op: op, Err: client.ErrInvalid, Reason: client.ReasonVersion, Detail: fmt.Sprintf("the answer is not a %T", body)}
+	}
+	return body, err
+}

@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/client"
+	"lockstep/internal/point"
+)
+
+// The functions that translate messages are generated from these lines; internal/generate explains them.
+//
+//lockstep:copy member(*lockstepv1.Member) client.Member
+//lockstep:copy deadlock(*lockstepv1.Deadlock) Deadlock
+//lockstep:copy leftInfo(*lockstepv1.Left) Left
+//lockstep:copy historyGap(*lockstepv1.HistoryGap) HistoryGap FromStart=- Until=timeOfDay(UntilNs) Since=timeOfDay(SinceNs)
+//lockstep:copy memberInfo(*lockstepv1.MemberInfo) MemberInfo Leader=Leading
+//lockstep:copy status(*lockstepv1.Status) Status LogClock=timeOfDay(LogClockNs)
+//lockstep:copy certificates(*lockstepv1.Certificates) *Certificates Issued=wallTime(IssuedS) ValidUntil=wallTime(NotAfterS)
+//lockstep:copy authority(*lockstepv1.Authority) Authority ValidUntil=wallTime(NotAfterS)
+//lockstep:copy backups(*lockstepv1.ScheduledBackups) *ScheduledBackups Last=- File=LastFile Bytes=LastBytes
+//lockstep:copy access(*lockstepv1.ACL) *Access ACL=- Read=-
+//lockstep:copy aclOf(*lockstepv1.ACL) ACL
+//lockstep:copy usageOf(*lockstepv1.Usage) Usage Requests=RequestsPerSecond
+//lockstep:copy revokedOf(*lockstepv1.RevokedCertificate) RevokedCertificate Before=wallTime(Before)
+//lockstep:copy wireACL(*ACL) *lockstepv1.ACL Version=- Principal=- Operator=- Info=- Usage=- Passwords=-
+//lockstep:copy passwordOf(*lockstepv1.Password) Password Issued=wallTime(Issued) PasswordLimits=-
+//lockstep:copy wireRevoked(*RevokedCertificate) *lockstepv1.RevokedCertificate Before=unixTime(Before)
+
+func position(p *lockstepv1.Position) client.Position {
+	return client.Position(point.At(p.GetIndex(), p.GetN()))
+}
+
+func finishHistoryGap(g *HistoryGap, m *lockstepv1.HistoryGap) { g.FromStart = m.GetAfter() == nil }
+
+func finishBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
+	if last := timeOfDay(m.GetLastUnixNs()); !last.IsZero() {
+		b.Last = &last
+	}
+}
+
+func finishAccess(a *Access, m *lockstepv1.ACL) { a.ACL = aclOf(m) }
+
+// timeOfDay converts Unix time in nanoseconds, and wallTime in seconds. In the protocol, 0 stands for the zero time.
+func timeOfDay(ns int64) time.Time {
+	if ns == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, ns).UTC()
+}
+
+func wallTime(seconds int64) time.Time {
+	if seconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
+}
+
+// unixTime is the inverse of wallTime.
+func unixTime(t time.Time) int64 {
+	if t.IsZero() {
+		return 0
+	}
+	return t.Unix()
+}

@@ -1,0 +1,121 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"lockstep/client"
+)
+
+// Status returns the status of the node at endpoint, over a new connection. If endpoint is empty,
+// it asks the node that the client is connected to. A node answers even if there is no leader.
+func (a *Client) Status(ctx context.Context, endpoint string) (Status, error) {
+	m, err := a.backend.Status(ctx, endpoint)
+	if err != nil {
+		return Status{}, err
+	}
+	return status(m), nil
+}
+
+// Status describes a node and its view of the cluster.
+type Status struct {
+	Node    string `json:"node"`
+	Version string `json:"version"`
+	Cluster string `json:"cluster"`
+	// ClusterID is the cluster's random ID. It is empty while the node belongs to no cluster.
+	ClusterID string `json:"cluster_id,omitempty"`
+	// Waits says why the node does not take part in its cluster yet. It is empty if the node does.
+	Waits string `json:"waits,omitempty"`
+	Epoch uint64 `json:"epoch"`
+	// Role is "leader", "follower" or "candidate".
+	Role    string          `json:"role"`
+	Term    uint64          `json:"term"`
+	Leader  *client.Member  `json:"leader,omitempty"`
+	Members []client.Member `json:"members"`
+	// Position is the log position of the node's state.
+	Position    client.Position `json:"position"`
+	CommitIndex uint64          `json:"commit_index"`
+	LogTime     client.LogTime  `json:"log_time_ns"`
+	// LogClock is the time of day at LogTime. It is zero if the node does not know.
+	LogClock time.Time `json:"log_time,omitzero"`
+	// Serving is set if the node serves as leader.
+	Serving bool `json:"serving"`
+	// Quorum is set if a quorum answered a quorum check within the last seconds.
+	Quorum        bool          `json:"quorum"`
+	Sessions      uint64        `json:"sessions"`
+	Leases        uint64        `json:"leases,omitempty"`
+	Locks         uint64        `json:"locks"`
+	Waiters       uint64        `json:"waiters"`
+	LastToken     client.Token  `json:"last_token"`
+	SnapshotIndex uint64        `json:"snapshot_index"`
+	Digest        string        `json:"digest"`
+	DigestIndex   uint64        `json:"digest_index"`
+	Uptime        time.Duration `json:"uptime_ns"`
+	// Behind is the longest time that the leader recently took to acknowledge a heartbeat. If it is
+	// long, the service lengthens TTLs. It is 0 on other nodes.
+	Behind time.Duration `json:"behind_ns,omitempty"`
+	// CountsHidden is set if Sessions, Leases, Locks, Waiters and LastToken are 0 because the caller may not read
+	// everything.
+	CountsHidden bool `json:"counts_hidden,omitempty"`
+	// Backups is the state of the backups that the node writes by itself, or nil if it writes none.
+	Backups *ScheduledBackups `json:"backups,omitempty"`
+	// Clients is the number of client connections to the node, and Requests that of the requests which it
+	// has received on them since it started.
+	Clients  uint64 `json:"clients,omitempty"`
+	Requests uint64 `json:"requests,omitempty"`
+	// Certificates are those of the node. It is nil if the node's network has none.
+	Certificates *Certificates `json:"certificates,omitempty"`
+	// DiskFree is the number of bytes that can still be written to the disk of the node's data. 0: unknown.
+	DiskFree uint64 `json:"disk_free_bytes,omitempty"`
+	// AuditLost is the number of records that the node's audit log lacks, if it has lost any during the last day.
+	AuditLost uint64 `json:"audit_lost,omitempty"`
+	// Distances says how long the other voters take to answer the node. It waits HeartbeatTimeout without a leader before
+	// it starts an election.
+	Distances        []Distance    `json:"distances,omitempty"`
+	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
+}
+
+// Distance is how long a message to another node and its answer take.
+type Distance struct {
+	Node      string        `json:"node"`
+	RoundTrip time.Duration `json:"round_trip_ns"`
+}
+
+// Certificates are those that a node uses for new connections.
+type Certificates struct {
+	// Serial is the serial number of the node's own certificate in hexadecimal digits, and Issued the time at which
+	// it was issued. Both are zero if the node runs an earlier version.
+	Serial string    `json:"serial,omitempty"`
+	Issued time.Time `json:"issued,omitzero"`
+	// ValidUntil is when the node's own certificate expires.
+	ValidUntil time.Time `json:"valid_until"`
+	// Issuer is the ID of the authority that issued it.
+	Issuer string `json:"issuer"`
+	// Authorities are those that the node trusts.
+	Authorities []Authority `json:"authorities"`
+}
+
+// Authority is a certificate authority of the cluster.
+type Authority struct {
+	// ID tells authorities of the same name apart.
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	// ValidUntil is when the authority expires, and with it all certificates that it has issued.
+	ValidUntil time.Time `json:"valid_until"`
+	// Clients is how many clients are connected to the node with certificates that the authority has issued.
+	Clients uint64 `json:"clients"`
+}
+
+// ScheduledBackups is the state of the backups that a node writes by itself.
+type ScheduledBackups struct {
+	Directory string        `json:"directory"`
+	Every     time.Duration `json:"every_ns"`
+	// Last is when the last backup was written, to File, with a size of Bytes. It is nil if there is none.
+	Last  *time.Time `json:"last,omitempty"`
+	File  string     `json:"file,omitempty"`
+	Bytes uint64     `json:"bytes,omitempty"`
+	// Problem is why no backup could be written since. It is empty if the last attempt succeeded.
+	Problem string `json:"problem,omitempty"`
+	// Failures counts the failed attempts since the node was started.
+	Failures uint64 `json:"failures"`
+}

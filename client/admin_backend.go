@@ -1,0 +1,104 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/transport"
+)
+
+// adminBackend sends the requests of package admin, whose interface backend describes the methods.
+type adminBackend struct {
+	client *Client
+	// session is the session of the writes, or nil for the client's default session.
+	session *Session
+}
+
+// AdminBackend is for package admin only, and may change in any version. Call admin.New instead.
+func (c *Client) AdminBackend() adminBackend { return adminBackend{client: c} }
+
+// AdminBackend is for package admin only, and may change in any version. Call admin.InSession instead.
+func (s *Session) AdminBackend() adminBackend { return adminBackend{client: s.client, session: s} }
+
+func (b adminBackend) Agent() string { return b.client.cfg.Agent }
+
+func (b adminBackend) Now() time.Time { return b.client.deps.Clocks.Wall() }
+
+func (adminBackend) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return readInfo(m) }
+
+func (adminBackend) CheckString(op, name, s string) error {
+	if wrong := wrongText(name, s); wrong != "" {
+		return invalid(op, "%s", wrong)
+	}
+	return nil
+}
+
+func (b adminBackend) Session(ctx context.Context) (*Session, error) {
+	if b.session != nil {
+		return b.session, nil
+	}
+	return b.client.own.get(ctx, b.client)
+}
+
+func (b adminBackend) Read(
+	ctx context.Context, op, path string, opts []ReadOption, build func(*lockstepv1.Consistency, uint32) *lockstepv1.ClientFrame,
+) (*lockstepv1.NodeFrame, error) {
+	options := readOptionsOf(opts)
+	return read(ctx, b.client, op, path, options, build(options.consistency(), options.page), wholeFrame)
+}
+
+func (b adminBackend) Send(ctx context.Context, op string, changes bool, frame *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
+	q := newQuery(op, "")
+	q.changes = changes
+	q.frame.Body = frame.GetBody()
+	return ask(ctx, b.client.links[0], q, wholeFrame)
+}
+
+func (b adminBackend) Write(
+	ctx context.Context, op, path string, withdraw bool, build func(*lockstepv1.RequestHeader) *lockstepv1.ClientFrame,
+) (*lockstepv1.NodeFrame, error) {
+	s, err := b.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := s.newRequest(op, path, nil)
+	r.withdraws = withdraw
+	r.frame.Body = build(&r.header).GetBody()
+	return change(ctx, r, wholeFrame)
+}
+
+func wholeFrame(f *lockstepv1.NodeFrame) *lockstepv1.NodeFrame { return f }
+
+// Status implements admin.Client.Status.
+func (b adminBackend) Status(ctx context.Context, endpoint string) (*lockstepv1.Status, error) {
+	c := b.client
+	frame := &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}}
+	if endpoint == "" {
+		return read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
+	}
+	n, err := c.links[0].openOnly(ctx, endpoint, false /* asStranger */)
+	if errors.Is(err, errIdleEpoch) { // the status says what a restored node waits for
+		n, err = c.links[0].openOnly(ctx, endpoint, true /* asStranger */)
+	}
+	if err != nil {
+		return nil, ofOperation("status", "", err)
+	}
+	defer n.close(errors.New("asked and answered"))
+	ctx, cancel := c.withTimeout(ctx, statusPatience)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
+	defer stop()
+	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
+		return nil, ofOperation("status", "", err)
+	}
+	f := new(lockstepv1.NodeFrame)
+	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
+		return nil, ofOperation("status", "", err)
+	}
+	if f.GetStatus() == nil {
+		return nil, unexpected("status", "", f)
+	}
+	return f.GetStatus(), nil
+}

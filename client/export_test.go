@@ -1,0 +1,21 @@
+package client
+
+import (
+	"testing"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+// Fake is the fake service, for the tests that import package admin and so cannot be in this package.
+type Fake struct{ service *service }
+
+func RunWithFake(t *testing.T, test func(*testing.T, Fake)) {
+	run(t, func(t *testing.T) { test(t, Fake{newService(t, "n1")}) })
+}
+
+func (f Fake) Connect(t *testing.T, host string) *Client { return f.service.connect(t, host).Client }
+
+// Intercept makes the service drop the requests for which drop returns true.
+func (f Fake) Intercept(drop func(*lockstepv1.ClientFrame) bool) {
+	f.service.with(func() { f.service.intercept = drop })
+}
