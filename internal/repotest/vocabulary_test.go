@@ -3,7 +3,6 @@ package repotest
 import (
 	"bytes"
 	"go/ast"
-	"go/parser"
 	"go/token"
 	"io/fs"
 	"os"
@@ -117,18 +116,7 @@ func TestNamesAreTheFieldsOwn(t *testing.T) {
 			}
 		}
 	}
-	require.NoError(t, filepath.WalkDir(".", func(file string, entry fs.DirEntry, err error) error {
-		if file == "bin" {
-			return filepath.SkipDir // other parts of the gate write there meanwhile
-		}
-		if err != nil || entry.IsDir() || path.Ext(file) != ".go" || strings.HasSuffix(file, ".pb.go") {
-			return err
-		}
-		fset := token.NewFileSet()
-		parsed, err := parser.ParseFile(fset, file, nil, parser.SkipObjectResolution)
-		if err != nil {
-			return err
-		}
+	forEachGoFile(t, func(fset *token.FileSet, parsed *ast.File) {
 		ast.Inspect(parsed, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.TypeSpec:
@@ -146,8 +134,7 @@ func TestNamesAreTheFieldsOwn(t *testing.T) {
 			}
 			return true
 		})
-		return nil
-	}))
+	})
 	require.Greater(t, names, 10_000, "the test looks at the wrong place")
 }
 
