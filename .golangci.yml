@@ -10,9 +10,6 @@
 #   - testifylint, paralleltest: taste.
 version: "2"
 
-run:
-  timeout: 1h # in `make ci` the linters wait for all other work
-
 linters:
   default: none
   enable:

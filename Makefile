@@ -35,9 +35,10 @@ BUF := $(TOOLS)/buf/1.66.0/bin/buf
 LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
 # `make lint` does what `go test` would do with go vet.
 GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
-# gotestsum prints what `go test` writes into a pipe. Package skips fails if no test ran, and in CI for tests that are
-# skipped without a reason.
-REPORT := $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --raw-command -- $(GO) run ./internal/skips
+# gotestsum prints what `go test` writes into a pipe. Command skips then lists the skipped tests, and fails if no test ran.
+# With STRICT=1 it also fails if a test lacked a program.
+REPORT = $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
+  $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 # Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
 build service guest native wasip1 release previous unit probes race cover alerts lint generate: export GOGC ?= 400

@@ -15,6 +15,7 @@ import (
 	"lockstep/client"
 	"lockstep/client/admin"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // installedClient is the package of a language, installed in a folder with its test programs.
@@ -25,9 +26,7 @@ type installedClient struct {
 // TestClients tests the wheel and the npm package. LOCKSTEP_E2E_PYTHON and LOCKSTEP_E2E_NODE choose other interpreters.
 func TestClients(t *testing.T) {
 	for _, program := range []string{"python3", "flit", "node", "npm"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("%s is not installed", program)
-		}
+		testenv.Program(t, program)
 	}
 	all := []installedClient{installWheel(t), installTarball(t)}
 	t.Run("configuration", func(t *testing.T) { clientsFindWhatGoFinds(t, all) })

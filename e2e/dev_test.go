@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // TestDevelopmentClusterAndEveryCommandOfTheReadme follows a newcomer's steps. A development
@@ -34,13 +35,19 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	written, err := os.ReadFile(filepath.Join(data, "client", "http"))
 	require.NoError(t, err)
 	api := strings.TrimSpace(string(written))
-	for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
-		out, _ := exec.Command("curl", "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()
-		assert.Contains(t, string(out), "Lockstep-Reason: not_permitted", header)
-	}
+	t.Run("other sites are refused", func(t *testing.T) {
+		curl := testenv.Program(t, "curl")
+		for _, header := range []string{"Host: rebound.example.com", "Origin: https://example.com", "Origin: " + api} {
+			out, _ := exec.Command(curl, "-si", "-H", header, "-H", "Connection: Origin", "-X", "LOCK", "-d", `{"ID":"1"}`, api+"/x").Output()
+			assert.Contains(t, string(out), "Lockstep-Reason: not_permitted", header)
+		}
+	})
 
 	for i, script := range readmeScripts(t) {
 		t.Run(string(rune('a'+i)), func(t *testing.T) {
+			for _, program := range optionalProgram.FindAllString(script, -1) {
+				testenv.Program(t, program)
+			}
 			shell := exec.Command("sh", "-eux", "-c", strings.ReplaceAll(script, "http://127.0.0.1:7410", api))
 			shell.Dir = workplace(t)
 			shell.Env = append(os.Environ(), "LOCKSTEP_DATA="+data)
@@ -70,6 +77,10 @@ func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 // reply, too, so the output counts.
 func followTheRedisPage(t *testing.T, data, banner string) {
 	t.Helper()
+	testenv.Program(t, "redis-cli")
+	if exec.Command("/usr/bin/python3", "-c", "import redis").Run() != nil {
+		t.Skip("needs python3-redis")
+	}
 	page, err := os.ReadFile("../docs/redis.md")
 	require.NoError(t, err)
 	port := regexp.MustCompile(`redis-cli.* -p (\d+)`).FindStringSubmatch(banner)
@@ -98,6 +109,9 @@ func TestNodesDieWithTheirSupervisor(t *testing.T) {
 		harness.Eventually(t, "the nodes to die", func() bool { return !running(pid) })
 	}
 }
+
+// optionalProgram matches the programs in the documentation that a machine may lack.
+var optionalProgram = regexp.MustCompile(`\b(curl|jq|python3)\b`)
 
 var marked = regexp.MustCompile("(?s)<!-- run -->\n```sh\n(.*?)```")
 

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // curlAcquire asks for a shared lock, and returns the headers and the body of the answer.
@@ -30,6 +31,7 @@ func curlAcquire(address string, args ...string) string {
 
 func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "curl")
 	c := harness.StartCluster(t, harness.Options{Nodes: 1})
 	node := c.WaitLeader(t)
 	foreign, _ := harness.Prepare(t, t.TempDir(), 1)
@@ -63,10 +65,7 @@ func TestThePortOfANodeServesHTTPToItsClientsOnly(t *testing.T) {
 // TestOpenTofuLocksItsState runs the real program. TestTerraformLocksAState in gateway/httpapi needs none.
 func TestOpenTofuLocksItsState(t *testing.T) {
 	t.Parallel()
-	tofu, err := exec.LookPath("tofu")
-	if err != nil {
-		t.Skip("tofu is not installed")
-	}
+	tofu := testenv.Program(t, "tofu")
 	c, dir := harness.StartCluster(t, harness.Options{Nodes: 1}), t.TempDir()
 	states := httptest.NewServer(http.NotFoundHandler())
 	defer states.Close()

@@ -194,7 +194,7 @@ func latestRunsLast(t *testing.T, c *harness.Cluster) {
 
 func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 	if runtime.GOOS != "linux" {
-		t.Skip("only Linux has a guard")
+		t.Skip("needs Linux")
 	}
 	jobEnds(t, c,
 		`lockstep lock /bare -- env -i "$(command -v lockstep)" --data "$LOCKSTEP_DATA" lock /bare --reentrant --skip -- echo ran`, 0, "ran")
@@ -203,7 +203,7 @@ func nestingWithoutVariables(t *testing.T, c *harness.Cluster) {
 	if os.Geteuid() == 0 {
 		stranger = "setpriv --bounding-set -all --inh-caps -all "
 		if job(t, c, stranger+"true").Wait(t) != 0 {
-			t.Skip("root cannot give up its capabilities")
+			t.Skip("needs setpriv, or a user other than root")
 		}
 	}
 	const script = `lockstep lock /bare -- sh -c 'chmod 0 ${LOCKSTEP_CONTROL%%/*}; ` +

@@ -83,7 +83,7 @@ func TestExamplesOfEveryLanguage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			if out, err := exec.Command("sh", "-c", language.needs).CombinedOutput(); err != nil {
 				require.False(t, all, "install what `%s` needs: %s", language.needs, out)
-				t.Skipf("install what `%s` needs: %s", language.needs, out)
+				t.Skipf("needs %s with its driver for PostgreSQL: `%s` failed: %s", name, language.needs, out)
 			}
 			dir := filepath.Join(dirs, string(rune('a'+i)))
 			require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/languages")))

@@ -102,7 +102,7 @@ func withoutProcessTable(t *testing.T, c *harness.Cluster) {
 		t.Run(name, func(t *testing.T) {
 			inside := "exec unshare --user --map-root-user --mount --pid --fork --kill-child sh -c '" + hide + ` && "$0" "$@"' `
 			if code, out := launch(t, c, inside+"true", "PATH="+os.Getenv("PATH")); code != 0 {
-				t.Skipf("no PID namespace can be made: %s", out)
+				t.Skipf("needs unshare and user namespaces: %s", out)
 			}
 			code, out := launch(t, c, inside+`sh -c '
 left=$("$0" lock /launched/left -- sh -c "sleep 600 >/dev/null & echo \$!")

@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 
 	"lockstep/e2e/harness"
 	"lockstep/internal/pki"
+	"lockstep/internal/testenv"
 	"lockstep/transport/password"
 )
 
@@ -65,10 +65,7 @@ func TestOperatorManagesPasswords(t *testing.T) {
 }
 
 func TestCurlIsThePrincipalOfItsPassword(t *testing.T) {
-	curl, err := exec.LookPath("curl")
-	if err != nil {
-		t.Skip("curl is not installed")
-	}
+	curl := testenv.Program(t, "curl")
 	c := harness.StartCluster(t, harness.Options{})
 	run, follower := operating(t, c), c.Followers(c.WaitLeader(t))[0]
 	send := func(method string, args ...string) *harness.Process {

@@ -20,6 +20,7 @@ import (
 	_ "modernc.org/sqlite" // for the fenced update
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // shell runs a script on a terminal, in the place's folder and with its programs.
@@ -80,7 +81,7 @@ func (p *place) container(t *testing.T, command ...string) *harness.Process {
 	t.Helper()
 	unshare := []string{"unshare", "--user", "--map-root-user", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if out, err := exec.Command(unshare[0], slices.Concat(unshare[1:], []string{"true"})...).CombinedOutput(); err != nil {
-		t.Skipf("no PID namespace can be made: %v: %s", err, out)
+		t.Skipf("needs unshare and user namespaces: %v: %s", err, out)
 	}
 	return p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, slices.Concat(unshare, command)...)
 }
@@ -168,9 +169,7 @@ func runFencedUpdate(t *testing.T, p *place, code string) {
 func compareWithFlock(t *testing.T, p *place, page string) {
 	rows := regexp.MustCompile("(?m)^\\| `(flock .*)` \\| `(lockstep .*)` \\|$").FindAllStringSubmatch(page, -1)
 	require.Len(t, rows, 7)
-	if _, err := exec.LookPath("flock"); err != nil {
-		t.Skip("there is no flock(1)")
-	}
+	testenv.Program(t, "flock")
 	run := func(command string) (int, string) {
 		s := p.start(t, []string{"PATH=" + p.dir + ":/usr/bin:/bin"}, "/bin/sh", "-c", p.here(command))
 		return s.Wait(t), s.Output()

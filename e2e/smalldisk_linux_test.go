@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // smallDisk mounts a file system of 8 MiB in a node's directory. If this user may not mount, only
@@ -31,16 +32,13 @@ func smallDisk(t *testing.T, n *harness.Node, dir string) (reach string) {
 // the returned command see it. Where the system allows user namespaces, any user may mount in a new one.
 func ownMounts(t *testing.T, mount, path string) (enter []string) {
 	t.Helper()
-	unshare, err := exec.LookPath("unshare")
-	if err != nil {
-		t.Skipf("nothing can be mounted without unshare: %v", err)
-	}
+	unshare := testenv.Program(t, "unshare")
 	// A separate process keeps the namespace alive while nodes restart.
 	holder := harness.Start(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,
 	}})
 	if !holder.Says(t, "mounted") {
-		t.Skipf("nothing can be mounted in a namespace of its own: %s", holder.Output())
+		t.Skipf("needs unshare and user namespaces: %s", holder.Output())
 	}
 	nsenter, err := exec.LookPath("nsenter")
 	require.NoError(t, err)

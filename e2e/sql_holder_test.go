@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // sqlHolder takes a lease, and extends it until the file $GO exists. Then it writes $STATE through the database's client, whether it
@@ -29,8 +30,8 @@ curl -so /dev/null "$API/Release" -d "$secret"
 
 // refusesAStoppedHolder stops a holder until another has taken the lock and written.
 func (s *sqlServer) refusesAStoppedHolder(t *testing.T) {
-	firstInstalled(t, "curl")
-	firstInstalled(t, "jq")
+	testenv.Program(t, "curl")
+	testenv.Program(t, "jq")
 	_, address := devForLanguages(t)
 	writeLate := func(verb string) *harness.Process {
 		start := func(state, file string) *harness.Process {

@@ -21,6 +21,7 @@ import (
 
 	"lockstep/client/fence"
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // sqlServer is a database server of one test, with the fence and the table orders.
@@ -42,13 +43,13 @@ type sqlServer struct {
 func startPostgreSQL(t *testing.T) *sqlServer {
 	t.Helper()
 	debian, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	bin, dir := filepath.Dir(firstInstalled(t, append(debian, "initdb")...)), sqlDirectory(t)
+	bin, dir := filepath.Dir(testenv.Program(t, "initdb", debian...)), sqlDirectory(t)
 	var as []string
 	if os.Geteuid() == 0 { // PostgreSQL refuses to run as root
 		const nobody = 65534
 		require.NoError(t, os.Chown(dir, nobody, nobody))
 		id := strconv.Itoa(nobody)
-		as = []string{firstInstalled(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
+		as = []string{testenv.Program(t, "setpriv"), "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig", "keep"}
 	}
 	succeedIn(t, dir, append(as, bin+"/initdb", "-D", dir, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")...)
 	_, port, err := net.SplitHostPort(harness.FreeAddress(t))
@@ -73,7 +74,7 @@ func startPostgreSQL(t *testing.T) *sqlServer {
 // startMySQL starts MySQL or MariaDB, whichever comes first in PATH. The server ends with the test.
 func startMySQL(t *testing.T) *sqlServer {
 	t.Helper()
-	server, dir := firstInstalled(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
+	server, dir := testenv.Program(t, "mysqld", "mariadbd", "/usr/sbin/mariadbd"), sqlDirectory(t)
 	options := []string{"--no-defaults", "--datadir=" + dir + "/data", "--innodb-flush-log-at-trx-commit=0"}
 	if os.Geteuid() == 0 {
 		options = append(options, "--user=root")
@@ -82,7 +83,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	t.Log(version)
 	if strings.Contains(version, "MariaDB") {
 		options = append(options, "--innodb-log-file-size=4M", "--debug-no-sync")
-		install := append([]string{firstInstalled(t, "mariadb-install-db")}, options...)
+		install := append([]string{testenv.Program(t, "mariadb-install-db")}, options...)
 		succeedIn(t, dir, append(install, "--auth-root-authentication-method=normal", "--skip-test-db", "--force")...)
 	} else {
 		options = append(options, "--mysqlx=off")
@@ -95,7 +96,7 @@ func startMySQL(t *testing.T) *sqlServer {
 	s := &sqlServer{
 		// Without a strict sql_mode, the server cuts and converts arguments silently.
 		DB:    connectSQL(t, p, "mysql", "root@unix("+socket+")/shop?sql_mode=''"),
-		shell: []string{firstInstalled(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
+		shell: []string{testenv.Program(t, "mysql", "mariadb"), "--no-defaults", "--user=root", "--socket=" + socket, "shop"},
 		file:  "mysql.sql", verb: "CALL", parameters: "?, ?, ?",
 		waiting: "SELECT count FROM information_schema.innodb_metrics WHERE name = 'lock_row_lock_current_waits'",
 	}
@@ -201,18 +202,6 @@ func sqlState(err error) string {
 		return string(e.SQLState[:])
 	}
 	return err.Error()
-}
-
-// firstInstalled returns the path of the first program that exists. It skips the test if none does.
-func firstInstalled(t *testing.T, programs ...string) string {
-	t.Helper()
-	for _, program := range programs {
-		if path, err := exec.LookPath(program); err == nil {
-			return path
-		}
-	}
-	t.Skipf("%s is not installed: .ci/run names the packages", programs[0])
-	return ""
 }
 
 // succeedIn runs a command in a directory, and returns its output.

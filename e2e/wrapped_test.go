@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/e2e/harness"
+	"lockstep/internal/testenv"
 )
 
 // A command under `lockstep lock` cannot tell the difference from running without it: on a terminal, in
@@ -113,9 +114,7 @@ func pipelines(t *testing.T, c *harness.Cluster) {
 		"a pager that it opens": "lockstep lock /wrapped/pipe -- sh -c 'seq 300 | less'; echo left=$?",
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath("less"); err != nil {
-				t.Skip("there is no less(1)")
-			}
+			testenv.Program(t, "less")
 			term := c.Terminal(t, "sh", "-c", script)
 			term.Shows(t, "\n20")
 			term.Type(t, "q")
@@ -126,9 +125,7 @@ func pipelines(t *testing.T, c *harness.Cluster) {
 
 // jobControl suspends the command with Ctrl-Z, and continues it.
 func jobControl(t *testing.T, c *harness.Cluster) {
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("there is no bash")
-	}
+	testenv.Program(t, "bash")
 	term := c.Terminal(t, "bash", "--norc", "-i")
 	term.Type(t, "lockstep lock /wrapped/job --ttl 60s -- sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
 	term.Shows(t, "begun-2")
@@ -227,9 +224,7 @@ func timeToStop(t *testing.T, c *harness.Cluster) {
 }
 
 func jobServer(t *testing.T, c *harness.Cluster) {
-	if _, err := exec.LookPath("make"); err != nil {
-		t.Skip("there is no make")
-	}
+	testenv.Program(t, "make")
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Makefile"), []byte(
 		"all: a b\na b:\n\t@+"+harness.Binary(t, "lockstep")+

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"lockstep/internal/testenv"
 	"lockstep/nodes/nodestest"
 )
 
@@ -110,8 +111,8 @@ func TestProp_PipelinesAndGuessesChangeNoReply(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
-	require.NoError(t, server.Start(), "install Redis 7 or later (on Debian: apt install redis-server)")
+	server := exec.CommandContext(t.Context(), testenv.Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
+	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })
 	require.Eventually(t, func() bool {
 		conn, _ = net.Dial("unix", socket)

@@ -16,7 +16,7 @@ import (
 func asNobody(t *testing.T, do func()) {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("only root can read as another user")
+		t.Skip("needs root")
 	}
 	failed := make(chan error)
 	go func() {

@@ -16,7 +16,7 @@ import (
 func readAsNobody(t *testing.T, name string) error {
 	t.Helper()
 	if os.Geteuid() != 0 {
-		t.Skip("only root can read as another user")
+		t.Skip("needs root")
 	}
 	// The user ID for files belongs to the thread. The thread ends with this goroutine, which never
 	// unlocks it.

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/internal/quote"
+	"lockstep/internal/testenv"
 )
 
 func TestText(t *testing.T) {
@@ -26,10 +27,7 @@ func TestText(t *testing.T) {
 }
 
 func FuzzArg(f *testing.F) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		f.Skip("needs bash")
-	}
+	bash := testenv.Program(f, "bash")
 	for _, s := range []string{"", "/a/b", "$(touch x)", "it's", "`id`", "a\nb\x1b[2J", "\u202e'\\", "-rf", "~", "a b;c", "\xff\xfea'"} {
 		f.Add(s)
 	}

@@ -28,6 +28,7 @@ var rules = []rule{
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
 	{"transport", []string{"transport/...", "api/...", "internal/probe"}, "transport carries bytes and knows nothing of locks or servers"},
 	{"internal/skips", []string{}, "it reads the output of go test"},
+	{"internal/testenv", []string{}, "the tests of every package may import it"},
 	{"internal/point", []string{}, "it says what a position is made of"},
 	{"internal/traffic", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/configfile", []string{}, "it knows no options"},

@@ -46,7 +46,7 @@ func TestReportsOfTests(t *testing.T) {
 		says            []string
 	}{
 		"a skip without a reason": {
-			"tiny", "TINY=", []string{"TestNeedsATool: tiny_test.go:11: no such tool", "must explain every skipped test"},
+			"tiny", "TINY=", []string{"TestHasParts/one: tiny_test.go:21: not here", "unexpected skips"},
 		},
 		"a failure and its order":   {"tiny", "TINY=fail", []string{"it was asked to fail", "-test.shuffle 1", "1 failure"}},
 		"a panic":                   {"tiny", "TINY=panic", []string{"it was asked to panic"}},
@@ -55,7 +55,7 @@ func TestReportsOfTests(t *testing.T) {
 		"what cannot be compiled":   {"broken", "TINY=", []string{"undefined: missing"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cmd := exec.CommandContext(t.Context(), "make", "probes", "CI=true", "RUN=", c.setting,
+			cmd := exec.CommandContext(t.Context(), "make", "probes", "CI=true", "RUN=", "BIN="+t.TempDir(), c.setting,
 				"PROBED_PACKAGES=./internal/skips/testdata/"+c.folder)
 			out, err := cmd.CombinedOutput()
 			require.Error(t, err, "%s", out)

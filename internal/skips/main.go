@@ -1,6 +1,6 @@
-// Command skips stands between `go test -json` and gotestsum, and checks what gotestsum does not. It
-// copies its input to its output, and fails if a test failed or none ran. In CI it also fails for every
-// skipped test that skips.txt does not explain, so that a missing tool cannot silently disable a test.
+// Command skips reads the output of `go test -json`, and prints a short list of the skipped tests and of what would enable them.
+// It fails if a test failed, if none ran, or if a skip has no reason in the form that package testenv describes.
+// With -strict, it also fails if a test lacked something, so that a missing program cannot silently disable a test.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	_ "embed"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"math"
@@ -20,9 +21,11 @@ import (
 var explained string
 
 func main() {
+	strict := flag.Bool("strict", false, "fail if a test was skipped because it needs something")
+	flag.Parse()
 	allowed, err := parseSkips(explained)
 	if err == nil {
-		err = check(io.TeeReader(os.Stdin, os.Stdout), os.Stderr, allowed, os.Getenv("CI") != "")
+		err = check(os.Stdin, os.Stdout, allowed, *strict)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "!!!", err)
@@ -41,8 +44,7 @@ type event struct {
 	Action, Output string
 }
 
-// check reads events, and prints those skips that differ from the allowed ones. It returns an error if
-// the run must not count as passed.
+// check reads events, and prints the list of skips. It returns an error if the run must not count as passed.
 func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
 	var passed []test
 	failed := false
@@ -51,7 +53,7 @@ func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
 	lines.Buffer(nil, math.MaxInt) // a line may be long
 	for lines.Scan() {
 		var e event
-		_ = json.Unmarshal(lines.Bytes(), &e) // the go command also prints lines that are no events
+		_ = json.Unmarshal(lines.Bytes(), &e) // the go command also prints lines that are not events
 		switch {
 		case e.Action == "fail":
 			failed = true
@@ -65,7 +67,8 @@ func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
 			skipped[e.test] = strings.TrimSpace(said[e.test])
 		}
 	}
-	wrong := allowed.compare(skipped, passed)
+	summarize(out, skipped)
+	wrong := allowed.compare(skipped, passed, strict)
 	for _, problem := range wrong {
 		fmt.Fprintln(out, problem)
 	}
@@ -74,8 +77,8 @@ func check(in io.Reader, out io.Writer, allowed skips, strict bool) error {
 		return errors.New("tests failed")
 	case len(passed) == 0:
 		return errors.New("no test ran")
-	case strict && len(wrong) > 0:
-		return errors.New("in CI, internal/skips/skips.txt must explain every skipped test and list no other test")
+	case len(wrong) > 0:
+		return errors.New("unexpected skips: install what the tests need (`.ci/install nightly`), or correct internal/skips/skips.txt")
 	}
 	return lines.Err()
 }

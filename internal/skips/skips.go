@@ -2,11 +2,14 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// skips has the tests that CI skips, with the reason for each. A reason that begins with "if " is a
+// skips has the tests that any run may skip, with the reason for each. A reason that begins with "if " is a
 // condition: without it, the test runs.
 type skips map[test]string
 
@@ -27,15 +30,42 @@ func parseSkips(text string) (skips, error) {
 	return s, nil
 }
 
-// short begins the reason of a test that -short leaves out. Whoever passes that flag has run the test elsewhere, as make race has.
+// short begins the reason of a test that -short leaves out.
 const short = "not with -short: "
 
-// compare lists skipped tests without an explanation, and explanations of tests that were not
-// skipped.
-func (s skips) compare(skipped map[test]string, passed []test) []string {
+// needs matches the reason of a test that lacks something. Its group is what would enable the test; details follow a colon.
+var needs = regexp.MustCompile(`\.go:\d+: needs ([^:\n]+)`)
+
+// summarize prints one line for each thing that would enable skipped tests.
+func summarize(out io.Writer, skipped map[test]string) {
+	byRemedy := map[string][]string{}
+	for t, why := range skipped {
+		remedy := "more time: make unit e2e"
+		if match := needs.FindStringSubmatch(why); match != nil {
+			remedy = match[1]
+		} else if !strings.Contains(why, short) {
+			continue
+		}
+		name, _, _ := strings.Cut(t.Test, "/")
+		byRemedy[remedy] = append(byRemedy[remedy], name)
+	}
+	if len(byRemedy) == 0 {
+		return
+	}
+	const row = "%7v  %-28s  %s\n"
+	fmt.Fprintf(out, "\n"+row, "SKIPPED", "NEEDS", "FOR EXAMPLE")
+	for _, remedy := range slices.Sorted(maps.Keys(byRemedy)) {
+		fmt.Fprintf(out, row, len(byRemedy[remedy]), remedy, slices.Min(byRemedy[remedy]))
+	}
+}
+
+// compare lists skipped tests without an explanation, and explanations of tests that were not skipped.
+// Unless strict is set, a test that says what it needs is explained.
+func (s skips) compare(skipped map[test]string, passed []test, strict bool) []string {
 	var wrong []string
 	for t, why := range skipped {
-		if s[t] == "" && !strings.Contains(why, short) {
+		excused := strings.Contains(why, short) || !strict && needs.MatchString(why)
+		if s[t] == "" && !excused {
 			wrong = append(wrong, fmt.Sprintf("skipped: %v: %s", t, why))
 		}
 	}

@@ -27,14 +27,17 @@ func TestVerdict(t *testing.T) {
 		prints    []string
 	}{
 		"explained skips": {folder: "tiny", skips: both},
-		"a skip without a reason": {
-			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "must explain every skipped test",
-			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: no such tool"},
+		"a missing program in a strict run": {
+			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", fails: "unexpected skips",
+			prints: []string{"skipped: " + tiny + " TestNeedsATool: tiny_test.go:11: needs hammer"},
 		},
-		"what -short leaves out": {folder: "tiny", skips: both, arguments: []string{"-short"}},
-		"the same outside CI":    {folder: "tiny", lenient: true, prints: []string{"skipped: " + tiny + " TestNeedsATool"}},
+		"what -short leaves out": {folder: "tiny", skips: both, arguments: []string{"-short"}, prints: []string{"1  more time"}},
+		"a missing program": {
+			folder: "tiny", skips: tiny + " TestHasParts/one no part\n", lenient: true, prints: []string{"1  hammer  ", "  TestNeedsATool\n"},
+		},
+		"a skip that names no remedy": {folder: "tiny", lenient: true, fails: "unexpected skips", prints: []string{"not here"}},
 		"a reason without a skip": {
-			folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "must explain every skipped test",
+			folder: "tiny", skips: both + tiny + " TestPasses no need\n", fails: "unexpected skips",
 			prints: []string{"no longer skipped: " + tiny + " TestPasses"},
 		},
 		"a condition without a skip": {folder: "tiny", skips: both + tiny + " TestPasses if there is no tool\n"},

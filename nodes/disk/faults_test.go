@@ -159,7 +159,7 @@ func limited(directory string) int {
 // TestSnapshotThatDoesNotFit makes the kernel reject writes of a snapshot.
 func TestSnapshotThatDoesNotFit(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("limits of file sizes are tried on Linux")
+		t.Skip("needs Linux")
 	}
 	cfg := testConfig(t)
 	d := mustOpen(t, cfg)

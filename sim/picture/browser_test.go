@@ -11,16 +11,15 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
 )
 
 // open opens a page in Chromium without network access, and returns the document after its script
 // has run. The test fails if the page writes to the browser's console.
 func open(t *testing.T, page string) string {
 	t.Helper()
-	browser, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("Chromium is not installed")
-	}
+	browser := testenv.Program(t, "chromium")
 	folder := t.TempDir()
 	file := filepath.Join(folder, "page.html")
 	require.NoError(t, os.WriteFile(file, []byte(page), 0o600))

@@ -27,7 +27,7 @@ func listen(t *testing.T, ip string) *net.UDPConn {
 	t.Helper()
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr(ip), 0)))
 	if err != nil {
-		t.Skipf("loopback has one address here: %v", err)
+		t.Skipf("needs several loopback addresses: %v", err)
 	}
 	t.Cleanup(func() { c.Close() })
 	return c

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"lockstep/internal/testenv"
 )
 
 // TestRedisAgrees checks the recorded replies themselves. Record those of new scripts with -run TestRedisAgrees -rewrite.
@@ -39,9 +41,9 @@ func TestRedisAgrees(t *testing.T) {
 func startRedis(t *testing.T) (conn net.Conn) {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "s")
-	server := exec.CommandContext(t.Context(), "redis-server", "--port", "0", "--unixsocket", socket, "--save", "")
+	server := exec.CommandContext(t.Context(), testenv.Program(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--save", "")
 	server.Env = []string{"LC_ALL=C"} // the order of strings depends on it
-	require.NoError(t, server.Start(), "install Redis 7 or later (on Debian: apt install redis-server)")
+	require.NoError(t, server.Start())
 	t.Cleanup(func() { server.Wait() })
 	require.Eventually(t, func() bool {
 		conn, _ = net.Dial("unix", socket)

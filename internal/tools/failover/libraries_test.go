@@ -108,6 +108,6 @@ func program(interpreter, file string) func(*testing.T, string) newLock {
 func find(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
-	require.NoError(t, err, "install it, as .ci/run does")
+	require.NoError(t, err, "install it, as `.ci/install nightly` does")
 	return path
 }

@@ -177,7 +177,7 @@ func TestRunningAndMissingNodesAreRefused(t *testing.T) {
 
 func TestNewFilesBelongToTheOwnerOfTheDirectory(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away")
+		t.Skip("needs root")
 	}
 	directory := t.TempDir()
 	require.NoError(t, os.Chown(directory, 1234, 1234))

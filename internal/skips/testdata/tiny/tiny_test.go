@@ -8,7 +8,7 @@ import (
 func TestPasses(*testing.T) {}
 
 func TestNeedsATool(t *testing.T) {
-	t.Skip("no such tool")
+	t.Skip("needs hammer: not in PATH")
 }
 
 func TestTakesLong(t *testing.T) {
