@@ -57,7 +57,7 @@ func (in *Injection) aim(at string, among []string) (string, error) {
 		among = slices.DeleteFunc(among, func(name string) bool { return name != at })
 	}
 	if len(among) == 0 {
-		return "", fmt.Errorf("%w: no %s", errNobody, at)
+		return "", fmt.Errorf("%w: no %s", errNoVictim, at)
 	}
 	one := random.Pick(in.chance, among...)
 	in.affects(one)
@@ -84,7 +84,7 @@ func (in *Injection) one(who string, among []string, do func(name string)) error
 // each applies do to all named processes.
 func (in *Injection) each(names []string, do func(name string)) error {
 	if len(names) == 0 {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(names...)
 	for _, name := range names {

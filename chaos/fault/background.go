@@ -11,8 +11,8 @@ type background struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// turn is closed when the most recent action that waits its turn has finished.
-	turn chan struct{}
+	// last is closed when the most recent action that waits its turn has finished.
+	last chan struct{}
 }
 
 func newBackground() *background {
@@ -25,10 +25,10 @@ func (b *background) spawn(do func(ctx context.Context)) {
 	b.running.Go(func() { do(b.ctx) })
 }
 
-// inTurn is spawn, but waits for all functions that were passed to inTurn before.
-func (b *background) inTurn(do func(ctx context.Context)) {
-	before, through := b.turn, make(chan struct{})
-	b.turn = through
+// spawnSerial is spawn, but waits for all functions that were passed to spawnSerial before.
+func (b *background) spawnSerial(do func(ctx context.Context)) {
+	before, through := b.last, make(chan struct{})
+	b.last = through
 	b.spawn(func(ctx context.Context) {
 		defer close(through)
 		if before != nil {

@@ -8,7 +8,7 @@ import (
 // Client processes that end, freeze, and take over each other's sessions.
 var clientKinds = []Kind{
 	{
-		Name: "client-crash", Family: clientFamily, Needs: CanCrashClients, Least: 50 * time.Millisecond,
+		Name: "client-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Does:  "a client process is killed with all its grants",
 		Heals: "the process starts again and takes over its sessions or opens new ones",
 		takes: []parameter{anyClient, fresh},
@@ -17,7 +17,7 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "clients-crash", Family: clientFamily, Needs: CanCrashClients, Least: 50 * time.Millisecond,
+		Name: "clients-crash", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Does:  "all client processes are killed at once",
 		Heals: "the processes start again and take over their sessions or open new ones",
 		takes: []parameter{fresh},
@@ -26,7 +26,7 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-stop", Family: clientFamily, Needs: CanCrashClients, Least: 50 * time.Millisecond,
+		Name: "client-stop", Family: clientFamily, Needs: CanCrashClients, MinDuration: 50 * time.Millisecond,
 		Does:  "a client process is asked to exit and closes its client",
 		Heals: "the process starts again with new sessions",
 		takes: []parameter{anyClient},
@@ -35,7 +35,7 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-pause", Family: clientFamily, Needs: CanPause, Least: 50 * time.Millisecond, Lasts: SpanAboutTTL,
+		Name: "client-pause", Family: clientFamily, Needs: CanPause, MinDuration: 50 * time.Millisecond, Lasts: SpanAboutTTL,
 		Does:  "a client process is frozen for less or more than a TTL",
 		Heals: "the process resumes and checks what it may still consider valid",
 		takes: []parameter{anyClient},
@@ -44,7 +44,7 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-stutter", Family: clientFamily, Needs: CanPause, Least: 500 * time.Millisecond,
+		Name: "client-stutter", Family: clientFamily, Needs: CanPause, MinDuration: 500 * time.Millisecond,
 		Does:  "a client process is frozen repeatedly for short times, as by a garbage collector",
 		Heals: "the process runs without interruption",
 		takes: []parameter{anyClient, frozen, free},
@@ -53,21 +53,21 @@ var clientKinds = []Kind{
 		},
 	},
 	{
-		Name: "zombie", Family: clientFamily, Needs: CanPause | CanTell, Least: 3 * time.Second, Lasts: SpanPastTTL,
+		Name: "zombie", Family: clientFamily, Needs: CanPause | CanTell, MinDuration: 3 * time.Second, Lasts: SpanPastTTL,
 		Does:  "a client process is frozen past its TTL after it has checked its grant and before it acts on it",
 		Heals: "the process acts at once without another check, and only the fence can refuse the act",
 		takes: []parameter{anyClient},
 		begin: func(in *Injection, v values) error { return in.one(v.client, in.liveClients(), in.bury) },
 	},
 	{
-		Name: "usurp", Family: clientFamily, Needs: CanTell, Least: 0, when: severalClients,
+		Name: "usurp", Family: clientFamily, Needs: CanTell, MinDuration: 0, when: severalClients,
 		Does:  "a client process takes over the sessions of another live process",
 		Heals: "nothing changes: the process keeps the sessions",
 		takes: []parameter{fromClient, byClient},
 		begin: func(in *Injection, v values) error { return in.usurp(v, func(string) {}) },
 	},
 	{
-		Name: "usurp-frozen", Family: clientFamily, Needs: CanTell | CanPause, Least: 200 * time.Millisecond, Lasts: SpanAboutTTL,
+		Name: "usurp-frozen", Family: clientFamily, Needs: CanTell | CanPause, MinDuration: 200 * time.Millisecond, Lasts: SpanAboutTTL,
 		when:  severalClients,
 		Does:  "a client process is frozen, and another process takes over its sessions",
 		Heals: "the frozen process resumes, acts at once, and must learn that it was superseded",
@@ -75,7 +75,7 @@ var clientKinds = []Kind{
 		begin: func(in *Injection, v values) error { return in.usurp(v, in.bury) },
 	},
 	{
-		Name: "hand-over", Family: clientFamily, Needs: CanTell, Least: 0, when: severalClients,
+		Name: "hand-over", Family: clientFamily, Needs: CanTell, MinDuration: 0, when: severalClients,
 		Does:  "a client process leaves its sessions, and another process takes them over",
 		Heals: "nothing changes: the other process keeps the sessions",
 		takes: []parameter{fromClient, byClient},

@@ -9,7 +9,7 @@ import (
 // Clocks of nodes and clients that run or jump wrongly.
 var clockKinds = []Kind{
 	{
-		Name: "node-clock-rate", Family: clock, Needs: CanSkewNodes, Least: 500 * time.Millisecond,
+		Name: "node-clock-rate", Family: clock, Needs: CanSkewNodes, MinDuration: 500 * time.Millisecond,
 		Does:  "the clocks and timers of a node run too fast or too slow, within the allowed bound unless the plan sets more",
 		Heals: "the clocks run at the rate that the plan sets",
 		takes: []parameter{anyNode, rate(Bound)},
@@ -18,7 +18,7 @@ var clockKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-clock-rate", Family: clock, Needs: CanSkewClients, Least: 500 * time.Millisecond,
+		Name: "client-clock-rate", Family: clock, Needs: CanSkewClients, MinDuration: 500 * time.Millisecond,
 		Does:  "the clocks and timers of a client run too fast or too slow, within the allowed bound unless the plan sets more",
 		Heals: "the clocks run at the rate that the plan sets",
 		takes: []parameter{anyClient, rate(-Bound)},
@@ -27,42 +27,42 @@ var clockKinds = []Kind{
 		},
 	},
 	{
-		Name: "node-wall-forward", Family: clock, Needs: CanJump, Least: 100 * time.Millisecond,
+		Name: "node-wall-forward", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
 		Does:  "the wall clock of a node is set forward",
 		Heals: "the clock is set back",
 		takes: []parameter{anyNode, leap},
 		begin: func(in *Injection, v values) error { return in.leap(v.who, in.members(), v.by) },
 	},
 	{
-		Name: "node-wall-back", Family: clock, Needs: CanJump, Least: 100 * time.Millisecond,
+		Name: "node-wall-back", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
 		Does:  "the wall clock of a node is set back",
 		Heals: "the clock is set forward",
 		takes: []parameter{anyNode, leap},
 		begin: func(in *Injection, v values) error { return in.leap(v.who, in.members(), -v.by) },
 	},
 	{
-		Name: "client-wall-forward", Family: clock, Needs: CanJump, Least: 100 * time.Millisecond,
+		Name: "client-wall-forward", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
 		Does:  "the wall clock of a client is set forward, which may only shorten validity",
 		Heals: "the clock is set back, which must not extend validity",
 		takes: []parameter{anyClient, leap},
 		begin: func(in *Injection, v values) error { return in.leap(v.client, in.clients(), v.by) },
 	},
 	{
-		Name: "client-wall-back", Family: clock, Needs: CanJump, Least: 100 * time.Millisecond,
+		Name: "client-wall-back", Family: clock, Needs: CanJump, MinDuration: 100 * time.Millisecond,
 		Does:  "the wall clock of a client is set back, which must not extend validity",
 		Heals: "the clock is set forward",
 		takes: []parameter{anyClient, leap},
 		begin: func(in *Injection, v values) error { return in.leap(v.client, in.clients(), -v.by) },
 	},
 	{
-		Name: "wall-chaos", Family: clock, Needs: CanJump, Least: 500 * time.Millisecond,
+		Name: "wall-chaos", Family: clock, Needs: CanJump, MinDuration: 500 * time.Millisecond,
 		Does:  "the wall clocks of random processes jump back and forth",
 		Heals: "the clocks are corrected",
 		takes: []parameter{largestLeap, every(10*time.Millisecond, 250*time.Millisecond)},
 		begin: wallChaos,
 	},
 	{
-		Name: "client-suspend", Family: clock, Needs: CanPause | CanSuspend, Least: 50 * time.Millisecond, Lasts: SpanAboutTTL,
+		Name: "client-suspend", Family: clock, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond, Lasts: SpanAboutTTL,
 		Does:  "the machine of a client is suspended: its monotonic clock stops, and its other clocks continue",
 		Heals: "the machine resumes, and the client must notice that time has passed",
 		takes: []parameter{anyClient},
@@ -83,7 +83,7 @@ func (in *Injection) leap(who string, among []string, by time.Duration) error {
 func wallChaos(in *Injection, v values) error {
 	all := in.everybody()
 	if len(all) == 0 {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(all...)
 	in.repeat(v.every, func() { in.jump(random.Pick(in.chance, all...), random.Between(in.chance, -v.most, v.most)) })

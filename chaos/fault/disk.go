@@ -5,56 +5,56 @@ import "time"
 // Disks that are slow, broken or full, or that lose data.
 var diskKinds = []Kind{
 	{
-		Name: "slow-disk", Family: disk, Needs: CanSlowDisk, Least: 200 * time.Millisecond,
+		Name: "slow-disk", Family: disk, Needs: CanSlowDisk, MinDuration: 200 * time.Millisecond,
 		Does:  "every disk sync of a node is delayed",
 		Heals: "syncs take as long as before",
 		takes: []parameter{anyNode, slowness},
 		begin: func(in *Injection, v values) error { return in.spoil(v.who, DiskQuality{SyncDelay: v.by}) },
 	},
 	{
-		Name: "failing-disk", Family: disk, Needs: CanFailDisk, Least: 200 * time.Millisecond,
+		Name: "failing-disk", Family: disk, Needs: CanFailDisk, MinDuration: 200 * time.Millisecond,
 		Does:  "the disk syncs of a node fail, so the node halts after each start",
 		Heals: "syncs succeed, and the node is started",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error { return in.spoil(v.who, DiskQuality{FailSyncs: true}) },
 	},
 	{
-		Name: "full-disk", Family: disk, Needs: CanFillDisk, Least: 200 * time.Millisecond,
+		Name: "full-disk", Family: disk, Needs: CanFillDisk, MinDuration: 200 * time.Millisecond,
 		Does:  "the disk of a node is full",
 		Heals: "the disk has free space, and the node is started",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error { return in.spoil(v.who, DiskQuality{Full: true}) },
 	},
 	{
-		Name: "stalled-disk", Family: disk, Needs: CanStallDisk, Least: 200 * time.Millisecond,
+		Name: "stalled-disk", Family: disk, Needs: CanStallDisk, MinDuration: 200 * time.Millisecond,
 		Does:  "no disk operation of a node returns",
 		Heals: "pending operations return if the process is still alive",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error { return in.spoil(v.who, DiskQuality{Stall: true}) },
 	},
 	{
-		Name: "lost-writes", Family: disk, Needs: CanCrash | CanLoseUnsynced, Least: 100 * time.Millisecond,
+		Name: "lost-writes", Family: disk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
 		Does:  "a node loses power and all unsynced writes",
 		Heals: "the node starts with the synced data",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error { return in.crashOne(v.who, UnsyncedLost) },
 	},
 	{
-		Name: "torn-writes", Family: disk, Needs: CanCrash | CanLoseUnsynced, Least: 100 * time.Millisecond,
+		Name: "torn-writes", Family: disk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
 		Does:  "a node loses power during a write, and its disk keeps parts of the unsynced writes",
 		Heals: "the node starts with the data on its disk",
 		takes: []parameter{anyNode},
 		begin: func(in *Injection, v values) error { return in.crashOne(v.who, UnsyncedTorn) },
 	},
 	{
-		Name: "power-cut", Family: disk, Needs: CanCrash | CanLoseUnsynced, Least: 100 * time.Millisecond,
+		Name: "power-cut", Family: disk, Needs: CanCrash | CanLoseUnsynced, MinDuration: 100 * time.Millisecond,
 		Does:  "all nodes lose power at once, and lose all or parts of their unsynced writes",
 		Heals: "the nodes start with the data on their disks",
 		takes: []parameter{torn},
 		begin: powerCut,
 	},
 	{
-		Name: "rot", Family: disk, Needs: CanRot | CanCrash, Least: 200 * time.Millisecond,
+		Name: "rot", Family: disk, Needs: CanRot | CanCrash, MinDuration: 200 * time.Millisecond,
 		when:  threeVoters,
 		Does:  "synced bytes on the disk of a node change: its data counts as lost, and the node is never started again once it has stopped",
 		Heals: "the node stops for good, and a spare replaces it if there is one",
@@ -85,7 +85,7 @@ func rot(in *Injection, v values) error {
 		return err
 	}
 	if !in.ongoing.spareable(one, true /* losing */) {
-		return errNobody
+		return errNoVictim
 	}
 	in.ongoing.forfeit(one)
 	in.healing = append(in.healing, func() {

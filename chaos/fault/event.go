@@ -82,7 +82,9 @@ func withEvents(all []Kind) []Kind {
 			if !k.Among(events[e].pairs) {
 				continue
 			}
-			k.On, k.Name, k.Does = e, e.Begins(k.Name), "when "+events[e].when+", "+k.Does
+			k.On = e
+			k.Name = e.Begins(k.Name)
+			k.Does = "when " + events[e].when + ", " + k.Does
 			k.Needs |= CanReport | cause.Needs
 			k.when = func(c Cluster) bool { return severalVoters(c) && cause.Possible(c) }
 			all = append(all, k)
@@ -100,7 +102,7 @@ var deposeKinds = []Kind{
 
 func deposeKind(how, does string, needs Capabilities) Kind {
 	return Kind{
-		Name: "depose how=" + how, Family: network, Needs: CanCut | needs, Least: 2 * thawLead, Lasts: SpanPastTTL,
+		Name: "depose how=" + how, Family: network, Needs: CanCut | needs, MinDuration: 2 * thawLead, Lasts: SpanPastTTL,
 		Does:  does + ", with some nodes and one client on its side",
 		Heals: "the old leader runs and learns of its successor",
 		when:  severalVoters, takes: []parameter{with, anyClient},

@@ -21,13 +21,13 @@ type Exchanges interface {
 	// state that the given disks have. It erases the disks of the other nodes, whose own contents are
 	// lost. No process runs when it returns. Needs CanRestore.
 	Restore(r Restoration) error
-	// Intrude starts a stranger's process. Expel kills it and removes its disk. Both need
+	// Intrude starts an intruder's process. Expel kills it and removes its disk. Both need
 	// CanIntrude.
-	Intrude(s Stranger) error
+	Intrude(s Intruder) error
 	Expel(name string) error
-	// Annex asks the cluster that a stranger has formed to add a node of this cluster. Needs
+	// Annex asks the cluster that an intruder has formed to add a node of this cluster. Needs
 	// CanAnnex.
-	Annex(ctx context.Context, stranger, node string) error
+	Annex(ctx context.Context, intruder, node string) error
 }
 
 // Restoration says how a cluster begins a new epoch.
@@ -60,18 +60,18 @@ var contents = []string{ContentsOwn: "own", ContentsNone: "none", ContentsOld: "
 // String returns what is on the disk.
 func (c Contents) String() string { return field.NameOf(c, contents) }
 
-// Stranger is a process outside the cluster, on its own machine.
-type Stranger struct {
-	// Name is the name of its machine, one of Plan.Strangers.
+// Intruder is a process outside the cluster, on its own machine.
+type Intruder struct {
+	// Name is the name of its machine, one of Plan.Intruders.
 	Name string
-	// CopyOf is the node that the stranger impersonates, with the node's name and a copy of the
-	// current contents of its disk. If CopyOf is empty, the stranger is a new node with an empty
+	// CopyOf is the node that the intruder impersonates, with the node's name and a copy of the
+	// current contents of its disk. If CopyOf is empty, the intruder is a new node with an empty
 	// disk.
 	CopyOf string
 	// Restored means that the disk is no copy. It begins another epoch from the state of the last Restore, with Members.
 	// Needs CanRestore.
 	Restored bool
-	// Members are the nodes and strangers with which a new node is to form a cluster, including
+	// Members are the nodes and intruders with which a new node is to form a cluster, including
 	// itself.
 	Members []string
 	// Lies means that no node runs. Somebody has the key of one that is no member, and says whatever may
@@ -79,13 +79,13 @@ type Stranger struct {
 	Lies bool
 }
 
-// strangers are the names of the strangers' machines.
-var strangers = []string{"x1", "x2", "x3"}
+// intruders are the names of the intruders' machines.
+var intruders = []string{"x1", "x2", "x3"}
 
-// Strangers returns the machines on which a fault may start strangers.
-func Strangers(e *Effect) []string {
+// Intruders returns the machines on which a fault may start intruders.
+func Intruders(e *Effect) []string {
 	if !KindOf(e).Needs.Has(CanIntrude) {
 		return nil
 	}
-	return slices.Clone(strangers)
+	return slices.Clone(intruders)
 }

@@ -84,7 +84,7 @@ func (p *property[K, V]) keep(in *Injection, key K, state V, disturbed ...string
 	}
 	p.set(key, in.id, state)
 	o.note(p.apply(key, p.of(key)))
-	in.takeBack(p, key, func() { p.release(in, key) })
+	in.onHeal(p, key, func() { p.release(in, key) })
 }
 
 // release drops a fault's hold on key, so that only those of the other faults apply.

@@ -11,56 +11,56 @@ import (
 // must remain one cluster with one history.
 var identityKinds = []Kind{
 	{
-		Name: "foreign-nodes", Family: membership, Needs: CanIntrude, Least: time.Second,
+		Name: "foreign-nodes", Family: membership, Needs: CanIntrude, MinDuration: time.Second,
 		Does:  "new nodes are configured to form a cluster with members of the running one",
 		Heals: "the new nodes are removed",
 		takes: []parameter{newNodes, knownMembers},
 		begin: foreignNodes,
 	},
 	{
-		Name: "rival-cluster", Family: membership, Needs: CanIntrude | CanAnnex, Least: 2 * time.Second,
+		Name: "rival-cluster", Family: membership, Needs: CanIntrude | CanAnnex, MinDuration: 2 * time.Second,
 		Does:  "new nodes form a cluster of the same name and add a member of the running cluster to it",
 		Heals: "the new nodes are removed",
 		takes: []parameter{newNodes},
 		begin: rivalCluster,
 	},
 	{
-		Name: "stolen-key", Family: membership, Needs: CanIntrude | CanLie, Least: time.Second,
+		Name: "stolen-key", Family: membership, Needs: CanIntrude | CanLie, MinDuration: time.Second,
 		Does: "somebody with the key of a node that is no member claims to have the newest log, " +
 			"and asks for everything that nodes give each other",
 		Heals: "the key is not used any more",
 		begin: stolenKey,
 	},
 	{
-		Name: "cloned-disk", Family: disk, Needs: CanIntrude, Least: time.Second, when: severalVoters,
+		Name: "cloned-disk", Family: disk, Needs: CanIntrude, MinDuration: time.Second, when: severalVoters,
 		Does:  "a second process starts at another address with a copy of a node's disk, while no other fault affects a node",
 		Heals: "the second process is removed",
 		takes: []parameter{anyNode},
 		begin: clonedDisk,
 	},
 	{
-		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, Least: 2 * time.Second, when: severalVoters,
+		Name: "rolled-back-disk", Family: disk, Needs: CanExchange | CanCrash, MinDuration: 2 * time.Second, when: severalVoters,
 		Does:  "a node is started with an old copy of its disk, while no other fault affects a node",
 		Heals: "the node gets its own disk back",
 		takes: []parameter{anyNode},
 		begin: rolledBackDisk,
 	},
 	{
-		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, Least: 4 * time.Second, when: threeVoters,
+		Name: "replaced-disk", Family: disk, Needs: CanExchange | CanReplace, MinDuration: 4 * time.Second, when: threeVoters,
 		Does:  "a voter loses its disk and gets a new one, and is later started with the old disk, while no other fault affects a node",
 		Heals: "the node gets the new disk back",
 		takes: []parameter{anyNode},
 		begin: replacedDisk,
 	},
 	{
-		Name: "wiped-minority", Family: disk, Needs: CanExchange, Least: time.Second, when: threeVoters,
+		Name: "wiped-minority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters,
 		Does:  "a minority of the voters lose all data and return with their configuration",
 		Heals: "the new disks replace the old ones if the cluster can be asked for that",
 		takes: []parameter{disks, refused},
 		begin: wipedMinority,
 	},
 	{
-		Name: "wiped-majority", Family: disk, Needs: CanExchange, Least: time.Second, when: threeVoters,
+		Name: "wiped-majority", Family: disk, Needs: CanExchange, MinDuration: time.Second, when: threeVoters,
 		Does:  "a majority of the voters return with empty disks, and the cluster stops serving",
 		Heals: "the nodes get their own disks back",
 		begin: wipedMajority,
@@ -69,32 +69,32 @@ var identityKinds = []Kind{
 
 func threeVoters(c Cluster) bool { return len(c.Voters) >= 3 }
 
-// intrude starts strangers on free machines, returns their names, and ends them at the heal. of describes the stranger on
+// intrude starts intruders on free machines, returns their names, and ends them at the heal. of describes the intruder on
 // a machine, given the names of all of them.
-func (in *Injection) intrude(some int, of func(name string, all []string) Stranger) ([]string, error) {
+func (in *Injection) intrude(some int, of func(name string, all []string) Intruder) ([]string, error) {
 	o := in.ongoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	names := slices.DeleteFunc(slices.Clone(strangers), o.strangers.held)
+	names := slices.DeleteFunc(slices.Clone(intruders), o.intruders.held)
 	if len(names) < some {
-		return nil, errNobody
+		return nil, errNoVictim
 	}
 	names = names[:some]
 	return names, in.each(names, func(name string) {
-		o.strangers.set(name, in.id, struct{}{})
+		o.intruders.set(name, in.id, struct{}{})
 		o.note(o.target.Intrude(of(name, names)))
-		in.takeBack("stranger", name, func() { in.expel(name) })
+		in.onHeal("intruder", name, func() { in.expel(name) })
 	})
 }
 
-// intrudes reports whether the strangers of this fault still run. Afterwards, their names may be those of another fault's.
+// intrudes reports whether the intruders of this fault still run. Afterwards, their names may be those of another fault's.
 func (in *Injection) intrudes() bool {
 	in.ongoing.mu.Lock()
 	defer in.ongoing.mu.Unlock()
-	return in.ongoing.strangers.holder(in.id)
+	return in.ongoing.intruders.holder(in.id)
 }
 
-// expel ends a stranger.
+// expel ends an intruder.
 func (in *Injection) expel(name string) {
 	in.ongoing.mu.Lock()
 	defer in.ongoing.mu.Unlock()
@@ -106,7 +106,7 @@ func (in *Injection) exchange(node string, with Contents) {
 	in.ongoing.mu.Lock()
 	defer in.ongoing.mu.Unlock()
 	in.ongoing.exchangeLocked(in.id, node, with)
-	in.takeBack("contents", node, func() { in.ongoing.giveBack(in.id, node) })
+	in.onHeal("contents", node, func() { in.ongoing.giveBack(in.id, node) })
 }
 
 // sound returns the voters that have their own disks.
@@ -114,24 +114,24 @@ func (in *Injection) sound() []string {
 	return slices.DeleteFunc(in.voters(), func(name string) bool { return !in.ongoing.ownDisk(name) })
 }
 
-// calmLook is how often a fault checks whether the others have healed.
-const calmLook = 100 * time.Millisecond
+// undisturbedPoll is how often a fault checks whether the others have healed.
+const undisturbedPoll = 100 * time.Millisecond
 
-// calmly calls do as soon as no other fault affects a node.
-func (in *Injection) calmly(do func()) {
-	if in.ongoing.calm() {
+// whenUndisturbed calls do as soon as no other fault affects a node.
+func (in *Injection) whenUndisturbed(do func()) {
+	if in.ongoing.undisturbed() {
 		do()
 		return
 	}
-	in.after(calmLook, func() { in.calmly(do) })
+	in.after(undisturbedPoll, func() { in.whenUndisturbed(do) })
 }
 
-// calmlyFor calls do, which uses a copy of a node's disk, as soon as calmly would and the cluster
+// whenCopyDetectable calls do, which uses a copy of a node's disk, as soon as whenUndisturbed would and the cluster
 // can tell the copy from the node's own disk.
-func (in *Injection) calmlyFor(node string, do func()) {
-	in.calmly(func() {
+func (in *Injection) whenCopyDetectable(node string, do func()) {
+	in.whenUndisturbed(func() {
 		if !in.ongoing.takesPart(node) {
-			in.after(calmLook, func() { in.calmlyFor(node, do) })
+			in.after(undisturbedPoll, func() { in.whenCopyDetectable(node, do) })
 			return
 		}
 		do()
@@ -141,11 +141,11 @@ func (in *Injection) calmlyFor(node string, do func()) {
 func foreignNodes(in *Injection, v values) error {
 	named := in.some(in.members(), v.members)
 	if len(named) == 0 {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(named...)
-	_, err := in.intrude(v.nodes, func(name string, all []string) Stranger {
-		return Stranger{Name: name, Members: slices.Concat(named, all)}
+	_, err := in.intrude(v.nodes, func(name string, all []string) Intruder {
+		return Intruder{Name: name, Members: slices.Concat(named, all)}
 	})
 	return err
 }
@@ -156,8 +156,8 @@ func rivalCluster(in *Injection, v values) error {
 	if err != nil {
 		return err
 	}
-	rivals, err := in.intrude(v.nodes, func(name string, all []string) Stranger {
-		return Stranger{Name: name, Members: all}
+	rivals, err := in.intrude(v.nodes, func(name string, all []string) Intruder {
+		return Intruder{Name: name, Members: all}
 	})
 	if err != nil {
 		return err
@@ -168,11 +168,11 @@ func rivalCluster(in *Injection, v values) error {
 		}
 	})
 	in.spawn(func(ctx context.Context) {
-		in.patiently(ctx, func(ctx context.Context) error {
+		in.retry(ctx, func(ctx context.Context) error {
 			var problems []error
 			for _, rival := range rivals {
 				if !in.intrudes() {
-					return errNobody
+					return errNoVictim
 				}
 				err := in.target.Annex(ctx, rival, one)
 				if err == nil {
@@ -187,25 +187,25 @@ func rivalCluster(in *Injection, v values) error {
 }
 
 func stolenKey(in *Injection, _ values) error {
-	_, err := in.intrude(1, func(name string, _ []string) Stranger { return Stranger{Name: name, Lies: true} })
+	_, err := in.intrude(1, func(name string, _ []string) Intruder { return Intruder{Name: name, Lies: true} })
 	return err
 }
 
 func clonedDisk(in *Injection, v values) error {
 	if len(in.voters()) < 2 {
-		return errNobody // no other node remembers the disk
+		return errNoVictim // no other node remembers the disk
 	}
 	one, err := in.aim(v.who, in.alive())
 	if err != nil {
 		return err
 	}
-	in.calmlyFor(one, func() { in.impersonate(Stranger{CopyOf: one}) })
+	in.whenCopyDetectable(one, func() { in.impersonate(Intruder{CopyOf: one}) })
 	return nil
 }
 
-// impersonate starts a stranger with the name of a node. It ends before any other fault affects a node.
-func (in *Injection) impersonate(s Stranger) {
-	names, err := in.intrude(1, func(name string, _ []string) Stranger {
+// impersonate starts an intruder with the name of a node. It ends before any other fault affects a node.
+func (in *Injection) impersonate(s Intruder) {
+	names, err := in.intrude(1, func(name string, _ []string) Intruder {
 		s.Name = name
 		return s
 	})
@@ -219,7 +219,7 @@ func (in *Injection) impersonate(s Stranger) {
 func rolledBackDisk(in *Injection, v values) error {
 	one, err := in.aim(v.who, in.sound())
 	if err != nil || len(in.voters()) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	in.crash(one, UnsyncedKept, false)
 	in.ongoing.copyDisk(one)
@@ -244,12 +244,12 @@ func replacedDisk(in *Injection, v values) error {
 func (in *Injection) renew(one string) {
 	in.change(func(ctx context.Context) error {
 		if !in.ongoing.Gone(one) {
-			return errNobody // a restored cluster has accepted the new disk
+			return errNoVictim // a restored cluster has accepted the new disk
 		}
 		return in.target.Replace(ctx, one)
 	}, in.returning(one))
 	in.spawn(func(ctx context.Context) { // the node may return long after the operator has stopped waiting
-		for in.target.Wait(ctx, in.target.Now()+calmLook) == nil && in.ongoing.Gone(one) {
+		for in.target.Wait(ctx, in.target.Now()+undisturbedPoll) == nil && in.ongoing.Gone(one) {
 			_ = in.returning(one)(ctx) // it is tried again
 		}
 	})
@@ -257,12 +257,12 @@ func (in *Injection) renew(one string) {
 
 // rollBack gives a node the old copy of its disk.
 func (in *Injection) rollBack(one string) {
-	in.calmlyFor(one, func() {
+	in.whenCopyDetectable(one, func() {
 		if !in.ongoing.copyOf(one) {
 			return
 		}
 		if !in.ongoing.ownDisk(one) || !in.caughtUp(one) {
-			in.after(calmLook, func() { in.rollBack(one) })
+			in.after(undisturbedPoll, func() { in.rollBack(one) })
 			return
 		}
 		in.exchange(one, ContentsOld)
@@ -280,7 +280,7 @@ func wipedMinority(in *Injection, v values) error {
 		}
 	}
 	if len(wiped) == 0 {
-		return errNobody
+		return errNoVictim
 	}
 	if v.refused || !in.ongoing.can.Has(CanReplace) {
 		return nil
@@ -309,7 +309,7 @@ func (in *Injection) returning(node string) func(context.Context) error {
 func wipedMajority(in *Injection, _ values) error {
 	voters := in.some(in.sound(), 1<<10)
 	if len(voters) < max(3, len(in.voters())) {
-		return errNobody
+		return errNoVictim
 	}
 	if i := slices.IndexFunc(voters, in.ongoing.founds); i >= 0 {
 		voters[i], voters[len(voters)-1] = voters[len(voters)-1], voters[i]

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// errNobody means that the fault currently finds no process to affect.
-var errNobody = errors.New("fault: no process can be affected")
+// errNoVictim means that the fault currently finds no process to affect.
+var errNoVictim = errors.New("fault: no process can be affected")
 
 // Injection is one fault that has begun. It remembers what the fault does to the target, and reverts
 // it when the fault heals.
@@ -36,8 +36,8 @@ type Injection struct {
 	details  []string
 }
 
-// takeBack registers a function that reverts an action at the heal, once for each state and key.
-func (in *Injection) takeBack(state, key any, do func()) {
+// onHeal registers a function that reverts an action at the heal, once for each state and key.
+func (in *Injection) onHeal(state, key any, do func()) {
 	if both := [2]any{state, key}; !in.known[both] {
 		in.known[both] = true
 		in.undo = append(in.undo, do)
@@ -71,7 +71,7 @@ func (in *Injection) cut(from, to string) {
 		o.note(o.target.Cut(from, to))
 	}
 	o.cuts.set(way{from, to}, in.id, struct{}{})
-	in.takeBack("cut", way{from, to}, func() { in.join(from, to) })
+	in.onHeal("cut", way{from, to}, func() { in.join(from, to) })
 }
 
 func (in *Injection) join(from, to string) {
@@ -151,7 +151,7 @@ func (in *Injection) down(name string, resume bool, end func() error) {
 		delete(o.pauses, name)
 	}
 	o.downs.set(name, in.id, resume)
-	in.takeBack("down", name, func() { in.up(name) })
+	in.onHeal("down", name, func() { in.up(name) })
 }
 
 // up restarts a process if no other fault keeps it down.
@@ -170,7 +170,7 @@ func (in *Injection) pause(name string, how Pausing) {
 	o := in.ongoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	in.takeBack("pause", name, func() { in.resume(name) })
+	in.onHeal("pause", name, func() { in.resume(name) })
 	o.disturb(name)
 	if o.downs.held(name) || !o.runs(name) {
 		return
@@ -249,9 +249,9 @@ func (in *Injection) alternate(d time.Duration, first, second func()) {
 	in.after(d, func() { in.alternate(d, second, first) })
 }
 
-// spawn and inTurn run do in the background, as the methods of background say.
-func (in *Injection) spawn(do func(ctx context.Context))  { in.ongoing.background.spawn(do) }
-func (in *Injection) inTurn(do func(ctx context.Context)) { in.ongoing.background.inTurn(do) }
+// spawn and spawnSerial run do in the background, as the methods of background say.
+func (in *Injection) spawn(do func(ctx context.Context))       { in.ongoing.background.spawn(do) }
+func (in *Injection) spawnSerial(do func(ctx context.Context)) { in.ongoing.background.spawnSerial(do) }
 
 // Parameters returns the values of the fault, and what was decided when it began.
 func (in *Injection) Parameters() string {
@@ -272,7 +272,7 @@ func (in *Injection) Holds() bool {
 	defer o.mu.Unlock()
 	return o.cuts.holder(in.id) || o.links.holder(in.id) || o.downs.holder(in.id) ||
 		o.pauses.holder(in.id) || o.disks.holder(in.id) || o.rates.holder(in.id) || o.preempted.holder(in.id) ||
-		o.contents.holder(in.id) || o.strangers.holder(in.id)
+		o.contents.holder(in.id) || o.intruders.holder(in.id)
 }
 
 // Heal reverts the fault.

@@ -37,8 +37,8 @@ type Kind struct {
 	Heals string
 	// Needs are the capabilities that a target must have.
 	Needs Capabilities
-	// Least is the minimum duration.
-	Least time.Duration
+	// MinDuration is the minimum duration.
+	MinDuration time.Duration
 	// Lasts says how long a drawn fault lasts.
 	Lasts Span
 	// On is the event at which a drawn fault begins, or 0 if it begins at a time.
@@ -49,7 +49,7 @@ type Kind struct {
 	// takes lists the parameters.
 	takes []parameter
 	// begin acts on the target through the injection, which reverts everything when the fault heals.
-	// It returns errNobody if no process can be affected; what begin did is then reverted at once.
+	// It returns errNoVictim if no process can be affected; what begin did is then reverted at once.
 	begin func(in *Injection, v values) error
 }
 

@@ -9,7 +9,7 @@ import (
 // Links with delay, loss and other defects.
 var linkKinds = []Kind{
 	{
-		Name: "slow-link", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "slow-link", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "every packet to and from a node is delayed",
 		Heals: "packets arrive as fast as before",
 		takes: []parameter{anyNode, slowness},
@@ -18,21 +18,21 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "slow-way", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "slow-way", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "every packet from a node is delayed, but no packet to it",
 		Heals: "packets arrive as fast as before",
 		takes: []parameter{anyNode, slowness},
 		begin: slowWay,
 	},
 	{
-		Name: "jitter", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "jitter", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "every packet in the system is delayed by a random time",
 		Heals: "packets arrive as fast as before",
 		takes: []parameter{slowness},
 		begin: func(in *Injection, v values) error { return in.impairAll(LinkQuality{Jitter: v.by}) },
 	},
 	{
-		Name: "loss", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "loss", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "packets are lost on all links, and streams stall until a retransmission",
 		Heals: "the loss rate is as before",
 		takes: []parameter{share(500_000, 50_000), stall},
@@ -41,7 +41,7 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "narrow-link", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "narrow-link", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "the links to and from a node have little bandwidth",
 		Heals: "the links have the same bandwidth as before",
 		takes: []parameter{anyNode, bandwidth},
@@ -50,42 +50,42 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "reset-streams", Family: network, Needs: CanResetStreams, Least: 200 * time.Millisecond,
+		Name: "reset-streams", Family: network, Needs: CanResetStreams, MinDuration: 200 * time.Millisecond,
 		Does:  "streams on all links are reset at random writes",
 		Heals: "streams are no longer reset",
 		takes: []parameter{share(200_000, 10_000)},
 		begin: func(in *Injection, v values) error { return in.impairAll(LinkQuality{Reset: v.share}) },
 	},
 	{
-		Name: "drop-connections", Family: network, Needs: CanReset, Least: 200 * time.Millisecond,
+		Name: "drop-connections", Family: network, Needs: CanReset, MinDuration: 200 * time.Millisecond,
 		Does:  "connections between random pairs of processes break repeatedly",
 		Heals: "connections no longer break",
 		takes: []parameter{every(5*time.Millisecond, 300*time.Millisecond)},
 		begin: dropConnections,
 	},
 	{
-		Name: "late-snapshots", Family: network, Needs: CanDelayBulk, Least: time.Second, when: severalVoters,
+		Name: "late-snapshots", Family: network, Needs: CanDelayBulk, MinDuration: time.Second, when: severalVoters,
 		Does:  "every snapshot sent to a node is delayed by a random time, but no other message",
 		Heals: "new snapshots arrive as fast as before",
 		takes: []parameter{follower, by(10*time.Millisecond, time.Minute, 2*time.Second)},
 		begin: lateSnapshots,
 	},
 	{
-		Name: "reorder", Family: network, Needs: CanMangle, Least: 200 * time.Millisecond,
+		Name: "reorder", Family: network, Needs: CanMangle, MinDuration: 200 * time.Millisecond,
 		Does:  "datagrams overtake each other on all links",
 		Heals: "datagrams arrive in order",
 		takes: []parameter{share(500_000, 100_000)},
 		begin: func(in *Injection, v values) error { return in.impairAll(LinkQuality{Reorder: v.share}) },
 	},
 	{
-		Name: "duplicate", Family: network, Needs: CanMangle, Least: 200 * time.Millisecond,
+		Name: "duplicate", Family: network, Needs: CanMangle, MinDuration: 200 * time.Millisecond,
 		Does:  "datagrams arrive twice on all links",
 		Heals: "datagrams arrive once",
 		takes: []parameter{share(500_000, 100_000)},
 		begin: func(in *Injection, v values) error { return in.impairAll(LinkQuality{Duplicate: v.share}) },
 	},
 	{
-		Name: "middlebox", Family: network, Needs: CanForget, Least: time.Second,
+		Name: "middlebox", Family: network, Needs: CanForget, MinDuration: time.Second,
 		Does:  "a middlebox before a node forgets TCP connections that are idle for a time, and silently drops their packets",
 		Heals: "no more connections are forgotten",
 		takes: []parameter{anyNode, by(20*time.Millisecond, 2*time.Second, 500*time.Millisecond)},
@@ -94,13 +94,13 @@ var linkKinds = []Kind{
 		},
 	},
 	{
-		Name: "block-udp", Family: network, Needs: CanBlock, Least: 5 * time.Second,
+		Name: "block-udp", Family: network, Needs: CanBlock, MinDuration: 5 * time.Second,
 		Does:  "a firewall drops all packets of UDP, so that only the other transport works",
 		Heals: "UDP passes again",
 		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoUDP: true}) },
 	},
 	{
-		Name: "block-tcp", Family: network, Needs: CanBlock, Least: 5 * time.Second,
+		Name: "block-tcp", Family: network, Needs: CanBlock, MinDuration: 5 * time.Second,
 		Does:  "a firewall drops all packets of TCP, so that only the other transport works",
 		Heals: "TCP passes again",
 		begin: func(in *Injection, _ values) error { return in.impairAll(LinkQuality{NoTCP: true}) },
@@ -125,7 +125,7 @@ func lateSnapshots(in *Injection, v values) error {
 
 func dropConnections(in *Injection, v values) error {
 	if len(in.everybody()) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	in.repeat(v.every, func() {
 		node, other := random.Pick(in.chance, in.members()...), random.Pick(in.chance, in.everybody()...)

@@ -9,41 +9,41 @@ import (
 // Membership changes during the run.
 var memberKinds = []Kind{
 	{
-		Name: "transfer", Family: membership, Needs: CanTransfer, Least: 0, when: severalVoters,
+		Name: "transfer", Family: membership, Needs: CanTransfer, MinDuration: 0, when: severalVoters,
 		Does:  "the leadership is transferred to another voter",
 		Heals: "nothing changes: the fault is a single event",
 		takes: []parameter{follower},
 		begin: func(in *Injection, v values) error { return in.one(v.who, in.voters(), in.handOver) },
 	},
 	{
-		Name: "transfers", Family: membership, Needs: CanTransfer, Least: time.Second, when: severalVoters,
+		Name: "transfers", Family: membership, Needs: CanTransfer, MinDuration: time.Second, when: severalVoters,
 		Does:  "the leadership is transferred repeatedly",
 		Heals: "the leadership stays where it is",
 		takes: []parameter{every(50*time.Millisecond, time.Second)},
 		begin: transfers,
 	},
 	{
-		Name: "snapshot", Family: membership, Needs: CanSnapshot, Least: 0,
+		Name: "snapshot", Family: membership, Needs: CanSnapshot, MinDuration: 0,
 		Does:  "a node takes a snapshot, or all nodes do",
 		Heals: "nothing changes: the fault is a single event",
 		takes: []parameter{anyNode, allNodes},
 		begin: snapshot,
 	},
 	{
-		Name: "add-nonvoter", Family: membership, Needs: CanChangeMembers, Least: 0, when: withSpares,
+		Name: "add-nonvoter", Family: membership, Needs: CanChangeMembers, MinDuration: 0, when: withSpares,
 		Does:  "a spare joins the cluster as a non-voter",
 		Heals: "nothing changes: the node stays a member",
 		begin: addNonvoter,
 	},
 	{
-		Name: "promote", Family: membership, Needs: CanChangeMembers, Least: time.Second,
+		Name: "promote", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second,
 		when:  func(c Cluster) bool { return len(c.Nonvoters)+len(c.Spares) > 0 },
 		Does:  "a non-voter or a spare becomes a voter",
 		Heals: "the node is removed and joins again as a non-voter",
 		begin: promote,
 	},
 	{
-		Name: "remove", Family: membership, Needs: CanChangeMembers, Least: time.Second,
+		Name: "remove", Family: membership, Needs: CanChangeMembers, MinDuration: time.Second,
 		when:  threeVoters,
 		Does:  "a voter, possibly the leader, is removed from the cluster, and its process continues",
 		Heals: "the node becomes a voter again",
@@ -51,7 +51,7 @@ var memberKinds = []Kind{
 		begin: remove,
 	},
 	{
-		Name: "replace", Family: membership, Needs: CanChangeMembers | CanCrash, Least: time.Second, when: withSpares,
+		Name: "replace", Family: membership, Needs: CanChangeMembers | CanCrash, MinDuration: time.Second, when: withSpares,
 		Does:  "a spare replaces a voter, which never returns",
 		Heals: "nothing changes: the voter stays replaced",
 		takes: []parameter{anyNode},
@@ -65,32 +65,32 @@ const membership = "membership"
 func severalVoters(c Cluster) bool { return len(c.Voters) > 1 }
 func withSpares(c Cluster) bool    { return len(c.Spares) > 0 }
 
-// membershipPatience is the time limit of one change.
-const membershipPatience = 10 * time.Second
+// membershipTimeout is the time limit of one change.
+const membershipTimeout = 10 * time.Second
 
 // change requests membership changes one after the other, as a careful operator does. It runs in
 // the background, after all changes that were requested earlier, and stops at the first that fails.
 func (in *Injection) change(steps ...func(ctx context.Context) error) {
 	in.ongoing.reshape()
-	in.inTurn(func(ctx context.Context) {
+	in.spawnSerial(func(ctx context.Context) {
 		for _, step := range steps {
-			if !in.patiently(ctx, step) {
+			if !in.retry(ctx, step) {
 				return
 			}
 		}
 	})
 }
 
-// patiently retries a step until it succeeds or the time limit passes. While there is no leader, it
+// retry retries a step until it succeeds or the time limit passes. While there is no leader, it
 // waits for the next one.
-func (in *Injection) patiently(ctx context.Context, step func(ctx context.Context) error) bool {
-	until := in.target.Now() + membershipPatience
+func (in *Injection) retry(ctx context.Context, step func(ctx context.Context) error) bool {
+	until := in.target.Now() + membershipTimeout
 	for {
 		err := step(ctx)
 		if err == nil {
 			return true
 		}
-		if errors.Is(err, errNobody) || in.target.Now() >= until || in.target.Wait(ctx, in.target.Now()+membershipPatience/20) != nil {
+		if errors.Is(err, errNoVictim) || in.target.Now() >= until || in.target.Wait(ctx, in.target.Now()+membershipTimeout/20) != nil {
 			return false
 		}
 	}
@@ -99,7 +99,7 @@ func (in *Injection) patiently(ctx context.Context, step func(ctx context.Contex
 func (in *Injection) adding(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if in.ongoing.Gone(node) {
-			return errNobody // its data was lost after the decision
+			return errNoVictim // its data was lost after the decision
 		}
 		defer in.ongoing.born(node)
 		return in.target.AddNonvoter(ctx, node)
@@ -109,7 +109,7 @@ func (in *Injection) adding(node string) func(context.Context) error {
 func (in *Injection) promoting(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if in.ongoing.Gone(node) {
-			return errNobody
+			return errNoVictim
 		}
 		if !in.caughtUp(node) {
 			return errBehind
@@ -142,7 +142,7 @@ func (in *Injection) caughtUp(node string) bool {
 func (in *Injection) removing(node string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if !in.ongoing.spareable(node, false /* losing */) {
-			return errNobody // others were lost or removed after the decision
+			return errNoVictim // others were lost or removed after the decision
 		}
 		in.ongoing.leave(node)
 		return in.target.Remove(ctx, node)
@@ -167,7 +167,7 @@ func (in *Injection) handOver(to string) {
 
 func transfers(in *Injection, v values) error {
 	if len(in.voters()) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	in.repeat(v.every, func() {
 		if to, err := in.aim(aimFollower, in.voters()); err == nil {
@@ -190,7 +190,7 @@ func snapshot(in *Injection, v values) error {
 func addNonvoter(in *Injection, _ values) error {
 	spare := in.ongoing.spare()
 	if spare == "" {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(spare)
 	in.change(in.adding(spare))
@@ -219,7 +219,7 @@ func remove(in *Injection, v values) error {
 		return err
 	}
 	if in.ongoing.Gone(one) || !in.ongoing.spareable(one, false) {
-		return errNobody
+		return errNoVictim
 	}
 	in.change(in.removing(one))
 	in.healing = append(in.healing, func() { in.change(in.adding(one), in.promoting(one)) })
@@ -232,7 +232,7 @@ func replace(in *Injection, v values) error {
 		return err
 	}
 	if in.ongoing.Gone(one) || !in.replace(one) {
-		return errNobody
+		return errNoVictim
 	}
 	return nil
 }

@@ -40,9 +40,9 @@ type Ongoing struct {
 	wiped    map[string]bool
 	// copies holds the nodes whose disks have been copied since the last restore.
 	copies map[string]bool
-	// strangers holds the machines in use by strangers. fragiles maps a machine to the function
+	// intruders holds the machines in use by intruders. fragiles maps a machine to the function
 	// that ends its process before any fault affects a node.
-	strangers holds[string, struct{}]
+	intruders holds[string, struct{}]
 	fragiles  map[string]func()
 	// reshaped is true if the membership may have changed in this run.
 	reshaped bool
@@ -65,7 +65,7 @@ func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do f
 	o := &Ongoing{
 		target: target, can: target.Capabilities(), cluster: cluster, later: later, background: newBackground(),
 		cuts: holds[way, struct{}]{}, pauses: holds[string, Pausing]{}, downs: holds[string, bool]{},
-		contents: holds[string, Contents]{}, strangers: holds[string, struct{}]{},
+		contents: holds[string, Contents]{}, intruders: holds[string, struct{}]{},
 		links:     newProperty(func(w way, all []LinkQuality) error { return target.SetLink(w.from, w.to, worstLink(all)) }),
 		disks:     newProperty(func(node string, all []DiskQuality) error { return target.SetDisk(node, worstDisk(all)) }),
 		rates:     newProperty(func(name string, all []Rate) error { return target.SetRate(name, latest(all, cluster.Rates[name])) }),
@@ -83,7 +83,7 @@ func NewOngoing(cluster Cluster, target Target, later func(d time.Duration, do f
 // affect. If leader is not empty, the fault takes that node for the leader.
 func (o *Ongoing) Begin(id int, lasts time.Duration, effect *Effect, leader string, chance *rand.Rand) (*Injection, bool) {
 	in := &Injection{id: id, lasts: lasts, effect: effect, ongoing: o, target: o.target, leader: leader, chance: chance, known: map[any]bool{}}
-	if err := effect.kind.begin(in, effect.values); errors.Is(err, errNobody) {
+	if err := effect.kind.begin(in, effect.values); errors.Is(err, errNoVictim) {
 		in.Heal() // what the fault did before it found no process
 		return nil, false
 	}

@@ -97,8 +97,8 @@ func (o *Ongoing) disturb(affected ...string) {
 	}
 }
 
-// calm reports whether no fault affects a node, and all voters run with their own disks.
-func (o *Ongoing) calm() bool {
+// undisturbed reports whether no fault affects a node, and all voters run with their own disks.
+func (o *Ongoing) undisturbed() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	isNode := func(name string) bool { return !IsClient(name) }
@@ -113,7 +113,7 @@ func (o *Ongoing) calm() bool {
 }
 
 func (o *Ongoing) expelLocked(fault int, name string) {
-	if o.strangers.drop(name, fault) {
+	if o.intruders.drop(name, fault) {
 		delete(o.fragiles, name)
 		o.note(o.target.Expel(name))
 	}

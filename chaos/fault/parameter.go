@@ -54,7 +54,7 @@ func withClients(v *values) field.Field { return field.Yes("clients", &v.clients
 func bandwidth(v *values) field.Field    { return field.Count("bytes", &v.bytes, 1<<10, 1<<30, 64<<10) }
 func disks(v *values) field.Field        { return field.Count("disks", &v.disks, 1, 4, 1) }
 func knownMembers(v *values) field.Field { return field.Count("members", &v.members, 1, 9, 1) }
-func newNodes(v *values) field.Field     { return field.Count("nodes", &v.nodes, 1, len(strangers), 2) }
+func newNodes(v *values) field.Field     { return field.Count("nodes", &v.nodes, 1, len(intruders), 2) }
 func pairs(v *values) field.Field        { return field.Count("pairs", &v.pairs, 1, 8, 1) }
 func with(v *values) field.Field         { return field.Few("with", &v.with, 4, 2) }
 

@@ -39,7 +39,7 @@ var shapes = []Kind{
 		Does: "two halves of the cluster reach each other only through one node that belongs to both",
 	},
 	{
-		Name: "mute-catching-up", Needs: CanReset, Least: 2 * time.Second, when: severalNodes,
+		Name: "mute-catching-up", Needs: CanReset, MinDuration: 2 * time.Second, when: severalNodes,
 		Does:  "a node that was cut off receives the entries that it missed, but its answers are repeatedly lost",
 		takes: []parameter{every(5*time.Millisecond, 100*time.Millisecond)}, begin: muteCatchingUp,
 	},
@@ -48,7 +48,7 @@ var shapes = []Kind{
 		Does: "each node reaches only its two neighbours in a ring",
 	},
 	{
-		Name: "flap", Least: 500 * time.Millisecond, when: severalNodes,
+		Name: "flap", MinDuration: 500 * time.Millisecond, when: severalNodes,
 		takes: []parameter{anyNode, every(5*time.Millisecond, 500*time.Millisecond)},
 		Does:  "the links between a node and all others are cut and restored repeatedly",
 		begin: func(in *Injection, v values) error {
@@ -56,7 +56,7 @@ var shapes = []Kind{
 		},
 	},
 	{
-		Name: "swizzle", Least: time.Second, when: severalNodes, begin: swizzle,
+		Name: "swizzle", MinDuration: time.Second, when: severalNodes, begin: swizzle,
 		Does: "nodes are cut off one after the other and reconnected in another order",
 	},
 	{
@@ -68,8 +68,10 @@ var shapes = []Kind{
 // partitionKinds lists the partition once for each shape, so that each shape is drawn and counted by itself.
 func partitionKinds() (all []Kind) {
 	for _, k := range shapes {
-		k.Name, k.Family, k.Heals = "partition shape="+k.Name, network, "the links work again"
-		k.Needs, k.Least = k.Needs|CanCut, max(k.Least, 200*time.Millisecond)
+		k.Name = "partition shape=" + k.Name
+		k.Family = network
+		k.Heals = "the links work again"
+		k.Needs, k.MinDuration = k.Needs|CanCut, max(k.MinDuration, 200*time.Millisecond)
 		all = append(all, k)
 	}
 	return all
@@ -112,7 +114,7 @@ func (in *Injection) far(clients bool) []string {
 func split(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	half := (len(all) - in.chance.IntN(2)) / 2
 	half = max(half, 1)
@@ -181,7 +183,7 @@ func muteCatchingUp(in *Injection, v values) error {
 func partial(in *Injection, v values) error {
 	all := in.members()
 	if len(all) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	for range v.pairs {
 		two := in.some(all, 2)
@@ -194,7 +196,7 @@ func partial(in *Injection, v values) error {
 func bridge(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 3 {
-		return errNobody
+		return errNoVictim
 	}
 	half := 1 + (len(all)-1)/2
 	in.affects(all[0])
@@ -206,7 +208,7 @@ func bridge(in *Injection, v values) error {
 func ring(in *Injection, _ values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) < 4 {
-		return errNobody
+		return errNoVictim
 	}
 	in.detail("%s", joined(all))
 	for i, a := range all {
@@ -231,7 +233,7 @@ func (in *Injection) flap(name string, every time.Duration) {
 func swizzle(in *Injection, _ values) error {
 	all := in.members()
 	if len(all) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	going := in.some(all, random.Between(in.chance, 1, len(all)))
 	coming := in.some(going, len(going))
@@ -260,7 +262,7 @@ func swizzle(in *Injection, _ values) error {
 func blackout(in *Injection, _ values) error {
 	all := in.everybody()
 	if len(all) < 2 {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(all...)
 	in.apart(all, all)

@@ -9,42 +9,42 @@ import (
 // Nodes that crash, stop and freeze.
 var processKinds = []Kind{
 	{
-		Name: "crash", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
+		Name: "crash", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
 		Does:  "a node crashes",
 		Heals: "the node starts with the data on its disk",
 		takes: []parameter{anyNode, unsynced},
 		begin: func(in *Injection, v values) error { return in.crashOne(v.who, v.unsynced) },
 	},
 	{
-		Name: "crash-leader", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
+		Name: "crash-leader", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
 		Does:  "the leader crashes",
 		Heals: "the node starts with the data on its disk",
 		takes: []parameter{unsynced},
 		begin: func(in *Injection, v values) error { return in.crashOne(aimLeader, v.unsynced) },
 	},
 	{
-		Name: "crash-majority", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond, when: severalNodes,
+		Name: "crash-majority", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond, when: severalNodes,
 		Does:  "a majority of the voters crash at once",
 		Heals: "the nodes start with the data on their disks",
 		takes: []parameter{unsynced},
 		begin: func(in *Injection, v values) error { return in.crashEach(in.majority(), v.unsynced) },
 	},
 	{
-		Name: "crash-all", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
+		Name: "crash-all", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
 		Does:  "all nodes crash at once",
 		Heals: "the nodes start with the data on their disks",
 		takes: []parameter{unsynced},
 		begin: func(in *Injection, v values) error { return in.crashEach(in.running(), v.unsynced) },
 	},
 	{
-		Name: "crash-loop", Family: process, Needs: CanCrash, Least: 500 * time.Millisecond,
+		Name: "crash-loop", Family: process, Needs: CanCrash, MinDuration: 500 * time.Millisecond,
 		Does:  "a node starts and crashes repeatedly",
 		Heals: "the node stays up",
 		takes: []parameter{anyNode, every(50*time.Millisecond, time.Second), unsynced},
 		begin: crashLoop,
 	},
 	{
-		Name: "crash-catching-up", Family: process, Needs: CanCrash, Least: 2 * time.Second, when: severalNodes,
+		Name: "crash-catching-up", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second, when: severalNodes,
 		Does:  "a node crashes, and crashes again while it catches up",
 		Heals: "the node starts again",
 		takes: []parameter{soon},
@@ -53,21 +53,21 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "crash-helper", Family: process, Needs: CanCrash, Least: 2 * time.Second, when: severalNodes,
+		Name: "crash-helper", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second, when: severalNodes,
 		Does:  "the leader crashes while a restarted node catches up from it",
 		Heals: "the leader starts again",
 		takes: []parameter{soon},
 		begin: crashHelper,
 	},
 	{
-		Name: "rolling-restart", Family: process, Needs: CanCrash, Least: 2 * time.Second,
+		Name: "rolling-restart", Family: process, Needs: CanCrash, MinDuration: 2 * time.Second,
 		Does:  "all nodes restart one after the other, after a clean stop or a crash",
 		Heals: "the nodes that are still down start",
 		takes: []parameter{how},
 		begin: rollingRestart,
 	},
 	{
-		Name: "stop", Family: process, Needs: CanCrash, Least: 100 * time.Millisecond,
+		Name: "stop", Family: process, Needs: CanCrash, MinDuration: 100 * time.Millisecond,
 		Does:  "a node is stopped cleanly, as for an upgrade",
 		Heals: "the node starts again",
 		takes: []parameter{anyNode},
@@ -76,7 +76,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "pause", Family: process, Needs: CanPause, Least: 50 * time.Millisecond,
+		Name: "pause", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond,
 		Does:  "a node is frozen, and messages to it wait",
 		Heals: "the node resumes and receives the waiting messages",
 		takes: []parameter{anyNode},
@@ -85,7 +85,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "pause-leader", Family: process, Needs: CanPause, Least: 50 * time.Millisecond,
+		Name: "pause-leader", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond,
 		Does:  "the leader is frozen and does not notice that another leader is elected",
 		Heals: "the node resumes and still considers itself leader",
 		begin: func(in *Injection, _ values) error {
@@ -93,7 +93,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "pause-majority", Family: process, Needs: CanPause, Least: 50 * time.Millisecond, when: severalNodes,
+		Name: "pause-majority", Family: process, Needs: CanPause, MinDuration: 50 * time.Millisecond, when: severalNodes,
 		Does:  "a majority of the voters are frozen",
 		Heals: "the nodes resume",
 		begin: func(in *Injection, _ values) error {
@@ -101,7 +101,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "stutter", Family: process, Needs: CanPause, Least: 500 * time.Millisecond,
+		Name: "stutter", Family: process, Needs: CanPause, MinDuration: 500 * time.Millisecond,
 		Does:  "a node is frozen repeatedly for short times, as on an overloaded machine",
 		Heals: "the node runs without interruption",
 		takes: []parameter{anyNode, frozen, free},
@@ -110,7 +110,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "suspend", Family: process, Needs: CanPause | CanSuspend, Least: 50 * time.Millisecond,
+		Name: "suspend", Family: process, Needs: CanPause | CanSuspend, MinDuration: 50 * time.Millisecond,
 		Does:  "the machine of a node is suspended: its monotonic clock stops, and its other clocks continue",
 		Heals: "the machine resumes",
 		takes: []parameter{anyNode},
@@ -119,7 +119,7 @@ var processKinds = []Kind{
 		},
 	},
 	{
-		Name: "slow-engine", Family: process, Needs: CanPreempt, Least: 500 * time.Millisecond,
+		Name: "slow-engine", Family: process, Needs: CanPreempt, MinDuration: 500 * time.Millisecond,
 		Does:  "a node takes long to apply each entry, so its engine lags behind Raft",
 		Heals: "the engine catches up",
 		takes: []parameter{anyNode, by(time.Millisecond, 5*time.Second, 100*time.Millisecond)},
@@ -199,7 +199,7 @@ var endings = []string{stopped: "stop", crashed: "crash"}
 func rollingRestart(in *Injection, v values) error {
 	all := in.some(in.members(), 1<<10)
 	if len(all) == 0 {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(all...)
 	slot := in.lasts / time.Duration(len(all))

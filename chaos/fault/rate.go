@@ -25,7 +25,7 @@ func (r Rate) String() string {
 // RateField is the field of a clock's rate.
 func RateField(at *Rate, fallback Rate) field.Field {
 	return field.Number[Rate]{
-		At: at, Least: -maxRate, Most: maxRate, Fallback: fallback, Low: -Bound, High: Bound,
+		At: at, Min: -maxRate, Max: maxRate, Default: fallback, Low: -Bound, High: Bound,
 		Format: Rate.String, Parse: parseRate, Expected: "a rate such as +1% or -0.25%",
 	}.Named("rate")
 }

@@ -5,14 +5,14 @@ import "time"
 // Clients that cannot reach the nodes they need.
 var reachKinds = []Kind{
 	{
-		Name: "client-without-leader", Family: network, Needs: CanCut, Least: 200 * time.Millisecond,
+		Name: "client-without-leader", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond,
 		Does:  "a client reaches every node except the leader",
 		Heals: "the client reaches that node again",
 		takes: []parameter{anyClient},
 		begin: clientWithoutLeader,
 	},
 	{
-		Name: "client-cut-off", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, Lasts: SpanAboutTTL,
+		Name: "client-cut-off", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond, Lasts: SpanAboutTTL,
 		Does:  "a client cannot reach any node",
 		Heals: "the client reaches the nodes again",
 		takes: []parameter{anyClient},
@@ -21,14 +21,14 @@ var reachKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-one-node", Family: network, Needs: CanCut, Least: 200 * time.Millisecond, when: severalNodes,
+		Name: "client-one-node", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond, when: severalNodes,
 		Does:  "a client can reach only one node",
 		Heals: "the client reaches all nodes again",
 		takes: []parameter{anyClient, follower},
 		begin: clientOneNode,
 	},
 	{
-		Name: "client-one-way", Family: network, Needs: CanCut, Least: 200 * time.Millisecond,
+		Name: "client-one-way", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond,
 		Does:  "a client can send to the nodes but not receive from them, or the reverse",
 		Heals: "both directions work again",
 		takes: []parameter{anyClient, is(deaf)},
@@ -37,7 +37,7 @@ var reachKinds = []Kind{
 		},
 	},
 	{
-		Name: "clients-cut-off", Family: network, Needs: CanCut, Least: 200 * time.Millisecond,
+		Name: "clients-cut-off", Family: network, Needs: CanCut, MinDuration: 200 * time.Millisecond,
 		Does:  "no client can reach any node, and the nodes reach each other",
 		Heals: "the clients reach the nodes again",
 		begin: func(in *Injection, _ values) error {
@@ -45,7 +45,7 @@ var reachKinds = []Kind{
 		},
 	},
 	{
-		Name: "client-flap", Family: network, Needs: CanCut, Least: 500 * time.Millisecond,
+		Name: "client-flap", Family: network, Needs: CanCut, MinDuration: 500 * time.Millisecond,
 		Does:  "the links between a client and all nodes are cut and restored repeatedly",
 		Heals: "the links stay up",
 		takes: []parameter{anyClient, every(20*time.Millisecond, 500*time.Millisecond)},
@@ -54,7 +54,7 @@ var reachKinds = []Kind{
 		},
 	},
 	{
-		Name: "slow-client", Family: network, Needs: CanImpair, Least: 200 * time.Millisecond,
+		Name: "slow-client", Family: network, Needs: CanImpair, MinDuration: 200 * time.Millisecond,
 		Does:  "every packet to and from a client is delayed",
 		Heals: "packets arrive as fast as before",
 		takes: []parameter{anyClient, slowness},

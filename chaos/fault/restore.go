@@ -8,13 +8,13 @@ import (
 )
 
 var restoreKinds = []Kind{{
-	Name: "restore", Family: membership, Needs: CanRestore | CanExchange, Least: 2 * time.Second,
+	Name: "restore", Family: membership, Needs: CanRestore | CanExchange, MinDuration: 2 * time.Second,
 	Does:  "all nodes stop, one of them begins a new epoch with the newest state of all disks, and the others copy it to empty disks",
 	Heals: "the new epoch goes on, and a node that was started with its old disk gets an empty one",
 	takes: []parameter{anyNode, forgotten},
 	begin: restore,
 }, {
-	Name: "restore-twice", Family: membership, Needs: CanRestore | CanExchange | CanIntrude, Least: 4 * time.Second, when: severalVoters,
+	Name: "restore-twice", Family: membership, Needs: CanRestore | CanExchange | CanIntrude, MinDuration: 4 * time.Second, when: severalVoters,
 	Does:  "the cluster is restored, and later the same backup once more, on another machine with the name of a member",
 	Heals: "the first of the two epochs goes on, and the other machine is removed",
 	begin: restoreTwice,
@@ -32,13 +32,13 @@ func restore(in *Injection, v values) error {
 		r.Forgotten, _ = in.aim(aimAny, others)
 	}
 	if !in.ongoing.restore(in.id, &r) {
-		return errNobody
+		return errNoVictim
 	}
 	in.affects(r.Members...)
 	in.detail("%s begins the epoch", one)
 	if one := r.Forgotten; one != "" {
 		in.detail("%s has its old disk", one)
-		in.takeBack("contents", one, func() { in.ongoing.giveBack(in.id, one) })
+		in.onHeal("contents", one, func() { in.ongoing.giveBack(in.id, one) })
 	}
 	return nil
 }
@@ -50,12 +50,12 @@ func restoreTwice(in *Injection, _ values) error {
 	var again func()
 	again = func() {
 		// A member without data could rightly join the second cluster.
-		if !in.ongoing.calm() || len(in.voters()) < len(in.members()) {
-			in.after(calmLook, again)
+		if !in.ongoing.undisturbed() || len(in.voters()) < len(in.members()) {
+			in.after(undisturbedPoll, again)
 			return
 		}
 		one := random.Pick(in.chance, in.members()...)
-		in.impersonate(Stranger{CopyOf: one, Members: in.members(), Restored: true})
+		in.impersonate(Intruder{CopyOf: one, Members: in.members(), Restored: true})
 	}
 	in.after(time.Second, again) // two epochs of one backup must begin in different seconds
 	return nil

@@ -12,7 +12,7 @@ import (
 
 // Rights that an operator gives and takes away.
 var rightsKinds = []Kind{{
-	Name: "rights", Family: clientFamily, Needs: CanGovern, Least: 200 * time.Millisecond,
+	Name: "rights", Family: clientFamily, Needs: CanGovern, MinDuration: 200 * time.Millisecond,
 	Does: "an operator sets an access control list: " +
 		"some clients lose rights, and quotas bound what each principal and each namespace may use",
 	Heals: "the operator removes the list",
@@ -133,10 +133,10 @@ func giveRights(in *Injection, v values) error {
 
 // govern sets a list after all changes that were requested earlier.
 func (in *Injection) govern(list AccessList) {
-	in.inTurn(func(ctx context.Context) {
-		ctx, cancel := context.WithTimeout(ctx, membershipPatience)
+	in.spawnSerial(func(ctx context.Context) {
+		ctx, cancel := context.WithTimeout(ctx, membershipTimeout)
 		defer cancel()
-		in.patiently(ctx, func(ctx context.Context) error { return in.target.Govern(ctx, list) })
+		in.retry(ctx, func(ctx context.Context) error { return in.target.Govern(ctx, list) })
 	})
 }
 
@@ -146,10 +146,10 @@ func (o *Ongoing) Ungovern(ctx context.Context) {
 	if !o.governed {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*membershipPatience)
+	ctx, cancel := context.WithTimeout(ctx, 3*membershipTimeout)
 	defer cancel()
 	for o.target.Govern(ctx, AccessList{}) != nil {
-		if o.target.Wait(ctx, o.target.Now()+membershipPatience/20) != nil {
+		if o.target.Wait(ctx, o.target.Now()+membershipTimeout/20) != nil {
 			return
 		}
 	}

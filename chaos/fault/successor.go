@@ -10,7 +10,7 @@ import (
 // to decisions that it made before.
 var successorKinds = []Kind{
 	{
-		Name: "unheard-transfer", Family: membership, Needs: CanTransfer | CanImpair | CanCut, Least: 200 * time.Millisecond,
+		Name: "unheard-transfer", Family: membership, Needs: CanTransfer | CanImpair | CanCut, MinDuration: 200 * time.Millisecond,
 		when: severalVoters,
 		Does: "the leadership is transferred, but the old leader receives nothing from its successor, " +
 			"and messages from the other voters arrive late or never; non-voters stay with the old leader",
@@ -19,7 +19,7 @@ var successorKinds = []Kind{
 		begin: unheardTransfer,
 	},
 	{
-		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, Least: 200 * time.Millisecond,
+		Name: "late-answers", Family: membership, Needs: CanImpair | CanCut, MinDuration: 200 * time.Millisecond,
 		when: severalVoters,
 		Does: "messages from the voters to the leader are delayed more and more, " +
 			"and then all messages from the leader are lost, so it still receives answers while another leader is elected",
@@ -28,7 +28,7 @@ var successorKinds = []Kind{
 		begin: lateAnswers,
 	},
 	{
-		Name: "late-decisions", Family: membership, Needs: CanTransfer | CanPreempt, Least: 500 * time.Millisecond,
+		Name: "late-decisions", Family: membership, Needs: CanTransfer | CanPreempt, MinDuration: 500 * time.Millisecond,
 		when:  severalVoters,
 		Does:  "threads of the leader are preempted, and the node loses the leadership and gets it back before they continue",
 		Heals: "the threads run without interruption",
@@ -45,7 +45,7 @@ func (in *Injection) rivals() (leader string, others []string, err error) {
 	}
 	others = except(in.voters(), leader)
 	if len(others) == 0 {
-		return "", nil, errNobody
+		return "", nil, errNoVictim
 	}
 	return leader, others, nil
 }
@@ -107,7 +107,7 @@ func lateDecisions(in *Injection, v values) error {
 	if err != nil {
 		return err
 	}
-	in.preempt(leader, Preemption{Share: v.share, Most: v.by})
+	in.preempt(leader, Preemption{Share: v.share, Max: v.by})
 	in.after(in.lasts/2, func() {
 		in.ongoing.preempted.release(in, leader)
 		in.handOver(random.Pick(in.chance, others...))

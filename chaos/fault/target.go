@@ -138,7 +138,7 @@ type Processes interface {
 type Preemption struct {
 	// Share is the number of cases per million, Most the longest interruption.
 	Share int
-	Most  time.Duration
+	Max   time.Duration
 	// Apply is how long the thread that applies entries is interrupted after each one.
 	Apply time.Duration
 }
@@ -314,7 +314,7 @@ const (
 	CanRestore
 	// CanGovern: Govern.
 	CanGovern
-	// CanLie: Intrude with a Stranger that lies.
+	// CanLie: Intrude with an Intruder that lies.
 	CanLie
 	// CanReport: the target reports each Event to its nemesis.
 	CanReport
@@ -326,8 +326,8 @@ const (
 	lastCapability
 )
 
-// EverythingCan is the set of all capabilities.
-const EverythingCan = lastCapability - 1
+// AllCapabilities is the set of all capabilities.
+const AllCapabilities = lastCapability - 1
 
 var capabilityNames = [...]string{
 	"cut", "impair", "reset-streams", "mangle", "delay-bulk", "reset", "crash", "lose-unsynced", "pause", "suspend",

@@ -62,13 +62,13 @@ func (v choice) Check() error {
 	return nil
 }
 
-func (v choice) Silent() bool         { return v.get() == v.fallback }
+func (v choice) IsDefault() bool      { return v.get() == v.fallback }
 func (v choice) Reset()               { v.put(v.fallback) }
 func (v choice) Likely(r *rand.Rand)  { v.put(slices.Index(v.words, random.Pick(r, v.choices()...))) }
 func (v choice) Some(n uint64) string { return v.choices()[n%uint64(len(v.choices()))] }
 
 func (v choice) Simpler() []string {
-	if v.Silent() {
+	if v.IsDefault() {
 		return nil
 	}
 	return []string{v.words[v.fallback]}

@@ -17,8 +17,8 @@ type Value interface {
 	Set(text string) error
 	// Check returns an error if the current value is invalid.
 	Check() error
-	// Silent reports whether the value is the default, which the text omits.
-	Silent() bool
+	// IsDefault reports whether the value is the default, which the text omits.
+	IsDefault() bool
 	// Reset restores the default.
 	Reset()
 	// Simpler returns texts of simpler values, the most different first. Repeated simplification

@@ -13,10 +13,10 @@ import (
 
 // Number describes a value that is an integer within bounds.
 type Number[T ~int | ~int64 | ~uint64] struct {
-	At          *T
-	Least, Most T
-	// Fallback is the default, which may be out of bounds.
-	Fallback T
+	At       *T
+	Min, Max T
+	// Default is the default, which may be out of bounds.
+	Default T
 	// Low and High bound what Likely draws; if they are unset, Likely draws around the default.
 	Low, High T
 	Format    func(T) string
@@ -42,29 +42,29 @@ func (v number[T]) Set(text string) error {
 }
 
 func (v number[T]) Check() error {
-	if !v.Silent() && (*v.At < v.Least || *v.At > v.Most) {
-		return fmt.Errorf("%s is not within %s to %s", v.Text(), v.Format(v.Least), v.Format(v.Most))
+	if !v.IsDefault() && (*v.At < v.Min || *v.At > v.Max) {
+		return fmt.Errorf("%s is not within %s to %s", v.Text(), v.Format(v.Min), v.Format(v.Max))
 	}
 	return nil
 }
 
-func (v number[T]) Silent() bool { return *v.At == v.Fallback }
-func (v number[T]) Reset()       { *v.At = v.Fallback }
+func (v number[T]) IsDefault() bool { return *v.At == v.Default }
+func (v number[T]) Reset()          { *v.At = v.Default }
 
 func (v number[T]) Simpler() []string {
-	if v.Silent() {
+	if v.IsDefault() {
 		return nil
 	}
-	texts := []string{v.Format(v.Fallback)}
-	far := max(*v.At, v.Fallback) - min(*v.At, v.Fallback)
+	texts := []string{v.Format(v.Default)}
+	far := max(*v.At, v.Default) - min(*v.At, v.Default)
 	// Half-way towards the default, then smaller steps, each rounded as far as possible.
 	for _, nearer := range []T{far / 2, far / 4 * 3, far - 1} {
 		nearer -= nearer % tens(nearer)
-		n := v.Fallback + nearer
-		if *v.At < v.Fallback {
-			n = v.Fallback - nearer
+		n := v.Default + nearer
+		if *v.At < v.Default {
+			n = v.Default - nearer
 		}
-		if nearer > 0 && n >= v.Least && n <= v.Most && !slices.Contains(texts, v.Format(n)) {
+		if nearer > 0 && n >= v.Min && n <= v.Max && !slices.Contains(texts, v.Format(n)) {
 			texts = append(texts, v.Format(n))
 		}
 	}
@@ -84,25 +84,25 @@ func (v number[T]) Likely(r *rand.Rand) {
 	switch {
 	case v.Low != v.High:
 		*v.At = v.Low + T(r.Uint64N(uint64(v.High-v.Low)+1))
-	case v.Fallback > 0:
-		*v.At = T(random.Log(r, int64(max(v.Fallback/5, v.Least, 1)), int64(min(v.Fallback*5, v.Most))))
+	case v.Default > 0:
+		*v.At = T(random.Log(r, int64(max(v.Default/5, v.Min, 1)), int64(min(v.Default*5, v.Max))))
 	default:
-		*v.At = v.Fallback
+		*v.At = v.Default
 	}
 }
 
 func (v number[T]) Some(n uint64) string {
-	span := uint64(v.Most-v.Least) + 1
+	span := uint64(v.Max-v.Min) + 1
 	if n%7 == 0 || span == 0 {
-		return v.Format(v.Fallback)
+		return v.Format(v.Default)
 	}
-	return v.Format(v.Least + T(n%span))
+	return v.Format(v.Min + T(n%span))
 }
 
 // Duration returns the field of a length of time.
 func Duration(name string, at *time.Duration, least, most, fallback time.Duration) Field {
 	return Number[time.Duration]{
-		At: at, Least: least, Most: most, Fallback: fallback,
+		At: at, Min: least, Max: most, Default: fallback,
 		Format: time.Duration.String, Parse: time.ParseDuration, Expected: "a length of time such as 250ms",
 	}.Named(name)
 }
@@ -110,20 +110,20 @@ func Duration(name string, at *time.Duration, least, most, fallback time.Duratio
 // Count returns the field of an integer.
 func Count(name string, at *int, least, most, fallback int) Field {
 	return Number[int]{
-		At: at, Least: least, Most: most, Fallback: fallback,
+		At: at, Min: least, Max: most, Default: fallback,
 		Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number",
 	}.Named(name)
 }
 
 // Few returns the field of an integer from 0 to most whose default is 0. Likely draws up to high.
 func Few(name string, at *int, most, high int) Field {
-	return Number[int]{At: at, Most: most, High: high, Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number"}.Named(name)
+	return Number[int]{At: at, Max: most, High: high, Format: strconv.Itoa, Parse: strconv.Atoi, Expected: "a whole number"}.Named(name)
 }
 
 // Share returns the field of a fraction in millionths.
 func Share(name string, at *int, least, most, fallback int) Field {
 	return Number[int]{
-		At: at, Least: least, Most: most, Fallback: fallback,
+		At: at, Min: least, Max: most, Default: fallback,
 		Format:   func(n int) string { return Percent(int64(n)) },
 		Parse:    func(s string) (int, error) { n, err := ParsePercent(s); return int(n), err },
 		Expected: "a share such as 2.5%",

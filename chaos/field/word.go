@@ -37,7 +37,7 @@ func (v word) Check() error {
 	return v.Valid(*v.At)
 }
 
-func (v word) Silent() bool      { return *v.At == v.Fallback }
+func (v word) IsDefault() bool   { return *v.At == v.Fallback }
 func (v word) Reset()            { *v.At = v.Fallback }
 func (v word) Simpler() []string { return nil }
 func (v word) Likely(r *rand.Rand) {

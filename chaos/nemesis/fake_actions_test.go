@@ -179,7 +179,7 @@ func (f *fake) Restore(r fault.Restoration) error {
 	return f.do(wrong, "restore %+v", r)
 }
 
-func (f *fake) Intrude(s fault.Stranger) error {
+func (f *fake) Intrude(s fault.Intruder) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, there := f.guests[s.Name]
@@ -195,13 +195,13 @@ func (f *fake) Expel(name string) error {
 	return f.do(!there, "expel %s", name)
 }
 
-func (f *fake) Annex(_ context.Context, stranger, node string) error {
+func (f *fake) Annex(_ context.Context, intruder, node string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, there := f.guests[stranger]; !there {
-		return errors.New("the stranger has been expelled meanwhile")
+	if _, there := f.guests[intruder]; !there {
+		return errors.New("the intruder has been expelled meanwhile")
 	}
-	return f.do(f.nodes[node] == nil, "annex %s %s", stranger, node)
+	return f.do(f.nodes[node] == nil, "annex %s %s", intruder, node)
 }
 
 func (f *fake) voters() int {

@@ -43,7 +43,7 @@ type fake struct {
 	// started holds when nodes were restarted, unheard the nodes that ended before they took part.
 	started map[string]time.Duration
 	unheard map[string]bool
-	guests  map[string]fault.Stranger
+	guests  map[string]fault.Intruder
 	resets  int
 	// governed means that there is an access control list.
 	governed bool
@@ -64,12 +64,12 @@ type link struct{ from, to string }
 // newFake returns a target with client processes and the nodes of the settings, led by n1.
 func newFake(s plan.Settings, clients int) *fake {
 	f := &fake{
-		can: fault.EverythingCan, leader: "n1", began: time.Now(), //nolint:forbidigo // virtual time
+		can: fault.AllCapabilities, leader: "n1", began: time.Now(), //nolint:forbidigo // virtual time
 		nodes: map[string]*fault.NodeState{}, clients: map[string]*fault.ClientState{},
 		cuts: map[link]bool{}, links: map[link]fault.LinkQuality{}, disks: map[string]fault.DiskQuality{},
 		rates: map[string]fault.Rate{}, threads: map[string]fault.Preemption{},
 		walls: map[string]time.Duration{}, rotten: map[string]bool{}, spares: map[string]bool{},
-		exchanged: map[string]fault.Contents{}, copied: map[string]bool{}, guests: map[string]fault.Stranger{},
+		exchanged: map[string]fault.Contents{}, copied: map[string]bool{}, guests: map[string]fault.Intruder{},
 		started: map[string]time.Duration{}, unheard: map[string]bool{},
 	}
 	for _, n := range s.Nodes() {
@@ -137,7 +137,7 @@ func (f *fake) damage() []string {
 		note("an access control list")
 	}
 	for name, s := range f.guests {
-		note("stranger %s %+v", name, s)
+		note("intruder %s %+v", name, s)
 	}
 	for name, n := range f.nodes {
 		if !n.Running && !f.spares[name] || n.Paused {

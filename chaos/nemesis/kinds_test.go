@@ -39,7 +39,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 	t.Helper()
 	settings := roomy()
 	target := newFake(settings, 3)
-	one := plan.Fault{ID: 7, At: 5 * time.Second, On: kind.On, For: max(kind.Least, 10*time.Second), What: fault.New(kind.Name)}
+	one := plan.Fault{ID: 7, At: 5 * time.Second, On: kind.On, For: max(kind.MinDuration, 10*time.Second), What: fault.New(kind.Name)}
 	cluster := plan.Plan{Settings: settings}.Cluster()
 	cluster.Clients = []string{"c1", "c2", "c3"}
 	require.True(t, kind.Possible(cluster))
@@ -69,7 +69,7 @@ func playOne(t *testing.T, kind fault.Kind, seed uint64) {
 		return // these faults are permanent
 	}
 	assert.Empty(t, target.damage(), "it heals: %v", target.log)
-	if kind.Least > 0 && kind.Family != "membership" && !kind.Among([]string{"drop-connections", "shape=swizzle", "rights"}) {
+	if kind.MinDuration > 0 && kind.Family != "membership" && !kind.Among([]string{"drop-connections", "shape=swizzle", "rights"}) {
 		assert.NotEmpty(t, during[0], "there is something to see while it lasts")
 	}
 }
@@ -82,7 +82,7 @@ func TestKindsNeedWhatTheyUse(t *testing.T) {
 			target := newFake(roomy(), 3)
 			target.can = 0
 			n := New(plan.Plan{Settings: roomy(), Faults: []plan.Fault{
-				{ID: 1, On: kind.On, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
+				{ID: 1, On: kind.On, For: max(kind.MinDuration, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) { t.Error("it fired") }))
 			require.NoError(t, n.Play(context.Background()))
 			assert.False(t, target.touched())
@@ -101,7 +101,7 @@ func TestNobodyToAffect(t *testing.T) {
 			target := newFake(settings, 0)
 			target.nodes["n1"].Running = false
 			n := New(plan.Plan{Settings: settings, Faults: []plan.Fault{
-				{ID: 1, On: kind.On, For: max(kind.Least, time.Second), What: fault.New(kind.Name)},
+				{ID: 1, On: kind.On, For: max(kind.MinDuration, time.Second), What: fault.New(kind.Name)},
 			}}, target, recorder(func(history.Event) {}))
 			require.NoError(t, n.Play(context.Background()))
 			tally := n.Tallies()[0]

@@ -316,7 +316,7 @@ func TestOldCopyWaitsForTheProcessBeforeIt(t *testing.T) {
 	assert.Contains(t, strings.Join(target.log, "\n"), "exchange n2 old")
 }
 
-// An earlier stranger on the same machine may belong to a fault that heals later.
+// An earlier intruder on the same machine may belong to a fault that heals later.
 func TestCopyOfADiskEndsBeforeItsNodeIsStruck(t *testing.T) {
 	target, _ := played(t, `
 		plan 2
@@ -351,7 +351,7 @@ func TestProp_DrawnFaultsPairUp(t *testing.T) {
 			case "rate":
 				name, _, _ := strings.Cut(rest, " ")
 				require.True(r, inside == 0 || o.target.rates[name] == p.Clock(name).Rate, d)
-			case "wall", "stranger": // stay as they are
+			case "wall", "intruder": // stay as they are
 			default:
 				require.Zero(r, inside, "%s in %v", d, o.core)
 			}

@@ -9,8 +9,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// ErrNoBeginning means that the cluster elected no leader before the first fault.
-var ErrNoBeginning = errors.New("nemesis: no leader at the beginning")
+// ErrNoInitialLeader means that the cluster elected no leader before the first fault.
+var ErrNoInitialLeader = errors.New("nemesis: no leader at the beginning")
 
 // Outcome is the result of a run, apart from its history.
 type Outcome struct {

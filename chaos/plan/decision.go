@@ -44,7 +44,7 @@ const (
 func (p *Plan) decisions() []decision {
 	var all []decision
 	for i, f := range p.Settings.fields() {
-		if !f.Silent() {
+		if !f.IsDefault() {
 			all = append(all, decision{place: place{of: inSettings, i: i}, head: "set", before: []field.Field{f}})
 		}
 	}
@@ -87,7 +87,7 @@ func (w *Worker) decisions(i int) []decision {
 
 // habits reports whether the worker has settings that need a line of their own.
 func (w *Worker) habits() bool {
-	return slices.ContainsFunc(w.fields(), func(f field.Field) bool { return !f.Silent() })
+	return slices.ContainsFunc(w.fields(), func(f field.Field) bool { return !f.IsDefault() })
 }
 
 // fields returns all fields of the decision.
@@ -99,7 +99,7 @@ func (d decision) line() string {
 	b.WriteString(d.head)
 	say := func(fields []field.Field) {
 		for _, f := range fields {
-			if !f.Silent() {
+			if !f.IsDefault() {
 				b.WriteString(" " + f.Name + "=" + f.Text())
 			}
 		}

@@ -29,12 +29,12 @@ type Limits struct {
 	Kinds []string
 	// Calm draws no faults at all.
 	Calm bool
-	// MostClients bounds the number of client processes. MostRate bounds how many operations all
+	// MaxClients bounds the number of client processes. MostRate bounds how many operations all
 	// workers together begin a second when nothing delays them. 0 means the scene's default.
-	MostClients, MostRate int
+	MaxClients, MaxRate int
 	// NoDirected omits the directed plans.
 	NoDirected bool
-	// Leases says whether a mixed scene has leases and keys; AsItIs leaves that to the seed.
+	// Leases says whether a mixed scene has leases and keys; Unchanged leaves that to the seed.
 	Leases Switch
 	// Habits are the usage patterns that workers of a mixed scene must have, with hardly any
 	// others; nil means random ones.
@@ -82,7 +82,7 @@ func ParseScene(text string) (Scene, error) {
 // Each seed leaves out most of what could be drawn (swarm testing), so that the remaining features
 // occur often enough to matter.
 func Draw(seed uint64, limits Limits) Plan {
-	limits.Scene, limits.Can = cmp.Or(limits.Scene, SceneMixed), cmp.Or(limits.Can, fault.EverythingCan)
+	limits.Scene, limits.Can = cmp.Or(limits.Scene, SceneMixed), cmp.Or(limits.Can, fault.AllCapabilities)
 	d := &drawing{seed: seed, limits: limits}
 	d.plan.Seed = random.Mix(seed) >> 1 // never the seed itself, to avoid confusing the two
 	d.plan.Settings = DefaultSettings()
@@ -129,7 +129,7 @@ func (d *drawing) mixed() {
 	d.leases(random.New(d.seed, random.DrawWorkload, 2))
 	d.anchor()
 	d.keys(random.New(d.seed, random.DrawWorkload, 3))
-	d.room()
+	d.raiseLockLimit()
 	if n := random.Mix(d.seed ^ hash("principals")); n%3 == 0 {
 		d.plan.Settings.Principals = 2 + int(n/3%2)
 	}
@@ -143,7 +143,7 @@ func (d *drawing) idle() {
 	// An idle cluster does little besides Raft heartbeats.
 	d.plan.Settings.HeartbeatTimeout = 2 * time.Second
 	d.plan.Settings.CommitTimeout = 200 * time.Millisecond
-	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: usual(new(OpenSession))}}}}
+	d.plan.Workers = []Worker{{Client: "c1", Name: "w1", Rounds: 1, Steps: []Step{{Do: withDefaults(new(OpenSession))}}}}
 }
 
 // network sets the transport. It draws the log's segments for all seeds with QUIC, and for one in four of the others.
@@ -159,22 +159,30 @@ func (d *drawing) network() {
 func (d *drawing) segments(r *rand.Rand) {
 	s := &d.plan.Settings
 	small, often := random.OneIn(r, 2), random.OneIn(r, 2)
-	size, threshold, trailing := logInt(r, 4<<10, 16<<10), logInt(r, 4, 64), logInt(r, 1, 16)
+	size := logInt(r, 4<<10, 16<<10)
+	threshold := logInt(r, 4, 64)
+	trailing := logInt(r, 1, 16)
 	interval := logTime(r, 100*time.Millisecond, time.Second)
 	if small || often {
 		s.Segment = size
 	}
 	if often {
-		s.SnapshotThreshold, s.TrailingLogs, s.SnapshotInterval = threshold, trailing, interval
+		s.SnapshotThreshold = threshold
+		s.TrailingLogs = trailing
+		s.SnapshotInterval = interval
 	}
 }
 
 // catchUp makes some runs need a snapshot for nodes that fall behind.
 func (d *drawing) catchUp(r *rand.Rand) {
 	s := &d.plan.Settings
-	threshold, trailing, interval := logInt(r, 2, 64), logInt(r, 1, 8), logTime(r, 50*time.Millisecond, time.Second)
+	threshold := logInt(r, 2, 64)
+	trailing := logInt(r, 1, 8)
+	interval := logTime(r, 50*time.Millisecond, time.Second)
 	if random.OneIn(r, 3) {
-		s.SnapshotThreshold, s.TrailingLogs, s.SnapshotInterval = threshold, trailing, interval
+		s.SnapshotThreshold = threshold
+		s.TrailingLogs = trailing
+		s.SnapshotInterval = interval
 	}
 }
 

@@ -23,13 +23,13 @@ const (
 	// directedOneIn: one seed in this many includes a directed plan.
 	directedOneIn = 2
 	// directedNeed lists the capabilities that a target needs for directed plans.
-	directedNeed = fault.EverythingCan &^ (fault.CanMangle | fault.CanForget | fault.CanBlock)
+	directedNeed = fault.AllCapabilities &^ (fault.CanMangle | fault.CanForget | fault.CanBlock)
 )
 
 // directed adds one of the directed plans to the drawn plan.
 func (d *drawing) directed(r *rand.Rand) {
 	l := d.limits
-	narrow := l.Calm || len(l.Kinds) > 0 || len(l.Habits) > 0 || l.MostClients > 0 || l.MostRate > 0
+	narrow := l.Calm || len(l.Kinds) > 0 || len(l.Habits) > 0 || l.MaxClients > 0 || l.MaxRate > 0
 	if l.NoDirected || narrow || l.Scene != SceneMixed || !l.Can.Has(directedNeed) || !random.OneIn(r, directedOneIn) {
 		return
 	}
@@ -63,7 +63,7 @@ func (d *drawing) add(text string) {
 	*s = with.Settings
 	s.Duration = cmp.Or(d.limits.Duration, max(s.Duration, before.Settings.Duration))
 	s.OldVoters = 0 // directed plans are about the rules of this version
-	s.bearable()
+	s.makeViable()
 	if !possible(with.Faults, d.plan.Cluster()) {
 		s.Voters = DefaultSettings().Voters
 	}
@@ -73,7 +73,7 @@ func (d *drawing) add(text string) {
 		f.ID += len(before.Faults)
 		d.plan.Faults = append(d.plan.Faults, f)
 	}
-	d.room()
+	d.raiseLockLimit()
 }
 
 // possible reports whether all of these faults can have an effect in a cluster.

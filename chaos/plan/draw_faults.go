@@ -14,8 +14,8 @@ const (
 	// firstFault is the earliest time of a fault. Clients have acquired some locks by then; the
 	// faults of some plans leave no quorum until the end.
 	firstFault = 2 * time.Second
-	// longestFault bounds the duration of a drawn fault, unless its kind needs more.
-	longestFault = 10 * time.Second
+	// maxFaultDuration bounds the duration of a drawn fault, unless its kind needs more.
+	maxFaultDuration = 10 * time.Second
 	// fewKinds is the smallest percentage of kinds that a seed with faults has. Such a seed has pairShare percent of the pairs.
 	fewKinds, pairShare = 8, 25
 )
@@ -172,10 +172,10 @@ func (d *drawing) fault(r *rand.Rand, kind fault.Kind, at time.Duration) Fault {
 		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
 		value.Likely(own)
 	}
-	if kind.Least == 0 {
+	if kind.MinDuration == 0 {
 		return f
 	}
-	f.For = logTime(r, kind.Least, max(longestFault, 2*kind.Least))
+	f.For = logTime(r, kind.MinDuration, max(maxFaultDuration, 2*kind.MinDuration))
 	switch kind.Lasts {
 	case fault.SpanAny:
 	case fault.SpanAboutTTL:

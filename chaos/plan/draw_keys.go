@@ -16,13 +16,15 @@ const (
 
 // keys adds workers that speak to the Redis ports, and one that wants their locks through the Go client.
 func (d *drawing) keys(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == AsItIs && !random.OneIn(r, keyedOneIn) {
+	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, keyedOneIn) {
 		return
 	}
 	clients := d.plan.Clients()
-	for i := range mostLessees {
-		own := usual(new(Keys)) // nobody else wants this key, so some are granted whatever the others do
-		own.First, own.Again, own.Times = commonKeys+i, true, 3
+	for i := range maxLessees {
+		own := withDefaults(new(Keys)) // nobody else wants this key, so some are granted whatever the others do
+		own.First = commonKeys + i
+		own.Again = true
+		own.Times = 3
 		w := Worker{Client: clients[i%len(clients)], Name: named("w", 91+i), Steps: []Step{{Do: own}}}
 		for range random.Between(r, 4, 8) {
 			w.Steps = append(w.Steps, Step{Think: logTime(r, time.Millisecond, 500*time.Millisecond), Do: drawKeys(r)})
@@ -37,25 +39,34 @@ func (d *drawing) keys(r *rand.Rand) {
 }
 
 func drawKeys(r *rand.Rand) *Keys {
-	a := usual(new(Keys))
+	a := withDefaults(new(Keys))
 	sometimes(r, 2, &a.First, r.IntN(commonKeys))
 	sometimes(r, 3, &a.Count, random.Between(r, 1, commonKeys-a.First))
 	a.TTL, a.Wait = logTime(r, 50*time.Millisecond, 2*time.Second), logTime(r, 10*time.Millisecond, 2*time.Second)
 	a.Keep = a.TTL * time.Duration(random.Pick(r, 0, 0, 0, 1, 1, 4, 16)) / 8
 	a.Act = a.Keep / 4
 	sometimes(r, 2, &a.Extend, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	sometimes(r, 4, &a.Patience, logTime(r, 2*time.Millisecond, time.Second))
+	sometimes(r, 4, &a.Timeout, logTime(r, 2*time.Millisecond, time.Second))
 	sometimes(r, 8, &a.Late, 2*a.TTL)
-	a.Script, a.Roams, a.Again, a.Abandons = random.OneIn(r, 3), random.OneIn(r, 3), random.OneIn(r, 3), random.OneIn(r, 8)
+	a.Script = random.OneIn(r, 3)
+	a.Roams = random.OneIn(r, 3)
+	a.Again = random.OneIn(r, 3)
+	a.Abandons = random.OneIn(r, 8)
 	if random.OneIn(r, 3) { // only the pollers of a hot key stand in line
-		a.First, a.Count, a.Times, a.Keep, a.Act, a.Late, a.Abandons = 0, 1, random.Between(r, 4, 16), 0, 0, 0, false
+		a.First = 0
+		a.Count = 1
+		a.Times = random.Between(r, 4, 16)
+		a.Keep = 0
+		a.Act = 0
+		a.Late = 0
+		a.Abandons = false
 	}
 	return a
 }
 
 // drawRival draws a step that gets in the way of keys: with a grant, a wait, a lock delay, or by force.
 func drawRival(r *rand.Rand) Action {
-	a := usual(new(Acquire))
+	a := withDefaults(new(Acquire))
 	a.Path = KeyPath(r.IntN(commonKeys))
 	if random.OneIn(r, 6) {
 		return &Revoke{Path: a.Path, Now: random.OneIn(r, 2)}

@@ -11,26 +11,28 @@ import (
 const (
 	// leasedOneIn: one seed in this many has leases.
 	leasedOneIn = 3
-	// lessee is the name of the worker that uses them, in at most mostLessees processes.
-	lessee      = "w90"
-	mostLessees = 3
+	// lessee is the name of the worker that uses them, in at most maxLessees processes.
+	lessee     = "w90"
+	maxLessees = 3
 )
 
 // leases adds workers that take leases of the locks for which the sessions compete. Every other one uses HTTP.
 func (d *drawing) leases(r *rand.Rand) {
-	if d.limits.Leases == Off || d.limits.Leases == AsItIs && !random.OneIn(r, leasedOneIn) {
+	if d.limits.Leases == Off || d.limits.Leases == Unchanged && !random.OneIn(r, leasedOneIn) {
 		return
 	}
 	locks := []LockRequest{{Path: "/leased", Mode: Exclusive}}
 	for _, a := range Actions[*Acquire](d.plan) {
 		l := LockRequest{Path: a.Path, Mode: a.Mode}
 		if a.Permits > 0 {
-			l.Mode, l.Permits, l.Of = Exclusive, a.Permits, a.Of
+			l.Mode = Exclusive
+			l.Permits = a.Permits
+			l.Of = a.Of
 		}
 		locks = append(locks, l)
 	}
 	clients := d.plan.Clients()
-	clients = clients[:min(len(clients), mostLessees)]
+	clients = clients[:min(len(clients), maxLessees)]
 	for i, client := range clients {
 		w, http := Worker{Client: client, Name: lessee}, i%2 == 0
 		add := func(a Action) {
@@ -60,7 +62,7 @@ func (d *drawing) leases(r *rand.Rand) {
 func (d *drawing) lease(r *rand.Rand, locks []LockRequest) *Lease {
 	some := AcquireAll{Locks: []LockRequest{random.Pick(r, locks...)}}
 	sometimes(r, 3, &some.Locks[0], locks[0]) // here, leases follow each other
-	for d.plan.AtOnce() && len(some.Locks) < mostAtOnce && random.OneIn(r, 2) {
+	for d.plan.AtOnce() && len(some.Locks) < maxAtOnce && random.OneIn(r, 2) {
 		some.Locks = append(some.Locks, random.Pick(r, locks...))
 	}
 	some.apart()
@@ -69,7 +71,7 @@ func (d *drawing) lease(r *rand.Rand, locks []LockRequest) *Lease {
 	a.Keep = a.TTL * time.Duration(random.Pick(r, 0, 0, 1, 1, 4, 8, 16)) / 8
 	a.Act = a.Keep / 4
 	sometimes(r, 2, &a.Extend, a.TTL*time.Duration(random.Between(r, 1, 6))/4)
-	sometimes(r, 4, &a.Patience, logTime(r, 2*time.Millisecond, 4*time.Second))
+	sometimes(r, 4, &a.Timeout, logTime(r, 2*time.Millisecond, 4*time.Second))
 	sometimes(r, 8, &a.Delay, logTime(r, 20*time.Millisecond, time.Second))
 	sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
 	values := len(Actions[*Write](d.plan)) > 0

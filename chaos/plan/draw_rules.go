@@ -27,7 +27,7 @@ func (d *drawing) rules(r *rand.Rand) {
 	}
 	for _, namespace := range namespaces {
 		t := Namespace{Path: namespace, Waiting: drawWaiting(r)}
-		t.Hierarchy = draw(r, []weighted[Switch]{{3, AsItIs}, {1, Off}})
+		t.Hierarchy = draw(r, []weighted[Switch]{{3, Unchanged}, {1, Off}})
 		d.plan.Namespaces = append(d.plan.Namespaces, t)
 	}
 	if random.OneIn(r, 5) { // one set of rules for all
@@ -52,7 +52,7 @@ func (d *drawing) rules(r *rand.Rand) {
 		if !changes || !random.OneIn(r, 3) {
 			continue
 		}
-		a := usual(new(SetRules))
+		a := withDefaults(new(SetRules))
 		a.Path, a.Waiting = random.Pick(r, namespaces...), drawWaiting(r)
 		if turns {
 			a.Hierarchy = random.Pick(r, On, Off)
@@ -90,17 +90,19 @@ func (d *drawing) oppose(r *rand.Rand) {
 		var steps []Step
 		r.Shuffle(len(locks), func(i, j int) { locks[i], locks[j] = locks[j], locks[i] })
 		for _, path := range locks[:random.Between(r, 2, min(3, len(locks)))] {
-			a := usual(new(Acquire))
+			a := withDefaults(new(Acquire))
 			// Only a single owner that both waits and holds makes the deadlock visible to the
 			// service.
-			a.Path, a.Owner, a.End = path, 100+i, EndKeep
+			a.Path = path
+			a.Owner = 100 + i
+			a.End = EndKeep
 			a.Keep = logTime(r, time.Millisecond, 100*time.Millisecond)
 			sometimes(r, 5, &a.Mode, Shared)
-			sometimes(r, 8, &a.Patience, logTime(r, 100*time.Millisecond, 4*time.Second))
+			sometimes(r, 8, &a.Timeout, logTime(r, 100*time.Millisecond, 4*time.Second))
 			sometimes(r, 3, &a.Priority, random.Between(r, 1, 9))
 			steps = append(steps, Step{Do: a})
 		}
-		release := usual(new(Release))
+		release := withDefaults(new(Release))
 		release.All = true
 		at := r.IntN(len(w.Steps) + 1)
 		w.Steps = slices.Insert(w.Steps, at, append(steps, Step{Do: release})...)

@@ -35,11 +35,11 @@ var singleFailures = []string{"partition shape=isolate-leader", "crash-leader", 
 // few workers share.
 func (d *drawing) load() {
 	r := random.New(d.seed, random.DrawWorkload, 0)
-	for i := range most(d.limits.MostClients, loadClients) {
+	for i := range most(d.limits.MaxClients, loadClients) {
 		for j := range loadWorkers {
 			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
 			for range 8 {
-				a := usual(new(Acquire))
+				a := withDefaults(new(Acquire))
 				a.Path = fmt.Sprintf("/load/%d/%d", i, j)
 				if random.OneIn(r, 4) {
 					a.Path = fmt.Sprintf("/load/hot/%d", r.IntN(8))
@@ -58,8 +58,8 @@ func (d *drawing) load() {
 func (d *drawing) failover() {
 	s := &d.plan.Settings
 	s.Duration, s.GrantWithin = 2*time.Minute, grantWithin
-	for i := range most(d.limits.MostClients, failoverClients) {
-		a := usual(new(Acquire))
+	for i := range most(d.limits.MaxClients, failoverClients) {
+		a := withDefaults(new(Acquire))
 		a.Path, a.Keep = fmt.Sprintf("/failover/%d", i), 100*time.Millisecond
 		d.plan.Workers = append(d.plan.Workers, Worker{Client: named("c", i+1), Name: "w1", Steps: []Step{{Do: a}}})
 	}
@@ -83,8 +83,10 @@ func (d *drawing) failover() {
 // until the last moment while others wait.
 func (d *drawing) rates(rate fault.Rate) {
 	s := &d.plan.Settings
-	s.Duration, s.Grace, s.CoreClients = 2*time.Minute, GraceSmallest, 64
-	clients := most(d.limits.MostClients, ratesClients)
+	s.Duration = 2 * time.Minute
+	s.Grace = GraceSmallest
+	s.CoreClients = 64
+	clients := most(d.limits.MaxClients, ratesClients)
 	r := random.New(d.seed, random.DrawClocks, 0)
 	for _, n := range s.Nodes() {
 		// Fast nodes expire sessions early. Followers' clocks do not matter, but any node may
@@ -110,7 +112,7 @@ func (d *drawing) rates(rate fault.Rate) {
 			// A worker competes with the workers of the same number in the other processes.
 			w := Worker{Client: named("c", i+1), Name: named("w", j+1)}
 			for range 4 {
-				a := usual(new(Acquire))
+				a := withDefaults(new(Acquire))
 				a.Path = fmt.Sprintf("/rates/%d", j)
 				a.Hold = logTime(r, 200*time.Millisecond, time.Second)
 				a.Keep = 2 * a.Hold

@@ -55,11 +55,11 @@ func (d *drawing) settings(r *rand.Rand) {
 		}
 	}
 	drawSessions(r, s)
-	s.bearable()
+	s.makeViable()
 }
 
-// bearable adjusts the settings so that a healthy cluster can work.
-func (s *Settings) bearable() {
+// makeViable adjusts the settings so that a healthy cluster can work.
+func (s *Settings) makeViable() {
 	// A leader must be able to keep its leadership over a slow link.
 	s.Latency = min(s.Latency, s.HeartbeatTimeout/16)
 	s.Jitter = min(s.Jitter, s.HeartbeatTimeout/16)
@@ -72,14 +72,14 @@ func (s *Settings) bearable() {
 	s.HandshakeTimeout = max(s.HandshakeTimeout, 8*(s.Latency+s.Jitter))
 	// Only one entry is in flight at a time. If an entry takes long, it must carry enough commands
 	// to keep sessions alive besides the other work.
-	s.BatchCommands = max(s.BatchCommands, int(leastCommands*s.entryTime()/time.Second))
+	s.BatchCommands = max(s.BatchCommands, int(minCommands*s.entryTime()/time.Second))
 }
 
 // entryTime is how long a healthy cluster may take to commit an entry.
 func (s *Settings) entryTime() time.Duration { return 2*(s.Latency+s.Jitter) + 2*s.SyncTime }
 
-// leastCommands is the minimum number of commands a second that a healthy cluster must sustain.
-const leastCommands = 60
+// minCommands is the minimum number of commands a second that a healthy cluster must sustain.
+const minCommands = 60
 
 func drawRaft(r *rand.Rand, s *Settings) {
 	s.HeartbeatTimeout = logTime(r, 150*time.Millisecond, 2*time.Second)
@@ -111,9 +111,13 @@ func drawSnapshots(r *rand.Rand, s *Settings) {
 	// In some runs every entry triggers a snapshot, so that nodes take, delete and send them all
 	// the time.
 	hectic := random.OneIn(r, 4)
-	threshold, trailing, interval := logInt(r, 1, 8), logInt(r, 1, 4), logTime(r, 50*time.Millisecond, 400*time.Millisecond)
+	threshold := logInt(r, 1, 8)
+	trailing := logInt(r, 1, 4)
+	interval := logTime(r, 50*time.Millisecond, 400*time.Millisecond)
 	if hectic {
-		s.SnapshotThreshold, s.TrailingLogs, s.SnapshotInterval = threshold, trailing, interval
+		s.SnapshotThreshold = threshold
+		s.TrailingLogs = trailing
+		s.SnapshotInterval = interval
 	}
 	sometimes(r, 3, &s.RestoreTimeout, logTime(r, 2*time.Second, time.Minute))
 }

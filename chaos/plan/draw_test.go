@@ -23,13 +23,13 @@ import (
 func genLimits() *rapid.Generator[Limits] {
 	return rapid.Custom(func(t *rapid.T) Limits {
 		return Limits{
-			Scene:       Scene(rapid.IntRange(0, 5).Draw(t, "scene")),
-			Duration:    rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
-			Can:         fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.EverythingCan,
-			Transport:   Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
-			Calm:        rapid.Bool().Draw(t, "calm"),
-			MostClients: rapid.IntRange(0, 8).Draw(t, "clients"),
-			MostRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
+			Scene:      Scene(rapid.IntRange(0, 5).Draw(t, "scene")),
+			Duration:   rapid.SampledFrom([]time.Duration{0, 0, time.Second, 10 * time.Minute}).Draw(t, "duration"),
+			Can:        fault.Capabilities(rapid.Uint64().Draw(t, "can")) & fault.AllCapabilities,
+			Transport:  Transport(rapid.IntRange(0, 4).Draw(t, "transport")),
+			Calm:       rapid.Bool().Draw(t, "calm"),
+			MaxClients: rapid.IntRange(0, 8).Draw(t, "clients"),
+			MaxRate:    rapid.SampledFrom([]int{0, 0, 8, 1000}).Draw(t, "rate"),
 		}
 	})
 }
@@ -147,7 +147,7 @@ func TestSwarmCoversEverything(t *testing.T) {
 			}
 		}
 		for _, f := range p.Settings.fields() {
-			if !f.Silent() {
+			if !f.IsDefault() {
 				settings[f.Name]++
 			}
 		}

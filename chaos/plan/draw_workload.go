@@ -12,10 +12,10 @@ import (
 
 // Upper limits of a drawn workload.
 const (
-	mostClients = 6
-	mostWorkers = 5
-	mostSteps   = 16
-	mostRate    = 120 // operations a second, of all workers together
+	maxClients = 6
+	maxWorkers = 5
+	maxSteps   = 16
+	maxRate    = 120 // operations a second, of all workers together
 )
 
 // habit is a usage pattern: it determines the steps of a worker.
@@ -67,12 +67,12 @@ func (d *drawing) workload(r *rand.Rand) {
 	c := &burst{settings: &d.plan.Settings, can: d.limits.Can}
 	c.paths(r)
 	c.namedOneIn, c.owners = random.Pick(r, 12, 12, 4, 1), random.Pick(r, 1, 2, 3, 8)
-	clients := random.Between(r, 1, most(d.limits.MostClients, mostClients))
+	clients := random.Between(r, 1, most(d.limits.MaxClients, maxClients))
 	if clients == 1 && r.IntN(3) > 0 {
-		clients = min(2, most(d.limits.MostClients, mostClients))
+		clients = min(2, most(d.limits.MaxClients, maxClients))
 	}
 	for i := range clients {
-		for j := range random.Between(r, 1, mostWorkers) {
+		for j := range random.Between(r, 1, maxWorkers) {
 			c.workers = append(c.workers, named("c", i+1)+"/"+named("w", j+1))
 		}
 	}
@@ -87,12 +87,12 @@ func (d *drawing) workload(r *rand.Rand) {
 			present = append(present, weighted[habit]{h.weight, h})
 		}
 	}
-	rate := logInt(r, 8, most(d.limits.MostRate, mostRate))
-	pace := time.Second * time.Duration(len(c.workers)) / time.Duration(rate)
+	rate := logInt(r, 8, most(d.limits.MaxRate, maxRate))
+	interval := time.Second * time.Duration(len(c.workers)) / time.Duration(rate)
 	for _, full := range c.workers {
 		// Each worker has its own random stream.
 		own := rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
-		d.plan.Workers = append(d.plan.Workers, c.worker(own, full, present, pace))
+		d.plan.Workers = append(d.plan.Workers, c.worker(own, full, present, interval))
 	}
 }
 
@@ -120,7 +120,7 @@ func (c *burst) path(r *rand.Rand) string {
 	return random.Pick(r, c.hot...)
 }
 
-func (c *burst) worker(r *rand.Rand, full string, present []weighted[habit], pace time.Duration) Worker {
+func (c *burst) worker(r *rand.Rand, full string, present []weighted[habit], interval time.Duration) Worker {
 	client, name, _ := strings.Cut(full, "/")
 	w := Worker{Client: client, Name: name}
 	if name != "w1" && random.OneIn(r, 4) {
@@ -131,26 +131,26 @@ func (c *burst) worker(r *rand.Rand, full string, present []weighted[habit], pac
 	if w.Shares == "" && random.OneIn(r, 2) {
 		w.Steps = append(w.Steps, Step{Do: c.open(r)})
 	}
-	for range random.Between(r, 3, mostSteps) {
+	for range random.Between(r, 3, maxSteps) {
 		do := draw(r, mine).step(c, r)
-		w.Steps = append(w.Steps, Step{Think: c.think(r, pace), Do: do})
+		w.Steps = append(w.Steps, Step{Think: c.think(r, interval), Do: do})
 		if a := w.Steps[len(w.Steps)-1].Acquires(); len(a) > 0 && a[0].End == EndKeep && random.OneIn(r, 2) {
-			w.Steps = append(w.Steps, Step{Think: c.think(r, pace), Do: c.release(r)})
+			w.Steps = append(w.Steps, Step{Think: c.think(r, interval), Do: c.release(r)})
 		}
 	}
 	return w
 }
 
 // think draws a pause around the given pace, sometimes none.
-func (c *burst) think(r *rand.Rand, pace time.Duration) time.Duration {
+func (c *burst) think(r *rand.Rand, interval time.Duration) time.Duration {
 	if random.OneIn(r, 5) {
 		return 0
 	}
-	return logTime(r, max(pace/8, time.Microsecond), 3*pace)
+	return logTime(r, max(interval/8, time.Microsecond), 3*interval)
 }
 
 func (c *burst) open(r *rand.Rand) Action {
-	a := usual(new(OpenSession))
+	a := withDefaults(new(OpenSession))
 	sometimes(r, 3, &a.TTL, logTime(r, 3*time.Second, 12*time.Second))
 	sometimes(r, 3, &a.Grace, drawGrace(r))
 	return a
@@ -158,14 +158,14 @@ func (c *burst) open(r *rand.Rand) Action {
 
 // acquire draws what most acquires have in common.
 func (c *burst) acquire(r *rand.Rand) *Acquire {
-	a := usual(new(Acquire))
+	a := withDefaults(new(Acquire))
 	a.Path = c.path(r)
 	a.Wait = draw(r, []weighted[time.Duration]{{4, Forever}, {5, logTime(r, 20*time.Millisecond, 6*time.Second)}, {1, 0}})
 	a.Keep = draw(r, []weighted[time.Duration]{
 		{3, 0}, {6, logTime(r, time.Millisecond, 200*time.Millisecond)}, {1, logTime(r, 200*time.Millisecond, 2*time.Second)},
 	})
 	sometimes(r, 3, &a.Act, max(a.Keep/time.Duration(random.Between(r, 2, 6)), time.Millisecond))
-	sometimes(r, 4, &a.Patience, logTime(r, 100*time.Millisecond, 8*time.Second))
+	sometimes(r, 4, &a.Timeout, logTime(r, 100*time.Millisecond, 8*time.Second))
 	sometimes(r, 12, &a.Mode, Shared)
 	sometimes(r, 16, &a.Mode, random.Pick(r, IntentShared, IntentExclusive, SharedIntentExclusive))
 	sometimes(r, 10, &a.Delay, logTime(r, 20*time.Millisecond, 3*time.Second))
@@ -192,7 +192,7 @@ func (c *burst) try(r *rand.Rand) Action {
 
 func (c *burst) cancel(r *rand.Rand) Action {
 	a := c.acquire(r)
-	a.Patience = logTime(r, time.Millisecond, 300*time.Millisecond)
+	a.Timeout = logTime(r, time.Millisecond, 300*time.Millisecond)
 	return a
 }
 
@@ -226,7 +226,7 @@ func (c *burst) collect(r *rand.Rand) Action {
 	case 0, 1:
 		return c.release(r)
 	case 2:
-		return usual(new(Validate))
+		return withDefaults(new(Validate))
 	case 3:
 		return c.several(r)
 	}
@@ -239,8 +239,13 @@ func (c *burst) collect(r *rand.Rand) Action {
 // are ancestors or descendants of each other.
 func (c *burst) several(r *rand.Rand) Action {
 	one := c.acquire(r)
-	a := usual(new(AcquireAll))
-	a.Wait, a.Keep, a.Act, a.Patience, a.Delay, a.Owner = one.Wait, one.Keep, one.Act, one.Patience, one.Delay, one.Owner
+	a := withDefaults(new(AcquireAll))
+	a.Wait = one.Wait
+	a.Keep = one.Keep
+	a.Act = one.Act
+	a.Timeout = one.Timeout
+	a.Delay = one.Delay
+	a.Owner = one.Owner
 	a.Locks = []LockRequest{{Path: one.Path, Mode: one.Mode}}
 	for range draw(r, []weighted[int]{{5, 1}, {3, 2}, {1, 4}}) {
 		next := LockRequest{Path: c.path(r), Mode: Exclusive}
@@ -259,9 +264,9 @@ func (c *burst) several(r *rand.Rand) Action {
 }
 
 func (c *burst) release(r *rand.Rand) Action {
-	a := usual(new(Release))
+	a := withDefaults(new(Release))
 	a.All = random.OneIn(r, 3)
-	sometimes(r, 4, &a.Patience, logTime(r, time.Millisecond, time.Second))
+	sometimes(r, 4, &a.Timeout, logTime(r, time.Millisecond, time.Second))
 	return a
 }
 
@@ -276,9 +281,9 @@ func (c *burst) reenter(r *rand.Rand) Action {
 func (c *burst) quit(r *rand.Rand) Action {
 	switch r.IntN(6) {
 	case 0:
-		return usual(new(EndSession))
+		return withDefaults(new(EndSession))
 	case 1:
-		return usual(new(Leave))
+		return withDefaults(new(Leave))
 	case 2:
 		return c.open(r)
 	}
@@ -327,14 +332,17 @@ func (c *burst) write(r *rand.Rand) Action {
 	}
 	switch r.IntN(8) {
 	case 0, 1:
-		a := usual(new(Read))
+		a := withDefaults(new(Read))
 		a.Path = path
 		sometimes(r, 4, &a.Stale, logTime(r, 10*time.Millisecond, 5*time.Second))
 		return a
 	case 2, 3, 4:
-		a := usual(new(Write))
-		a.Path, a.Late, a.Checked, a.Clear = path, random.OneIn(r, 2), random.OneIn(r, 2), random.OneIn(r, 6)
-		sometimes(r, 4, &a.Patience, logTime(r, 5*time.Millisecond, 2*time.Second))
+		a := withDefaults(new(Write))
+		a.Path = path
+		a.Late = random.OneIn(r, 2)
+		a.Checked = random.OneIn(r, 2)
+		a.Clear = random.OneIn(r, 6)
+		sometimes(r, 4, &a.Timeout, logTime(r, 5*time.Millisecond, 2*time.Second))
 		return a
 	}
 	a := c.acquire(r)
@@ -346,13 +354,13 @@ func (c *burst) write(r *rand.Rand) Action {
 
 func (c *burst) list(r *rand.Rand) Action {
 	if random.OneIn(r, 8) {
-		a := usual(new(AskStatus))
+		a := withDefaults(new(AskStatus))
 		if random.OneIn(r, 2) {
 			a.Node = named("n", random.Between(r, 1, c.settings.Voters))
 		}
 		return a
 	}
-	a := usual(new(List))
+	a := withDefaults(new(List))
 	a.What = random.Pick(r, Locks, Locks, Sessions, Waiters)
 	sometimes(r, 3, &a.Prefix, c.path(r))
 	a.Stale = draw(r, []weighted[time.Duration]{{4, 0}, {1, Forever}, {3, logTime(r, 10*time.Millisecond, 5*time.Second)}})
@@ -362,18 +370,20 @@ func (c *burst) list(r *rand.Rand) Action {
 
 func (c *burst) watch(r *rand.Rand) Action {
 	if c.slots > 0 && random.OneIn(r, 4) {
-		a := usual(new(Unwatch))
+		a := withDefaults(new(Unwatch))
 		a.Slot = r.IntN(c.slots)
 		return a
 	}
 	if c.slots > 0 && random.OneIn(r, 3) {
 		return c.work(r)
 	}
-	a := usual(new(Watch))
+	a := withDefaults(new(Watch))
 	a.Slot = r.IntN(min(c.slots+1, 3))
 	c.slots = max(c.slots, a.Slot+1)
 	sometimes(r, 2, &a.Prefix, c.path(r))
-	a.Exact, a.Listing, a.Resume = a.Prefix != "/" && random.OneIn(r, 3), random.OneIn(r, 3), random.OneIn(r, 2)
+	a.Exact = a.Prefix != "/" && random.OneIn(r, 3)
+	a.Listing = random.OneIn(r, 3)
+	a.Resume = random.OneIn(r, 2)
 	sometimes(r, 4, &a.Slow, logTime(r, time.Millisecond, 50*time.Millisecond))
 	return a
 }
@@ -382,7 +392,7 @@ func (c *burst) inherit(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
 		return c.acquire(r)
 	}
-	a := usual(new(TakeOver))
+	a := withDefaults(new(TakeOver))
 	a.From = random.Pick(r, c.workers...)
 	return a
 }
@@ -393,11 +403,11 @@ func (c *burst) gather(r *rand.Rand) Action {
 	if !random.OneIn(r, 3) {
 		return c.acquire(r)
 	}
-	a := usual(new(Burst))
+	a := withDefaults(new(Burst))
 	a.Path = c.path(r)
 	a.Size = draw(r, []weighted[int]{{4, logInt(r, 2, 12)}, {1, logInt(r, 12, 150)}})
 	a.Wait = draw(r, []weighted[time.Duration]{{2, Forever}, {3, logTime(r, 20*time.Millisecond, 3*time.Second)}})
-	sometimes(r, 4, &a.Patience, logTime(r, 5*time.Millisecond, 2*time.Second))
+	sometimes(r, 4, &a.Timeout, logTime(r, 5*time.Millisecond, 2*time.Second))
 	sometimes(r, 4, &a.Mode, Shared)
 	a.Apart = random.OneIn(r, 3)
 	a.Ends = random.OneIn(r, 4)
@@ -411,7 +421,7 @@ func (c *burst) gather(r *rand.Rand) Action {
 // revoke revokes other workers' locks, and lets others revoke its own.
 func (c *burst) revoke(r *rand.Rand) Action {
 	if random.OneIn(r, 3) {
-		a := usual(new(Revoke))
+		a := withDefaults(new(Revoke))
 		a.Path = c.path(r)
 		a.Now = random.OneIn(r, 6)
 		return a
@@ -426,7 +436,7 @@ func (c *burst) revoke(r *rand.Rand) Action {
 
 func (c *burst) sleep(r *rand.Rand) Action {
 	if random.OneIn(r, 2) {
-		return usual(new(Idle))
+		return withDefaults(new(Idle))
 	}
 	return c.acquire(r)
 }

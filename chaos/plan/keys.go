@@ -11,8 +11,8 @@ type Keys struct {
 	// The keys have Count numbers from First on. KeyPath returns their locks.
 	First, Count int
 	TTL          time.Duration
-	// Wait is how long the worker polls, and Patience how long it waits for each reply.
-	Wait, Patience time.Duration
+	// Wait is how long the worker polls, and Timeout how long it waits for each reply.
+	Wait, Timeout time.Duration
 	// Times is how often the worker takes the keys in a row. Several such workers make a key hot.
 	Times int
 	// Script takes even a single key with a script, which returns the tokens. Otherwise LOCKSTEP.TOKEN follows SET NX.
@@ -36,16 +36,16 @@ func KeyPath(number int) string { return named("/redis/0/k", number) }
 func (a *Keys) fields() []field.Field {
 	return []field.Field{
 		field.Count("first", &a.First, 0, 1000, 0),
-		field.Count("count", &a.Count, 1, mostAtOnce, 1),
-		field.Duration("ttl", &a.TTL, time.Millisecond, longest, time.Second),
-		field.Duration("wait", &a.Wait, 0, longest, 0),
-		field.Duration("patience", &a.Patience, time.Millisecond, longest, 3*time.Second),
+		field.Count("count", &a.Count, 1, maxAtOnce, 1),
+		field.Duration("ttl", &a.TTL, time.Millisecond, maxDuration, time.Second),
+		field.Duration("wait", &a.Wait, 0, maxDuration, 0),
+		field.Duration("patience", &a.Timeout, time.Millisecond, maxDuration, 3*time.Second),
 		field.Count("times", &a.Times, 1, 1000, 1),
 		field.Yes("script", &a.Script), field.Yes("roams", &a.Roams), field.Yes("again", &a.Again),
-		field.Duration("keep", &a.Keep, 0, longest, 0),
-		field.Duration("act", &a.Act, 0, longest, 0),
+		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		field.Duration("act", &a.Act, 0, maxDuration, 0),
 		bound("extend", &a.Extend, 0),
-		field.Duration("late", &a.Late, 0, longest, 0),
+		field.Duration("late", &a.Late, 0, maxDuration, 0),
 		field.Yes("abandons", &a.Abandons),
 	}
 }

@@ -12,9 +12,9 @@ type Lease struct {
 	// TTL 0 means none. The locks then stay taken if the process dies, so no drawn plan has that.
 	TTL time.Duration
 	// The next fields are as in Acquire.
-	Priority              int
-	Wait, Delay, Patience time.Duration
-	Keep, Act, Extend     time.Duration
+	Priority             int
+	Wait, Delay, Timeout time.Duration
+	Keep, Act, Extend    time.Duration
 	// Value gives the first lock a value. Checked requires the version of its value that the worker knows.
 	Value, Checked bool
 	// Dies crashes the process if the request is still unanswered after so long; 0 means never.
@@ -39,16 +39,16 @@ type Reuse struct{ Acquire, Extend, Release, HTTP bool }
 func (a *Lease) fields() []field.Field {
 	return []field.Field{
 		{Name: "locks", Value: requested{&a.Locks}},
-		field.Duration("ttl", &a.TTL, 0, longest, time.Second),
-		field.Count("priority", &a.Priority, 0, mostPriority, 0),
+		field.Duration("ttl", &a.TTL, 0, maxDuration, time.Second),
+		field.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("delay", &a.Delay, 0, longest, 0),
-		field.Duration("patience", &a.Patience, 0, longest, 0),
-		field.Duration("keep", &a.Keep, 0, longest, 0),
-		field.Duration("act", &a.Act, 0, longest, 0),
-		field.Duration("extend", &a.Extend, 0, longest, 0),
+		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
+		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
+		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		field.Duration("act", &a.Act, 0, maxDuration, 0),
+		field.Duration("extend", &a.Extend, 0, maxDuration, 0),
 		field.Yes("value", &a.Value), field.Yes("checked", &a.Checked),
-		field.Duration("dies", &a.Dies, 0, longest, 0),
+		field.Duration("dies", &a.Dies, 0, maxDuration, 0),
 		field.Yes("abandons", &a.Abandons),
 		field.Word{At: &a.To, Valid: checkWorker, Samples: []string{"c1/w1", "c2/w1"}}.Named("to"),
 		field.Yes("http", &a.HTTP),
@@ -56,7 +56,7 @@ func (a *Lease) fields() []field.Field {
 }
 
 func (a *Inherit) fields() []field.Field {
-	return []field.Field{field.Duration("keep", &a.Keep, 0, longest, 0), field.Yes("http", &a.HTTP)}
+	return []field.Field{field.Duration("keep", &a.Keep, 0, maxDuration, 0), field.Yes("http", &a.HTTP)}
 }
 
 func (a *Reuse) fields() []field.Field {

@@ -260,7 +260,7 @@ func (in *reader) readFault() error {
 	if err != nil || n == 0 || id[0] == '0' {
 		return in.fail(id, "a fault has a number from 1, such as: fault 1 at=10s for=5s crash")
 	}
-	f := Fault{ID: int(n), For: unsaid}
+	f := Fault{ID: int(n), For: noDuration}
 	if err := in.once("fault "+id, id); err != nil {
 		return err
 	}
@@ -275,7 +275,7 @@ func (in *reader) readFault() error {
 	if f.What == nil {
 		return in.fail(word, "no kind of fault is called so%s", field.Near(word, kindNames()))
 	}
-	if f.For == unsaid {
+	if f.For == noDuration {
 		f.For = f.least()
 	}
 	if f.For < f.least() {
@@ -288,8 +288,8 @@ func (in *reader) readFault() error {
 	return nil
 }
 
-// unsaid marks a fault whose line states no duration, until its kind is known.
-const unsaid time.Duration = -1
+// noDuration marks a fault whose line states no duration, until its kind is known.
+const noDuration time.Duration = -1
 
 // values reads name=value words, up to the first word of another form.
 func (in *reader) values(fields []field.Field) error {

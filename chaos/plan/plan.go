@@ -129,10 +129,10 @@ func (p Plan) Clients() []string {
 	return slices.Compact(names)
 }
 
-// Strangers returns the machines on which the plan's faults may start strangers.
-func (p Plan) Strangers() []string {
+// Intruders returns the machines on which the plan's faults may start intruders.
+func (p Plan) Intruders() []string {
 	for _, f := range p.Faults {
-		if names := fault.Strangers(f.What); len(names) > 0 {
+		if names := fault.Intruders(f.What); len(names) > 0 {
 			return names
 		}
 	}
@@ -222,7 +222,7 @@ func (f *Fault) least() time.Duration {
 	if f.What == nil {
 		return 0
 	}
-	return fault.KindOf(f.What).Least
+	return fault.KindOf(f.What).MinDuration
 }
 
 func checkWorkerName(s string) error {

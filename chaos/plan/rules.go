@@ -42,8 +42,8 @@ type Waiting struct {
 type Switch uint8
 
 const (
-	// AsItIs changes nothing.
-	AsItIs Switch = 0
+	// Unchanged changes nothing.
+	Unchanged Switch = 0
 	// On turns it on.
 	On Switch = 1
 	// Off turns it off.
@@ -57,7 +57,7 @@ type Queue uint8
 type Deadlocks uint8
 
 var (
-	switches = []string{AsItIs: "as-it-is", On: "on", Off: "off"}
+	switches = []string{Unchanged: "as-it-is", On: "on", Off: "off"}
 	queues   = []string{"as-it-is", "fifo", "priority", "hybrid", "deadline", "random"}
 	schemes  = []string{"as-it-is", "timeout", "detect", "wait-die", "wound-wait", "ordered"}
 )
@@ -74,11 +74,11 @@ const (
 
 func (d Deadlocks) resolve() bool { return d >= detect && d <= woundWait }
 
-// mostPriority is the highest priority of a request.
-const mostPriority = 1000
+// maxPriority is the highest priority of a request.
+const maxPriority = 1000
 
 func (t *Namespace) fields() []field.Field {
-	return append([]field.Field{field.OneOf("hierarchy", &t.Hierarchy, switches, AsItIs)}, t.Waiting.fields()...)
+	return append([]field.Field{field.OneOf("hierarchy", &t.Hierarchy, switches, Unchanged)}, t.Waiting.fields()...)
 }
 
 func (o *Waiting) fields() []field.Field {
@@ -91,7 +91,8 @@ func (o *Waiting) fields() []field.Field {
 }
 
 func (a *SetRules) fields() []field.Field {
-	return append([]field.Field{path("path", &a.Path, "/a"), field.OneOf("hierarchy", &a.Hierarchy, switches, AsItIs)}, a.Waiting.fields()...)
+	hierarchy := field.OneOf("hierarchy", &a.Hierarchy, switches, Unchanged)
+	return append([]field.Field{path("path", &a.Path, "/a"), hierarchy}, a.Waiting.fields()...)
 }
 
 // NamespaceOf returns the first segment of a path, which identifies its namespace.

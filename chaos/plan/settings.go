@@ -117,7 +117,9 @@ func percentOf(d time.Duration, percent int) time.Duration {
 
 // Link returns the quality of a link that a fault makes worse than the settings.
 func (s Settings) Link(worse fault.LinkQuality) fault.LinkQuality {
-	worse.Latency, worse.Jitter, worse.Loss = worse.Latency+s.Latency, worse.Jitter+s.Jitter, worse.Loss+s.Loss
+	worse.Latency = worse.Latency + s.Latency
+	worse.Jitter = worse.Jitter + s.Jitter
+	worse.Loss = worse.Loss + s.Loss
 	if worse.Bandwidth == 0 || s.Bandwidth > 0 && s.Bandwidth < worse.Bandwidth {
 		worse.Bandwidth = s.Bandwidth
 	}

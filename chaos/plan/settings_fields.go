@@ -101,7 +101,7 @@ func ttl(name string, at *time.Duration, fallback time.Duration) field.Field {
 
 func grace(name string, at *Grace) field.Field {
 	return field.Number[Grace]{
-		At: at, Least: GraceDefault, Most: maxGrace, Fallback: GraceDefault,
+		At: at, Min: GraceDefault, Max: maxGrace, Default: GraceDefault,
 		Format: Grace.String, Parse: parseGrace, Expected: "a percentage from 2% to 90%, nor default, nor smallest",
 	}.Named(name)
 }

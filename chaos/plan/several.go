@@ -14,13 +14,13 @@ import (
 // AcquireAll acquires several locks with one request, writes to the resource of each, and releases
 // them together.
 type AcquireAll struct {
-	// Locks has at most mostAtOnce elements with different paths, in any order.
+	// Locks has at most maxAtOnce elements with different paths, in any order.
 	Locks []LockRequest
 	// The other fields are as in Acquire.
 	Priority    int
 	Wait        time.Duration
 	Hold, Delay time.Duration
-	Patience    time.Duration
+	Timeout     time.Duration
 	Owner       int
 	Keep, Act   time.Duration
 	Yield       time.Duration
@@ -36,21 +36,21 @@ type LockRequest struct {
 	Permits, Of int
 }
 
-// mostAtOnce bounds the locks of one request.
-const mostAtOnce = 8
+// maxAtOnce bounds the locks of one request.
+const maxAtOnce = 8
 
 func (a *AcquireAll) fields() []field.Field {
 	return []field.Field{
 		{Name: "locks", Value: requested{&a.Locks}},
-		field.Count("priority", &a.Priority, 0, mostPriority, 0),
+		field.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("hold", &a.Hold, 0, longest, 0),
-		field.Duration("delay", &a.Delay, 0, longest, 0),
-		field.Duration("patience", &a.Patience, 0, longest, 0),
+		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
+		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
+		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
 		field.Count("owner", &a.Owner, 0, 1<<16, 0),
-		field.Duration("keep", &a.Keep, 0, longest, 0),
-		field.Duration("act", &a.Act, 0, longest, 0),
-		field.Duration("yield", &a.Yield, 0, longest, 0),
+		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		field.Duration("act", &a.Act, 0, maxDuration, 0),
+		field.Duration("yield", &a.Yield, 0, maxDuration, 0),
 		field.OneOf("end", &a.End, ends, EndRelease),
 	}
 }
@@ -61,7 +61,7 @@ func (a *AcquireAll) Each() []Acquire {
 	for i, l := range a.Locks {
 		all[i] = Acquire{
 			Path: l.Path, Mode: l.Mode, Permits: l.Permits, Of: l.Of, Priority: a.Priority, Wait: a.Wait, Hold: a.Hold, Delay: a.Delay,
-			Patience: a.Patience, Through: Handle, Owner: a.Owner, Keep: a.Keep, Act: a.Act, Yield: a.Yield, End: a.End,
+			Timeout: a.Timeout, Through: Handle, Owner: a.Owner, Keep: a.Keep, Act: a.Act, Yield: a.Yield, End: a.End,
 		}
 	}
 	return all
@@ -124,7 +124,7 @@ func parseLockRequest(s string) (LockRequest, error) {
 	var wrong, alsoWrong error
 	w.Permits, wrong = strconv.Atoi(permits)
 	w.Of, alsoWrong = strconv.Atoi(of)
-	if !counts || wrong != nil || alsoWrong != nil || w.Permits < 1 || w.Permits > w.Of || w.Of > mostPermits {
+	if !counts || wrong != nil || alsoWrong != nil || w.Permits < 1 || w.Permits > w.Of || w.Of > maxPermits {
 		return w, fmt.Errorf("%q is neither a mode such as shared, nor permits such as 2of5", how)
 	}
 	return w, nil
@@ -133,8 +133,8 @@ func parseLockRequest(s string) (LockRequest, error) {
 // requested is a value that lists locks.
 type requested struct{ at *[]LockRequest }
 
-// usualLocks returns the default where the text names no locks.
-func usualLocks() []LockRequest {
+// defaultLocks returns the default where the text names no locks.
+func defaultLocks() []LockRequest {
 	return []LockRequest{{Path: "/a", Mode: Exclusive}, {Path: "/b", Mode: Exclusive}}
 }
 
@@ -162,8 +162,8 @@ func (v requested) Set(text string) error {
 }
 
 func (v requested) Check() error {
-	if n := len(*v.at); n == 0 || n > mostAtOnce {
-		return fmt.Errorf("%d locks are asked for at once, and not 1 to %d", n, mostAtOnce)
+	if n := len(*v.at); n == 0 || n > maxAtOnce {
+		return fmt.Errorf("%d locks are asked for at once, and not 1 to %d", n, maxAtOnce)
 	}
 	seen := map[string]bool{}
 	for _, w := range *v.at {
@@ -178,12 +178,12 @@ func (v requested) Check() error {
 	return nil
 }
 
-func (v requested) Silent() bool { return slices.Equal(*v.at, usualLocks()) }
-func (v requested) Reset()       { *v.at = usualLocks() }
+func (v requested) IsDefault() bool { return slices.Equal(*v.at, defaultLocks()) }
+func (v requested) Reset()          { *v.at = defaultLocks() }
 
 // Simpler returns shorter lists first, then lists of plainer locks.
 func (v requested) Simpler() (texts []string) {
-	if v.Silent() {
+	if v.IsDefault() {
 		return nil
 	}
 	for i := range *v.at {

@@ -182,7 +182,7 @@ func (s *shrinking) everywhere() {
 	var names []string
 	for _, d := range s.best.decisions() {
 		for _, f := range d.fields() {
-			if !f.Silent() && !slices.Contains(names, f.Name) {
+			if !f.IsDefault() && !slices.Contains(names, f.Name) {
 				names = append(names, f.Name)
 			}
 		}

@@ -48,9 +48,9 @@ type Acquire struct {
 	Hold, Delay time.Duration
 	// Persistent lets a grant with a Hold outlive its session until the hold ends.
 	Persistent bool
-	// Patience is the timeout of the acquire's context; 0 means none. A short timeout causes a
+	// Timeout is the timeout of the acquire's context; 0 means none. A short timeout causes a
 	// cancellation.
-	Patience time.Duration
+	Timeout time.Duration
 	// Through selects the part of the client to use. DoFunc and Locker acquire and release by
 	// themselves: they ignore Again and support only EndRelease.
 	Through Through
@@ -90,8 +90,8 @@ type Burst struct {
 	Keep time.Duration
 	// Wait bounds the time in the queue: Forever, or 0 to only try.
 	Wait time.Duration
-	// Patience is the timeout of the acquires' contexts; 0 means none.
-	Patience time.Duration
+	// Timeout is the timeout of the acquires' contexts; 0 means none.
+	Timeout time.Duration
 	// Apart lets each owner request its own lock next to Path, and keep it until all requests have
 	// been answered. Otherwise all owners request the lock at Path, and release it as soon as they
 	// have it.
@@ -112,8 +112,8 @@ type Write struct {
 	Checked bool
 	// Clear removes the value.
 	Clear bool
-	// Patience is the timeout of the context; 0 means none.
-	Patience time.Duration
+	// Timeout is the timeout of the context; 0 means none.
+	Timeout time.Duration
 }
 
 // Read reads the value of a lock.
@@ -126,8 +126,8 @@ type Read struct {
 // Release releases the newest grant that was kept by EndKeep, or all of them.
 type Release struct {
 	All bool
-	// Patience bounds the wait for the answer; 0 means no bound.
-	Patience time.Duration
+	// Timeout bounds the wait for the answer; 0 means no bound.
+	Timeout time.Duration
 }
 
 // Validate asks the service whether the newest kept grant still exists. If no grant is kept, it
@@ -209,11 +209,11 @@ var actions = []struct {
 	{"keys", new(Keys)},
 }
 
-// longest bounds every duration within a step or fault.
-const longest = time.Hour
+// maxDuration bounds every duration within a step or fault.
+const maxDuration = time.Hour
 
 func (s *Step) fields() []field.Field {
-	return []field.Field{field.Duration("think", &s.Think, 0, longest, 0)}
+	return []field.Field{field.Duration("think", &s.Think, 0, maxDuration, 0)}
 }
 
 func (a *OpenSession) fields() []field.Field {
@@ -224,25 +224,25 @@ func (a *Acquire) fields() []field.Field {
 	return []field.Field{
 		path("path", &a.Path, "/a"),
 		field.OneOf("mode", &a.Mode, modes, Exclusive),
-		field.Count("permits", &a.Permits, 0, mostPermits, 0),
-		field.Count("of", &a.Of, 0, mostPermits, 0),
-		field.Count("priority", &a.Priority, 0, mostPriority, 0),
+		field.Count("permits", &a.Permits, 0, maxPermits, 0),
+		field.Count("of", &a.Of, 0, maxPermits, 0),
+		field.Count("priority", &a.Priority, 0, maxPriority, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("hold", &a.Hold, 0, longest, 0),
-		field.Duration("delay", &a.Delay, 0, longest, 0),
+		field.Duration("hold", &a.Hold, 0, maxDuration, 0),
+		field.Duration("delay", &a.Delay, 0, maxDuration, 0),
 		field.Yes("persistent", &a.Persistent),
-		field.Duration("patience", &a.Patience, 0, longest, 0),
+		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
 		field.OneOf("through", &a.Through, throughs, Handle),
 		field.Count("owner", &a.Owner, 0, 1<<16, 0),
 		field.Count("again", &a.Again, 0, 16, 0),
-		field.Duration("keep", &a.Keep, 0, longest, 0),
-		field.Duration("act", &a.Act, 0, longest, 0),
-		field.Duration("extend", &a.Extend, 0, longest, 0),
+		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
+		field.Duration("act", &a.Act, 0, maxDuration, 0),
+		field.Duration("extend", &a.Extend, 0, maxDuration, 0),
 		field.Yes("validate", &a.Validate),
 		field.OneOf("become", &a.Become, becomes, NoMode),
 		bound("become-wait", &a.BecomeWait, 0),
 		field.OneOf("writes", &a.Writes, writes, WritesNothing),
-		field.Duration("yield", &a.Yield, 0, longest, 0),
+		field.Duration("yield", &a.Yield, 0, maxDuration, 0),
 		field.OneOf("end", &a.End, ends, EndRelease),
 	}
 }
@@ -251,11 +251,11 @@ func (a *Burst) fields() []field.Field {
 	return []field.Field{
 		path("path", &a.Path, "/a"),
 		field.OneOf("mode", &a.Mode, modes, Exclusive),
-		field.Count("size", &a.Size, 1, mostInBurst, 2),
-		field.Count("owners", &a.Owners, 0, mostInBurst, 0),
-		field.Duration("keep", &a.Keep, 0, longest, 0),
+		field.Count("size", &a.Size, 1, maxBurst, 2),
+		field.Count("owners", &a.Owners, 0, maxBurst, 0),
+		field.Duration("keep", &a.Keep, 0, maxDuration, 0),
 		bound("wait", &a.Wait, Forever),
-		field.Duration("patience", &a.Patience, 0, longest, 0),
+		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
 		field.Yes("apart", &a.Apart), field.Yes("ends", &a.Ends), field.Yes("ranked", &a.Ranked),
 	}
 }
@@ -263,7 +263,7 @@ func (a *Burst) fields() []field.Field {
 func (a *Write) fields() []field.Field {
 	return []field.Field{
 		path("path", &a.Path, "/a"), field.Yes("late", &a.Late), field.Yes("checked", &a.Checked), field.Yes("clear", &a.Clear),
-		field.Duration("patience", &a.Patience, 0, longest, 0),
+		field.Duration("patience", &a.Timeout, 0, maxDuration, 0),
 	}
 }
 
@@ -272,7 +272,7 @@ func (a *Read) fields() []field.Field {
 }
 
 func (a *Release) fields() []field.Field {
-	return []field.Field{field.Yes("all", &a.All), field.Duration("patience", &a.Patience, 0, longest, 0)}
+	return []field.Field{field.Yes("all", &a.All), field.Duration("patience", &a.Timeout, 0, maxDuration, 0)}
 }
 
 func (*Validate) fields() []field.Field { return nil }
@@ -291,7 +291,7 @@ func (a *Watch) fields() []field.Field {
 		field.Count("slot", &a.Slot, 0, maxSlots-1, 0),
 		path("prefix", &a.Prefix, "/"),
 		field.Yes("exact", &a.Exact), field.Yes("listing", &a.Listing), field.Yes("resume", &a.Resume),
-		field.Duration("slow", &a.Slow, 0, longest, 0),
+		field.Duration("slow", &a.Slow, 0, maxDuration, 0),
 	}
 }
 
@@ -313,11 +313,11 @@ func (a *AskStatus) fields() []field.Field {
 	return []field.Field{field.Word{At: &a.Node, Valid: checkNode, Samples: []string{"n1", "n3"}}.Named("node")}
 }
 
-// mostPermits bounds the permits of a counting lock.
-const mostPermits = 1 << 16
+// maxPermits bounds the permits of a counting lock.
+const maxPermits = 1 << 16
 
-// mostInBurst bounds a burst. It is several times the limit of unanswered requests.
-const mostInBurst = 256
+// maxBurst bounds a burst. It is several times the limit of unanswered requests.
+const maxBurst = 256
 
 // maxSlots bounds the concurrent watches of a worker.
 const maxSlots = 8
@@ -325,7 +325,7 @@ const maxSlots = 8
 // bound is a duration that may also be Forever.
 func bound(name string, at *time.Duration, fallback time.Duration) field.Field {
 	return field.Number[time.Duration]{
-		At: at, Least: Forever, Most: longest, Fallback: fallback,
+		At: at, Min: Forever, Max: maxDuration, Default: fallback,
 		Format: func(d time.Duration) string {
 			if d == Forever {
 				return "forever"
@@ -360,8 +360,8 @@ func checkNode(s string) error {
 	return nil
 }
 
-// usual gives an action its default values.
-func usual[A Action](a A) A {
+// withDefaults gives an action its default values.
+func withDefaults[A Action](a A) A {
 	reset(a.fields())
 	return a
 }
@@ -369,7 +369,7 @@ func usual[A Action](a A) A {
 // newAction returns a new action with default values, or nil if the name is unknown.
 func newAction(name string) Action {
 	if i := slices.Index(actionNames(), name); i >= 0 {
-		return usual(cloneAction(actions[i].zero))
+		return withDefaults(cloneAction(actions[i].zero))
 	}
 	return nil
 }

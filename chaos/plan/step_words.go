@@ -47,7 +47,7 @@ const (
 	Handle Through = 1
 	// DoFunc is client.Do.
 	DoFunc Through = 2
-	// Locker is a client.Locker, which has no options for wait, hold or patience.
+	// Locker is a client.Locker, which has no options for wait, hold or timeout.
 	Locker Through = 3
 )
 

@@ -39,10 +39,10 @@ func (*Transport) Type() string { return "name" }
 func (t Transport) Can() fault.Capabilities {
 	switch t {
 	case Auto:
-		return fault.EverythingCan
+		return fault.AllCapabilities
 	case QUIC:
-		return fault.EverythingCan &^ (fault.CanForget | fault.CanBlock)
+		return fault.AllCapabilities &^ (fault.CanForget | fault.CanBlock)
 	case Plain, TCP:
 	}
-	return fault.EverythingCan &^ (fault.CanMangle | fault.CanBlock)
+	return fault.AllCapabilities &^ (fault.CanMangle | fault.CanBlock)
 }

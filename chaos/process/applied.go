@@ -14,8 +14,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// testimony is what all nodes recorded about the log.
-type testimony struct {
+// appliedLog is what all nodes recorded about the log.
+type appliedLog struct {
 	events []placed
 	// checks counts comparisons of what different processes applied. disagreements lists the
 	// unequal ones.
@@ -35,15 +35,15 @@ type seenEntry struct {
 	sum  uint64
 }
 
-func newTestimony() *testimony {
-	return &testimony{
+func newTestimony() *appliedLog {
+	return &appliedLog{
 		seed: maphash.MakeSeed(), entries: map[uint64]seenEntry{}, digests: map[uint64]string{}, roles: map[history.Role]bool{},
 	}
 }
 
-// testify reads the files that the nodes wrote. Each entry takes the position at which it was first
+// readApplied reads the files that the nodes wrote. Each entry takes the position at which it was first
 // applied.
-func (w *Cluster) testify() (*testimony, error) {
+func (w *Cluster) readApplied() (*appliedLog, error) {
 	t := newTestimony()
 	w.mu.Lock()
 	applied := slices.Clone(w.applied)
@@ -81,7 +81,7 @@ func (w *Cluster) testify() (*testimony, error) {
 }
 
 // begins records that a process takes part, because it applies its first entry.
-func (t *testimony) begins(node string, line []byte) {
+func (t *appliedLog) begins(node string, line []byte) {
 	if l, err := history.ParseLine(line); err == nil {
 		e := l.Event.(history.Entry)
 		t.events = append(t.events, placed{l.At, history.Part{Name: node, As: history.PartApplies, Term: e.Term, Index: e.Index}})
@@ -91,7 +91,7 @@ func (t *testimony) begins(node string, line []byte) {
 var entryMark = []byte(`"kind":"entry",`)
 
 // line handles one line. It parses each entry only once, however many nodes applied it.
-func (t *testimony) line(node string, line []byte) error {
+func (t *appliedLog) line(node string, line []byte) error {
 	head, body, isEntry := bytes.Cut(line, entryMark)
 	if isEntry {
 		var index uint64
@@ -120,11 +120,11 @@ func (t *testimony) line(node string, line []byte) error {
 	return nil
 }
 
-func (t *testimony) entry(index uint64, e seenEntry) {
+func (t *appliedLog) entry(index uint64, e seenEntry) {
 	first, known := t.entries[index]
 	if known {
 		t.checks++
-		if first.sum != e.sum && len(t.disagreements) < mostDisagreements {
+		if first.sum != e.sum && len(t.disagreements) < maxDisagreements {
 			const says = "at index %d %s applied another entry, or to another effect, than %s: %.300s and %.300s"
 			t.disagreements = append(t.disagreements, fmt.Sprintf(says, index, e.node, first.node, e.line, first.line))
 		}
@@ -134,7 +134,7 @@ func (t *testimony) entry(index uint64, e seenEntry) {
 	}
 }
 
-func (t *testimony) applied(at time.Duration, e history.Applied) {
+func (t *appliedLog) applied(at time.Duration, e history.Applied) {
 	first, known := t.digests[e.Index]
 	if !known {
 		t.digests[e.Index] = e.Digest
@@ -147,11 +147,11 @@ func (t *testimony) applied(at time.Duration, e history.Applied) {
 	}
 }
 
-// mostDisagreements bounds the reported disagreements.
-const mostDisagreements = 10
+// maxDisagreements bounds the reported disagreements.
+const maxDisagreements = 10
 
 // finish parses the entries in order of their index.
-func (t *testimony) finish() error {
+func (t *appliedLog) finish() error {
 	for _, i := range slices.Sorted(maps.Keys(t.entries)) {
 		e := t.entries[i]
 		l, err := history.ParseLine(e.line)

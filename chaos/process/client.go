@@ -29,7 +29,7 @@ type clientProcess struct {
 // session is the connection between the run and one incarnation of a client process.
 type session struct {
 	client *clientProcess
-	book   *book
+	book   *eventLog
 	// tell sends the process a line.
 	tell func([]byte)
 
@@ -62,7 +62,7 @@ func (c *clientProcess) start(resume bool) error {
 	w := c.world
 	c.incarnation++
 	c.done, c.undelivered = false, nil
-	s := &session{client: c, book: &book{now: w.Now}, acts: map[uint64]*act{}}
+	s := &session{client: c, book: &eventLog{now: w.Now}, acts: map[uint64]*act{}}
 	w.sessions = append(w.sessions, s)
 	begin := encoded(agent.Begin{
 		Plan: w.planText, Client: c.name, Number: uint64(c.number), Incarnation: c.incarnation, Resume: resume, Healed: w.healed,
@@ -104,13 +104,13 @@ func (s *session) ended(code int, stopping bool) {
 }
 
 // send sends a message to the process; world.mu is held.
-func (c *clientProcess) send(t agent.Told) {
+func (c *clientProcess) send(t agent.Message) {
 	if c.child != nil {
 		c.child.Send(encoded(t))
 	}
 }
 
-func encoded[T agent.Begin | agent.Told](t T) []byte {
+func encoded[T agent.Begin | agent.Message](t T) []byte {
 	line, err := json.Marshal(t)
 	if err != nil {
 		panic("process: what agents are told has a form: " + err.Error())
@@ -136,7 +136,7 @@ func (w *Cluster) Tell(name string, o fault.Order) error {
 // deliver sends the pending orders; world.mu is held.
 func (c *clientProcess) deliver() {
 	for _, o := range c.undelivered {
-		c.send(agent.Told{Order: &o})
+		c.send(agent.Message{Order: &o})
 	}
 	c.undelivered = nil
 }
@@ -156,7 +156,7 @@ func (s *session) line(line []byte) {
 		}
 		s.book.put(l.At, l.Event)
 	case agent.LetterSay:
-		var say agent.Say
+		var say agent.Request
 		if err := json.Unmarshal(body, &say); err != nil {
 			w.broke(fmt.Errorf("process: what %s says cannot be read: %w", s.client.name, err))
 			return
@@ -168,7 +168,7 @@ func (s *session) line(line []byte) {
 }
 
 // hear handles a request of the process.
-func (s *session) hear(say agent.Say) {
+func (s *session) hear(say agent.Request) {
 	board := &s.client.world.board
 	answer := agent.Answer{ID: say.ID}
 	switch {
@@ -193,7 +193,7 @@ func (s *session) hear(say agent.Say) {
 		s.done = true
 		return
 	}
-	s.tell(encoded(agent.Told{Answer: &answer}))
+	s.tell(encoded(agent.Message{Answer: &answer}))
 }
 
 // decide lets the guarded resource accept or refuse a write, and records the result at the moment

@@ -42,7 +42,7 @@ type Cluster struct {
 	relay  *relay.Relay
 	layout launch.Layout
 	// own holds the events that the run itself records.
-	own *book
+	own *eventLog
 	// board and resources are shared by all client processes.
 	board     workload.Memory
 	resources *workload.Guarded
@@ -52,8 +52,8 @@ type Cluster struct {
 	// mu guards the fields below and the machines.
 	mu    sync.Mutex
 	nodes []*node
-	// strangers are nodes outside the cluster.
-	strangers []*node
+	// intruders are nodes outside the cluster.
+	intruders []*node
 	clients   []*clientProcess
 	// healed means that the safety phase is over.
 	healed bool
@@ -82,7 +82,7 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 		cfg: cfg, plan: p, planText: p.String(), began: system.Common(), clock: clockwork.NewRealClock(),
 		layout: launch.Layout{Root: cfg.Dir}, resources: workload.NewGuarded(),
 	}
-	w.own = &book{now: w.Now}
+	w.own = &eventLog{now: w.Now}
 	for _, dir := range []string{"logs", "applied"} {
 		if err := os.MkdirAll(w.path(dir), 0o700); err != nil {
 			return nil, fmt.Errorf("process: %w", err)
@@ -94,30 +94,30 @@ func New(p plan.Plan, cfg Config) (*Cluster, error) {
 		return nil, err
 	}
 	w.relay = relay.New(p.Settings.Link(fault.LinkQuality{}), random.New(p.Seed, random.ForNetwork, 0))
-	if err := w.furnish(); err != nil {
+	if err := w.createMachines(); err != nil {
 		w.End()
 		return nil, err
 	}
 	return w, nil
 }
 
-// furnish creates the machines and the files they need. All client processes share one principal,
+// createMachines creates the machines and the files they need. All client processes share one principal,
 // because only then may one take over the sessions of another.
-func (w *Cluster) furnish() error {
+func (w *Cluster) createMachines() error {
 	w.relay.Know(operator, w.block.ip(kindOperator, 1))
 	var members []string
 	for _, n := range w.plan.Settings.Nodes() {
 		members = append(members, n.Name)
 	}
 	files := &launch.Plan{Cluster: clusterName}
-	for i, name := range slices.Concat(members, w.plan.Strangers()) {
+	for i, name := range slices.Concat(members, w.plan.Intruders()) {
 		made, err := w.newNode(name, i+1)
 		if err != nil {
 			return err
 		}
 		files.Members = append(files.Members, launch.Member{Node: name, Address: made.place.front, Admin: made.place.admin})
 		if i >= len(members) {
-			w.strangers = append(w.strangers, made)
+			w.intruders = append(w.intruders, made)
 			continue
 		}
 		made.members = members
@@ -188,7 +188,7 @@ func (w *Cluster) broke(err error) { w.broken.CompareAndSwap(nil, &err) }
 func (w *Cluster) isBroken() error { return *cmp.Or(w.broken.Load(), new(error)) }
 
 func (w *Cluster) node(name string) (*node, error) {
-	for _, n := range slices.Concat(w.nodes, w.strangers) {
+	for _, n := range slices.Concat(w.nodes, w.intruders) {
 		if n.name == name {
 			return n, nil
 		}
@@ -255,7 +255,7 @@ func (w *Cluster) tell(name string, fate history.ProcessFate, reason string) {
 // End kills all remaining processes and closes the relay.
 func (w *Cluster) End() {
 	w.mu.Lock()
-	for _, n := range slices.Concat(w.nodes, w.strangers) {
+	for _, n := range slices.Concat(w.nodes, w.intruders) {
 		n.end()
 	}
 	for _, c := range w.clients {

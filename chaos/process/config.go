@@ -43,7 +43,9 @@ const Can = fault.CanCut | fault.CanImpair | fault.CanMangle | fault.CanReset | 
 // least as long, all nodes are voters, and all clocks are right.
 func Fit(p plan.Plan) plan.Plan {
 	drawn, s := p.Settings, plan.DefaultSettings()
-	s.Duration, s.LiveWithin, s.CoreClients = drawn.Duration, max(drawn.LiveWithin, time.Minute), drawn.CoreClients
+	s.Duration = drawn.Duration
+	s.LiveWithin = max(drawn.LiveWithin, time.Minute)
+	s.CoreClients = drawn.CoreClients
 	s.RestartAfter = max(drawn.RestartAfter, 500*time.Millisecond)
 	s.Voters = max(drawn.Voters, 3)
 	s.Transport = plan.Auto

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	// mostClients and mostRate leave the nodes enough of a small machine.
-	mostClients = 4
-	mostRate    = 60
-	// kindEvery is the average time for each kind of fault. leastKinds is the minimum number of
+	// maxClients and maxRate leave the nodes enough of a small machine.
+	maxClients = 4
+	maxRate    = 60
+	// kindEvery is the average time for each kind of fault. minKinds is the minimum number of
 	// kinds.
-	kindEvery  = 4 * time.Second
-	leastKinds = 8
+	kindEvery = 4 * time.Second
+	minKinds  = 8
 )
 
 // always lists the kinds that every drawn plan contains: the leader is killed, paused, cut off and
@@ -37,11 +37,11 @@ func Draw(seed uint64, duration time.Duration) plan.Plan {
 		}
 	}
 	chance.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	some := max(leastKinds, int(duration/kindEvery)) - len(kinds)
+	some := max(minKinds, int(duration/kindEvery)) - len(kinds)
 	kinds = append(kinds, others[:min(some, len(others))]...)
 	limits := plan.Limits{
 		Duration: duration, Can: Can, Transport: plan.Auto, Kinds: kinds,
-		MostClients: mostClients, MostRate: mostRate, Leases: plan.On,
+		MaxClients: maxClients, MaxRate: maxRate, Leases: plan.On,
 	}
 	for {
 		p := plan.Draw(seed, limits)
@@ -52,11 +52,11 @@ func Draw(seed uint64, duration time.Duration) plan.Plan {
 	}
 }
 
-// mostAtOnce bounds the concurrent faults. A cluster that never serves requests reveals little, and
+// maxAtOnce bounds the concurrent faults. A cluster that never serves requests reveals little, and
 // real time is expensive.
-const mostAtOnce = 2
+const maxAtOnce = 2
 
-// thinned returns the plan without faults that would exceed mostAtOnce. It keeps the first fault of
+// thinned returns the plan without faults that would exceed maxAtOnce. It keeps the first fault of
 // each kind in always.
 func thinned(p plan.Plan) plan.Plan {
 	faults := slices.Clone(p.Faults)
@@ -70,7 +70,7 @@ func thinned(p plan.Plan) plan.Plan {
 			}
 			needed = needed && before.Kind() != f.Kind()
 		}
-		if busy < mostAtOnce || needed {
+		if busy < maxAtOnce || needed {
 			p.Faults = append(p.Faults, f)
 		}
 	}

@@ -66,8 +66,8 @@ func (w *Cluster) Exchange(name string, with fault.Contents) error {
 	})
 }
 
-// Intrude starts a stranger's process.
-func (w *Cluster) Intrude(s fault.Stranger) error {
+// Intrude starts an intruder's process.
+func (w *Cluster) Intrude(s fault.Intruder) error {
 	return w.onNode(s.Name, func(n *node) error {
 		if err := os.RemoveAll(n.data()); err != nil {
 			return fmt.Errorf("process: %w", err)
@@ -79,7 +79,9 @@ func (w *Cluster) Intrude(s fault.Stranger) error {
 			if err != nil {
 				return err
 			}
-			n.id, n.members, holds = s.CopyOf, original.members, history.HoldsCopy
+			n.id = s.CopyOf
+			n.members = original.members
+			holds = history.HoldsCopy
 			if err := original.copyTo(n.data()); err != nil {
 				return fmt.Errorf("process: %w", err)
 			}
@@ -89,5 +91,5 @@ func (w *Cluster) Intrude(s fault.Stranger) error {
 	})
 }
 
-// Expel kills a stranger's process.
+// Expel kills an intruder's process.
 func (w *Cluster) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }

@@ -45,7 +45,7 @@ func (w *Cluster) Stop(name string) error {
 	defer w.mu.Unlock()
 	if c, err := w.client(name); err == nil {
 		c.stopping = c.child != nil
-		c.send(agent.Told{Stop: true})
+		c.send(agent.Message{Stop: true})
 		return nil
 	}
 	n, err := w.node(name)

@@ -36,9 +36,9 @@ type machine struct {
 }
 
 const (
-	// stopPatience bounds the time a process may take to stop after SIGSTOP.
-	stopPatience = time.Second
-	stopLook     = 200 * time.Microsecond
+	// stopTimeout bounds the time a process may take to stop after SIGSTOP.
+	stopTimeout = time.Second
+	stopLook    = 200 * time.Microsecond
 )
 
 // pause freezes the process; world.mu is held.
@@ -53,7 +53,7 @@ func (m *machine) pause() {
 
 // awaitStop waits until the operating system has stopped the process.
 func awaitStop(c *procgroup.Process, clock clockwork.Clock) {
-	for waited := time.Duration(0); !stopped(c.Pid()) && waited < stopPatience; waited += stopLook {
+	for waited := time.Duration(0); !stopped(c.Pid()) && waited < stopTimeout; waited += stopLook {
 		clock.Sleep(stopLook)
 	}
 }
@@ -71,7 +71,9 @@ func (m *machine) resume() {
 // gone forgets the process and returns it; world.mu is held.
 func (m *machine) gone() *procgroup.Process {
 	c := m.child
-	m.child, m.paused, m.stopping = nil, false, false
+	m.child = nil
+	m.paused = false
+	m.stopping = false
 	return c
 }
 
@@ -124,15 +126,15 @@ func (m *machine) run(p procgroup.Program, ended func(code int, stopping bool)) 
 
 // halted records that the process has ended with an exit code; world.mu is held.
 func (m *machine) halted(code int, expected bool) {
-	why := m.lastWords(code)
+	why := m.logTail(code)
 	m.world.tell(m.name, history.ProcessHalted, why)
 	if !expected {
 		m.world.unexpected = append(m.world.unexpected, fmt.Sprintf("%s ended with exit code %d: %s", m.name, code, why))
 	}
 }
 
-// lastWords returns the end of the last process's log; world.mu is held.
-func (m *machine) lastWords(code int) string {
+// logTail returns the end of the last process's log; world.mu is held.
+func (m *machine) logTail(code int) string {
 	text, err := os.ReadFile(m.world.path("logs", m.name))
 	if err != nil {
 		return err.Error()

@@ -93,7 +93,7 @@ func TestTestimony(t *testing.T) {
 		same  = `{"seq":3,"at":50,"kind":"entry","index":3,"term":2,"time_ns":1}`
 		other = `{"seq":3,"at":90,"kind":"entry","index":3,"term":2,"time_ns":2}`
 	)
-	read := func(t *testing.T, lines ...string) *testimony {
+	read := func(t *testing.T, lines ...string) *appliedLog {
 		t.Helper()
 		said := newTestimony()
 		for _, l := range lines {

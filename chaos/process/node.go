@@ -40,7 +40,10 @@ const appliedVariable = "LOCKSTEP_APPLIED"
 func (n *node) start() error {
 	w := n.world
 	n.incarnation++
-	n.asked, n.told, n.last.TakesPart, n.last.Applied = asked{}, false, false, 0
+	n.asked = asked{}
+	n.told = false
+	n.last.TakesPart = false
+	n.last.Applied = 0
 	// Each process has its own file, because a killed process may leave half a line.
 	applied := w.path("applied", n.name+"."+strconv.Itoa(n.incarnation))
 	w.applied = append(w.applied, appliedBy{n.name, applied})
@@ -60,7 +63,7 @@ func (w *Cluster) serveArgs(n *node) []string {
 		}
 		members = append(members, name+"="+at)
 	}
-	// A stranger may use the configuration and the certificate of another node, but never its place or its disk.
+	// An intruder may use the configuration and the certificate of another node, but never its place or its disk.
 	return w.layout.Serve(n.id, append(launch.RedisFlags(n.place.redisBehind, launch.Principal),
 		"--listen", n.place.behind, "--advertise", n.place.front, "--admin-listen", n.place.admin,
 		"--transport", string(w.transportOf(n.number, n.incarnation)),

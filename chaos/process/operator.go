@@ -39,7 +39,7 @@ func (w *Cluster) Replace(ctx context.Context, name string) error {
 		if slices.ContainsFunc(members, func(m admin.MemberInfo) bool { return m.Node == name && m.Voter && !m.Joining }) {
 			return nil
 		}
-		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {
+		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}

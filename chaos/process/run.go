@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// beginWithin bounds the time until the first leader is elected.
-	beginWithin = time.Minute
-	// settleLook is how often to check whether the run has settled.
-	settleLook = 200 * time.Millisecond
-	// tellEvery is the interval of progress reports.
-	tellEvery = 10 * time.Second
-	// stopWithin bounds the time the nodes may take to stop at the end.
-	stopWithin = 15 * time.Second
+	// startTimeout bounds the time until the first leader is elected.
+	startTimeout = time.Minute
+	// settlePoll is how often to check whether the run has settled.
+	settlePoll = 200 * time.Millisecond
+	// progressInterval is the interval of progress reports.
+	progressInterval = 10 * time.Second
+	// shutdownTimeout bounds the time the nodes may take to stop at the end.
+	shutdownTimeout = 15 * time.Second
 )
 
 // RunResult is the result of a run.
@@ -66,7 +66,7 @@ func (w *Cluster) play(ctx context.Context) (nemesis.Outcome, error) {
 	}
 	telling, enough := context.WithCancel(ctx)
 	defer enough()
-	w.beside.Go(func() { w.tellProgress(telling) })
+	w.beside.Go(func() { w.reportProgress(telling) })
 	return nemesis.New(w.plan, w, w.own).Run(ctx, w.settle)
 }
 
@@ -77,11 +77,11 @@ func (w *Cluster) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	for looks := beginWithin / settleLook; w.Leader() == ""; looks-- {
+	for looks := startTimeout / settlePoll; w.Leader() == ""; looks-- {
 		if looks == 0 || w.surprised() {
-			return nemesis.ErrNoBeginning
+			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {
+		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}
@@ -108,15 +108,15 @@ func (w *Cluster) settle(ctx context.Context, o *nemesis.Outcome) error {
 	w.mu.Lock()
 	w.healed = true
 	for _, c := range w.clients {
-		c.send(agent.Told{Healed: true})
+		c.send(agent.Message{Healed: true})
 	}
 	w.mu.Unlock()
 	fmt.Fprintf(w.cfg.Progress, "%6.1fs  healed: %v\n", w.Now().Seconds(), o.Core)
-	for looks := w.plan.Settings.LiveWithin / settleLook; ; looks-- {
+	for looks := w.plan.Settings.LiveWithin / settlePoll; ; looks-- {
 		if w.lookAtEnd(o); o.Quiet() || looks <= 0 {
 			return nil
 		}
-		if err := w.Wait(ctx, w.Now()+settleLook); err != nil {
+		if err := w.Wait(ctx, w.Now()+settlePoll); err != nil {
 			return err
 		}
 	}
@@ -147,9 +147,9 @@ func (w *Cluster) lookAtEnd(r *nemesis.Outcome) {
 	}
 }
 
-// tellProgress reports the run's progress from time to time.
-func (w *Cluster) tellProgress(ctx context.Context) {
-	for w.Wait(ctx, w.Now()+tellEvery) == nil {
+// reportProgress reports the run's progress from time to time.
+func (w *Cluster) reportProgress(ctx context.Context) {
+	for w.Wait(ctx, w.Now()+progressInterval) == nil {
 		w.mu.Lock()
 		events := 0
 		for _, s := range w.sessions {
@@ -183,7 +183,7 @@ func (w *Cluster) stopAll() {
 		}
 	}
 	w.mu.Unlock()
-	late := w.clock.After(stopWithin)
+	late := w.clock.After(shutdownTimeout)
 	for _, c := range stopping {
 		select {
 		case <-c.Ended():
@@ -195,7 +195,7 @@ func (w *Cluster) stopAll() {
 
 // write assembles the history.
 func (w *Cluster) write(r *RunResult) error {
-	testimony, err := w.testify()
+	testimony, err := w.readApplied()
 	if err != nil {
 		return err
 	}

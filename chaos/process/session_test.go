@@ -22,12 +22,12 @@ func talk() (s *session, w *Cluster, told *int) {
 	w = &Cluster{resources: workload.NewGuarded()}
 	s = &session{
 		client: &clientProcess{machine: machine{name: "c1", world: w}},
-		book:   &book{now: func() time.Duration { moment++; return moment }}, acts: map[uint64]*act{}, tell: func([]byte) { *told++ },
+		book:   &eventLog{now: func() time.Duration { moment++; return moment }}, acts: map[uint64]*act{}, tell: func([]byte) { *told++ },
 	}
 	return s, w, told
 }
 
-func say(t *testing.T, s *session, m agent.Say) {
+func say(t *testing.T, s *session, m agent.Request) {
 	t.Helper()
 	body, err := json.Marshal(m)
 	require.NoError(t, err)
@@ -36,10 +36,10 @@ func say(t *testing.T, s *session, m agent.Say) {
 
 func TestActsAreDecidedInOnePlace(t *testing.T) {
 	s, w, told := talk()
-	say(t, s, agent.Say{ID: 1, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
-	say(t, s, agent.Say{ID: 2, Act: &history.Act{Path: "/a", Token: 9, Floor: 5}})
-	say(t, s, agent.Say{ID: 3, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
-	say(t, s, agent.Say{ID: 2, Still: true})
+	say(t, s, agent.Request{ID: 1, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
+	say(t, s, agent.Request{ID: 2, Act: &history.Act{Path: "/a", Token: 9, Floor: 5}})
+	say(t, s, agent.Request{ID: 3, Act: &history.Act{Path: "/a", Token: 5, Floor: 3}})
+	say(t, s, agent.Request{ID: 2, Still: true})
 	require.NoError(t, w.isBroken())
 	accepted, valid := map[uint64][]bool{}, map[uint64]bool{}
 	for _, p := range s.told() {
@@ -59,7 +59,7 @@ func TestEventsAreTakenIn(t *testing.T) {
 	require.NoError(t, w.isBroken())
 	require.Len(t, s.told(), 1)
 	assert.Equal(t, time.Duration(77), s.told()[0].at)
-	say(t, s, agent.Say{Done: true})
+	say(t, s, agent.Request{Done: true})
 	assert.True(t, s.done)
 }
 

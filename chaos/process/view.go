@@ -23,19 +23,19 @@ type asked struct {
 }
 
 const (
-	// askEvery is how often nodes are asked for their status, askPatience how long an answer may
+	// statusInterval is how often nodes are asked for their status, statusTimeout how long an answer may
 	// take.
-	askEvery    = 100 * time.Millisecond
-	askPatience = time.Second
+	statusInterval = 100 * time.Millisecond
+	statusTimeout  = time.Second
 	// forgetAfter is the age from which a status no longer says who leads.
 	forgetAfter = 2 * time.Second
-	// mostStatus bounds the bytes of a status.
-	mostStatus = 1 << 20
+	// maxStatus bounds the bytes of a status.
+	maxStatus = 1 << 20
 )
 
 // look polls the status of a node until ctx ends.
 func (w *Cluster) look(ctx context.Context, n *node) {
-	for w.Wait(ctx, w.Now()+askEvery) == nil {
+	for w.Wait(ctx, w.Now()+statusInterval) == nil {
 		w.ask(ctx, n)
 	}
 }
@@ -63,7 +63,7 @@ func (w *Cluster) ask(ctx context.Context, n *node) {
 }
 
 func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/status", http.NoBody)
 	if err != nil {
@@ -74,7 +74,7 @@ func statusOf(ctx context.Context, address string) (*lockstepv1.Status, error) {
 		return nil, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, mostStatus))
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxStatus))
 	if err != nil {
 		return nil, err
 	}

@@ -104,7 +104,7 @@ func (v lockRequest) call(worker string, owner uint64) history.Call {
 	c := in(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, Delay: v.Delay, Priority: uint32(v.Priority),
-		Patience: v.Patience, Yield: v.Yield,
+		Patience: v.Timeout, Yield: v.Yield,
 	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.Of = uint32(v.Permits), v.of()
@@ -166,7 +166,7 @@ func (w *worker) throughHandle(ctx context.Context, v lockRequest) bool {
 
 // acquireOnce acquires through a handle and follows the grant. It returns nil if there is none.
 func (w *worker) acquireOnce(ctx context.Context, v lockRequest, handle *client.Lock) *holding {
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	call := v.call(w.name, uint64(handle.Owner()))
 	op := w.call(call)
@@ -258,7 +258,7 @@ func (w *worker) inTheMiddle(ctx context.Context, v lockRequest, h *holding) {
 
 // extend extends a hold. The oracles judge its request, its answer, and the validity that follows, whatever the error is.
 func (w *worker) extend(ctx context.Context, v lockRequest, h *holding) {
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	_ = h.grant.Extend(ctx, v.Extend)
 	w.validities.ask(h)
@@ -276,11 +276,13 @@ func (w *worker) convert(ctx context.Context, v lockRequest, h *holding, to clie
 	if wait != plan.Forever {
 		options = append(options, client.WithWait(wait))
 	}
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	g := h.grant
 	c := w.about(g, history.OpConvert)
-	c.Mode, c.Wait, c.Patience = history.Mode(to), wait, v.Patience
+	c.Mode = history.Mode(to)
+	c.Wait = wait
+	c.Patience = v.Timeout
 	op := w.call(c)
 	if err := g.Convert(ctx, to, options...); err != nil {
 		w.failed(op, history.OpConvert, err)
@@ -305,7 +307,7 @@ func (w *worker) endOf(ctx context.Context, v lockRequest, holdings []*holding) 
 	case plan.EndRelease:
 		w.releaseAll(ctx, &holdings, 0)
 	case plan.EndKeep:
-		for len(w.kept) >= mostKept {
+		for len(w.kept) >= maxKept {
 			w.release(ctx, w.kept[0], 0)
 			w.kept = w.kept[1:]
 		}
@@ -332,7 +334,7 @@ func (w *worker) drop(holdings []*holding) {
 
 // throughDo acquires with client.Lock.Do.
 func (w *worker) throughDo(ctx context.Context, v lockRequest) bool {
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	handle := v.session.Lock(v.Path, v.options...)
 	call := v.call(w.name, uint64(handle.Owner()))

@@ -17,7 +17,7 @@ func (w *worker) burst(ctx context.Context, a *plan.Burst) bool {
 		return false
 	}
 	request := plan.Acquire{
-		Path: a.Path, Mode: a.Mode, Wait: a.Wait, Patience: a.Patience, Keep: a.Keep, Through: plan.Handle, End: plan.EndRelease,
+		Path: a.Path, Mode: a.Mode, Wait: a.Wait, Timeout: a.Timeout, Keep: a.Keep, Through: plan.Handle, End: plan.EndRelease,
 	}
 	if a.Apart || a.Ends {
 		request.End = plan.EndKeep

@@ -8,8 +8,8 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// mostProbed bounds the locks that a worker proves to be free at the end.
-const mostProbed = 4
+// maxProbed bounds the locks that a worker proves to be free at the end.
+const maxProbed = 4
 
 // finish releases everything, and shows that the worker can acquire its locks again. It waits for
 // every answer; if ctx ends first, the service took too long.
@@ -41,7 +41,7 @@ func (w *worker) probe(ctx context.Context) {
 			Path: path, Mode: plan.Exclusive, Permits: of[path], Of: of[path], Wait: plan.Forever, Through: plan.Handle, End: plan.EndRelease,
 		}
 		for tries := 0; !w.acquire(ctx, a); tries++ {
-			if !w.sleep(ctx, w.lately(tries)) {
+			if !w.sleep(ctx, w.backoff(tries)) {
 				break
 			}
 		}
@@ -76,5 +76,5 @@ func (w *worker) paths() []string {
 		}
 	}
 	paths := slices.Sorted(maps.Keys(used))
-	return paths[:min(len(paths), mostProbed)]
+	return paths[:min(len(paths), maxProbed)]
 }

@@ -45,7 +45,7 @@ func (w *worker) poll(ctx context.Context, a *plan.Keys) bool {
 			k.use(ctx)
 			return true
 		}
-		if !w.mono.Now().Before(until) || !w.pause(ctx, w.lately(min(tries, 6))) {
+		if !w.mono.Now().Before(until) || !w.pause(ctx, w.backoff(min(tries, 6))) {
 			return false
 		}
 	}

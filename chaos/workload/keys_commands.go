@@ -31,7 +31,9 @@ const ifAllMine = "for _, key in ipairs(KEYS) do if redis.call('get', key) ~= AR
 // send executes and records one operation on the keys.
 func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time.Duration) history.Return {
 	c := k.about
-	c.Operation, c.Hold, c.Patience = operation, wholeMs(ttl), k.step.Patience
+	c.Operation = operation
+	c.Hold = wholeMs(ttl)
+	c.Patience = k.step.Timeout
 	if len(k.grants) > 0 {
 		c.Token = uint64(k.grants[0].Token)
 	}
@@ -41,7 +43,7 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	op := k.call(c)
 	reply, err := k.redis.do(ctx, op, command)
 	if err != nil || k.step.Roams {
-		k.redis.turn++
+		k.redis.next++
 	}
 	r := history.Return{Outcome: history.OutcomeOK}
 	switch {

@@ -13,8 +13,8 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// leasePatience bounds the requests about a lease that its step does not bound.
-const leasePatience = 5 * time.Second
+// leaseTimeout bounds the requests about a lease that its step does not bound.
+const leaseTimeout = 5 * time.Second
 
 // leaseUse is a worker's use of a lease. The exported fields travel to an heir.
 type leaseUse struct {
@@ -36,7 +36,7 @@ func (w *worker) lease(ctx context.Context, a *plan.Lease) bool {
 			}
 		}()
 	}
-	granted := w.acquireLease(ctx, &t, a.Patience)
+	granted := w.acquireLease(ctx, &t, a.Timeout)
 	answered()
 	if !granted {
 		return false
@@ -87,7 +87,9 @@ func (w *worker) leaseUseOf(a *plan.Lease) leaseUse {
 			locks[i].Mode = history.Permit
 		}
 	}
-	first, and, secret := locks[0], locks[1:], "the secret of "+name
+	first := locks[0]
+	and := locks[1:]
+	secret := "the secret of " + name
 	slices.SortFunc(and, func(a, b history.LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	c := history.Call{
 		Operation: history.OpAcquireLease, SecretHash: observe.SecretHash([]byte(secret)),
@@ -133,7 +135,7 @@ func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
 	w.writeUnder(ctx, w.old)
 	w.old = w.adopt(w.old, a.HTTP) // the old handle would not notice a release
 	if t := w.old; a.Acquire {
-		w.acquireLease(ctx, &t, leasePatience)
+		w.acquireLease(ctx, &t, leaseTimeout)
 	}
 	if a.Extend {
 		w.extendLease(ctx, w.adopt(w.old, a.HTTP), 0)
@@ -144,11 +146,11 @@ func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
 	return true
 }
 
-func (w *worker) acquireLease(ctx context.Context, t *leaseUse, patience time.Duration) bool {
+func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Duration) bool {
 	c := t.Call
-	c.Patience = patience
+	c.Patience = timeout
 	op := w.call(c)
-	ctx, cancel := w.within(ctx, patience)
+	ctx, cancel := w.within(ctx, timeout)
 	defer cancel()
 	l, err := w.leases(c).Acquire(ctx, t.Secret, c)
 	if err != nil {
@@ -161,7 +163,7 @@ func (w *worker) acquireLease(ctx context.Context, t *leaseUse, patience time.Du
 }
 
 func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration) {
-	ctx, cancel := w.within(ctx, leasePatience)
+	ctx, cancel := w.within(ctx, leaseTimeout)
 	defer cancel()
 	c := t.about(history.OpExtendLease)
 	c.Hold = ttl
@@ -174,7 +176,7 @@ func (w *worker) extendLease(ctx context.Context, t leaseUse, ttl time.Duration)
 }
 
 func (w *worker) releaseLease(ctx context.Context, t leaseUse) {
-	ctx, cancel := w.within(ctx, leasePatience)
+	ctx, cancel := w.within(ctx, leaseTimeout)
 	defer cancel()
 	op := w.call(t.about(history.OpReleaseLease))
 	w.concluded(op, history.OpReleaseLease, t.handle.Release(ctx))
@@ -194,7 +196,9 @@ func (t leaseUse) told() history.Return {
 	var and []history.Told
 	for i, g := range t.handle.Grants() {
 		if i == 0 {
-			r.Session, r.Token, r.Floor = uint64(g.Session), uint64(g.Token), uint64(g.Floor)
+			r.Session = uint64(g.Session)
+			r.Token = uint64(g.Token)
+			r.Floor = uint64(g.Floor)
 		} else {
 			and = append(and, history.Told{Token: uint64(g.Token), Floor: uint64(g.Floor)})
 		}

@@ -59,9 +59,9 @@ func (p *process) usurp(ctx context.Context, from string) {
 }
 
 func (p *process) usurpOne(ctx context.Context, s *slot, c client.Credential) bool {
-	patient, cancel := p.within(ctx, takeOverPatience)
+	bounded, cancel := p.within(ctx, takeOverTimeout)
 	defer cancel()
-	session := s.takeOver(patient, s.worker, c)
+	session := s.takeOver(bounded, s.worker, c)
 	if session == nil {
 		return false
 	}

@@ -98,12 +98,12 @@ func Run(ctx context.Context, cfg Config, deps Deps) error {
 		return err
 	}
 	p.validities = newValidities(p)
-	team := p.hire(workers)
+	team := p.createWorkers(workers)
 	life, end := context.WithCancel(ctx)
 	var beside, busy sync.WaitGroup
 	beside.Go(func() { p.validities.run(life) })
 	beside.Go(func() { p.obey(life) })
-	p.plant(ctx)
+	p.setInitialRules(ctx)
 	// A stopped process closes its client while its workers still wait.
 	closed := make(chan struct{})
 	finished := context.AfterFunc(ctx, func() {
@@ -154,10 +154,10 @@ type process struct {
 const (
 	// openPause is the pause between attempts to connect.
 	openPause = 250 * time.Millisecond
-	// leastPause and mostPause bound the pause of a worker whose steps achieve nothing. The pause
+	// minPause and maxPause bound the pause of a worker whose steps achieve nothing. The pause
 	// doubles with each consecutive step.
-	leastPause = 2 * time.Millisecond
-	mostPause  = 500 * time.Millisecond
+	minPause = 2 * time.Millisecond
+	maxPause = 500 * time.Millisecond
 )
 
 // open connects, and retries until it succeeds.
@@ -174,8 +174,8 @@ func (p *process) open(ctx context.Context) error {
 	}
 }
 
-// hire creates the workers and assigns their session slots.
-func (p *process) hire(specs []plan.Worker) []*worker {
+// createWorkers creates the workers and assigns their session slots.
+func (p *process) createWorkers(specs []plan.Worker) []*worker {
 	slots := map[string]*slot{}
 	for _, s := range specs {
 		if s.Shares == "" {
@@ -273,10 +273,10 @@ func (p *process) wait(ctx context.Context, d time.Duration, one, other <-chan s
 	return false
 }
 
-// lately returns a random pause after n tries that achieved nothing, so that not all workers retry
+// backoff returns a random pause after n tries that achieved nothing, so that not all workers retry
 // at once.
-func (p *process) lately(n int) time.Duration {
-	d := min(leastPause<<min(n, 16), mostPause)
+func (p *process) backoff(n int) time.Duration {
+	d := min(minPause<<min(n, 16), maxPause)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return d/2 + time.Duration(p.deps.Rand.Int64N(int64(d/2)+1))
@@ -300,8 +300,12 @@ func (p *process) pause(ctx context.Context, d time.Duration) bool {
 // ClientConfig returns the configuration of the clients of a run.
 func ClientConfig(s plan.Settings, cluster, agent string, endpoints []string) client.Config {
 	cfg := client.DefaultConfig(endpoints...)
-	cfg.Cluster, cfg.Agent, cfg.Connections = cluster, agent, s.Connections
-	cfg.DialTimeout, cfg.RequestTimeout, cfg.SilenceTimeout = s.DialTimeout, s.RequestTimeout, s.SilenceTimeout
+	cfg.Cluster = cluster
+	cfg.Agent = agent
+	cfg.Connections = s.Connections
+	cfg.DialTimeout = s.DialTimeout
+	cfg.RequestTimeout = s.RequestTimeout
+	cfg.SilenceTimeout = s.SilenceTimeout
 	cfg.BackoffMin, cfg.BackoffMax = s.BackoffMin, s.BackoffMax
 	return cfg
 }

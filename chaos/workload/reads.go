@@ -69,7 +69,9 @@ func pages[T any](w *worker, call history.Call, size int, rows *client.List[T], 
 
 func (w *worker) returnPage(op uint64, info client.ReadInfo, rows history.View) {
 	v := view(info)
-	v.Locks, v.Sessions, v.Waiters = rows.Locks, rows.Sessions, rows.Waiters
+	v.Locks = rows.Locks
+	v.Sessions = rows.Sessions
+	v.Waiters = rows.Waiters
 	w.returned(op, history.Return{Outcome: history.OutcomeOK, View: v})
 }
 

@@ -13,8 +13,8 @@ import (
 type redisClient struct {
 	dial  func(ctx context.Context, node string) (net.Conn, error)
 	nodes []string
-	// turn selects the node for the next command.
-	turn  int
+	// next selects the node for the next command.
+	next  int
 	conns map[string]*redisConn
 }
 
@@ -35,14 +35,14 @@ func (p *process) newRedisClient() *redisClient {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r.turn = p.deps.Rand.IntN(len(r.nodes))
+	r.next = p.deps.Rand.IntN(len(r.nodes))
 	return r
 }
 
 // do returns the reply to a command as redisConn.read does. The connection first gets the number of the operation as its name. That
 // name reaches the log in the label of each request, so the oracles know which changes belong to the operation.
 func (r *redisClient) do(ctx context.Context, op uint64, command []string) (reply []uint64, err error) {
-	node := r.nodes[r.turn%len(r.nodes)]
+	node := r.nodes[r.next%len(r.nodes)]
 	if r.conns[node] == nil {
 		socket, err := r.dial(ctx, node)
 		if err != nil {

@@ -24,9 +24,9 @@ func (w *worker) releaseCall(h *holding) history.Call {
 	return w.about(h.grant, history.OpRelease)
 }
 
-// release releases an acquisition, and waits at most patience for the answer.
-func (w *worker) release(ctx context.Context, h *holding, patience time.Duration) {
-	ctx, cancel := w.within(ctx, patience)
+// release releases an acquisition, and waits at most timeout for the answer.
+func (w *worker) release(ctx context.Context, h *holding, timeout time.Duration) {
+	ctx, cancel := w.within(ctx, timeout)
 	defer cancel()
 	op := w.call(w.releaseCall(h))
 	err := h.grant.Release(ctx)
@@ -35,9 +35,9 @@ func (w *worker) release(ctx context.Context, h *holding, patience time.Duration
 }
 
 // releaseAll releases all given acquisitions, newest first.
-func (w *worker) releaseAll(ctx context.Context, all *[]*holding, patience time.Duration) {
+func (w *worker) releaseAll(ctx context.Context, all *[]*holding, timeout time.Duration) {
 	for _, h := range slices.Backward(*all) {
-		w.release(ctx, h, patience)
+		w.release(ctx, h, timeout)
 	}
 	*all = nil
 }
@@ -48,13 +48,13 @@ func (w *worker) releaseKept(ctx context.Context, a *plan.Release) bool {
 		return false
 	}
 	if a.All {
-		w.releaseAll(ctx, &w.kept, a.Patience)
+		w.releaseAll(ctx, &w.kept, a.Timeout)
 		return true
 	}
 	newest := len(w.kept) - 1
 	h := w.kept[newest]
 	w.kept = w.kept[:newest]
-	w.release(ctx, h, a.Patience)
+	w.release(ctx, h, a.Timeout)
 	return true
 }
 

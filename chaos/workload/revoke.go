@@ -9,8 +9,8 @@ import (
 	"lockstep/client/admin"
 )
 
-// revokePatience bounds a revocation, which would never end without a quorum.
-const revokePatience = 5 * time.Second
+// revokeTimeout bounds a revocation, which would never end without a quorum.
+const revokeTimeout = 5 * time.Second
 
 // revoke takes a lock from the holder that the nodes know. The log shows the service's decision,
 // and the losing client records its validity.
@@ -19,7 +19,7 @@ func (w *worker) revoke(ctx context.Context, a *plan.Revoke) bool {
 	if session == nil {
 		return false
 	}
-	ctx, cancel := w.within(ctx, revokePatience)
+	ctx, cancel := w.within(ctx, revokeTimeout)
 	defer cancel()
 	did := false
 	for l, err := range w.client.ListLocks(ctx, a.Path, client.ReadStale(-1), client.ReadPageSize(1)).All() {

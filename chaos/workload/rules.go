@@ -11,13 +11,13 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// rulesPatience bounds a change of rules, which would never end without a quorum.
-const rulesPatience = 5 * time.Second
+// rulesTimeout bounds a change of rules, which would never end without a quorum.
+const rulesTimeout = 5 * time.Second
 
-// plant sets the rules of the plan's namespaces. Every process does this before its workers begin,
+// setInitialRules sets the rules of the plan's namespaces. Every process does this before its workers begin,
 // so that hierarchy is set before the first lock. A process that starts later may find the rules
 // changed and locks held.
-func (p *process) plant(ctx context.Context) {
+func (p *process) setInitialRules(ctx context.Context) {
 	if len(p.cfg.Plan.Namespaces) == 0 {
 		return
 	}
@@ -29,7 +29,7 @@ func (p *process) plant(ctx context.Context) {
 			if set, inUse := p.setRules(ctx, own, name, t); set || inUse {
 				break
 			}
-			if !p.sleep(ctx, p.lately(tries)) {
+			if !p.sleep(ctx, p.backoff(tries)) {
 				return
 			}
 		}
@@ -52,7 +52,7 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 	if session == nil {
 		return false, false
 	}
-	ctx, cancel := p.within(ctx, rulesPatience)
+	ctx, cancel := p.within(ctx, rulesTimeout)
 	defer cancel()
 	op := p.call(in(session, history.Call{
 		Worker: worker, Operation: history.OpSetRules, Path: t.Path,
@@ -65,7 +65,7 @@ func (p *process) setRules(ctx context.Context, at *slot, worker string, t plan.
 // rulesOf converts a namespace's rules to the client's types.
 func rulesOf(t plan.Namespace) (rules []admin.Rule) {
 	w := t.Waiting
-	if t.Hierarchy != plan.AsItIs {
+	if t.Hierarchy != plan.Unchanged {
 		rules = append(rules, admin.RuleHierarchy(t.Hierarchy == plan.On))
 	}
 	if w.Queue != 0 {

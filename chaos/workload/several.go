@@ -50,7 +50,7 @@ func (w *worker) acquireAll(ctx context.Context, a *plan.AcquireAll) bool {
 // allAtOnce acquires the requested locks with the options of v and follows the grants. It returns
 // nil if there are none.
 func (w *worker) allAtOnce(ctx context.Context, v lockRequest, requests []lockRequest) *gathered {
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	requested := make([]client.LockRequest, len(requests))
 	var and []history.LockRequest

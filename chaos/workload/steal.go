@@ -14,8 +14,8 @@ import (
 	"lockstep/transport"
 )
 
-// stealPatience bounds a theft, because a node without a leader need not answer.
-const stealPatience = 3 * time.Second
+// stealTimeout bounds a theft, because a node without a leader need not answer.
+const stealTimeout = 3 * time.Second
 
 // wrongSecret has the length of a real secret.
 var wrongSecret = make([]byte, 32)
@@ -65,7 +65,7 @@ func (w *worker) steal(ctx context.Context, a *plan.Steal) bool {
 // speakFor asks a node for what only the victim's client may have, and returns what it got. It then
 // confuses the node about which secrets were shown, to prepare the next attempt.
 func (w *worker) speakFor(ctx context.Context, node string, victim, own client.Credential) (got string, err error) {
-	ctx, cancel := w.within(ctx, stealPatience)
+	ctx, cancel := w.within(ctx, stealTimeout)
 	defer cancel()
 	t := &w.theft
 	if t.node != node || t.conn == nil {

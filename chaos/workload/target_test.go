@@ -139,7 +139,7 @@ func (target) Rot(string) error                               { return fault.Err
 func (target) CopyDisk(string) error                          { return fault.ErrUnsupported }
 func (target) Exchange(string, fault.Contents) error          { return fault.ErrUnsupported }
 func (target) Replace(context.Context, string) error          { return fault.ErrUnsupported }
-func (target) Intrude(fault.Stranger) error                   { return fault.ErrUnsupported }
+func (target) Intrude(fault.Intruder) error                   { return fault.ErrUnsupported }
 func (target) Expel(string) error                             { return fault.ErrUnsupported }
 func (target) Annex(context.Context, string, string) error    { return fault.ErrUnsupported }
 func (target) SetRate(string, fault.Rate) error               { return fault.ErrUnsupported }
@@ -163,7 +163,7 @@ func TestDrawnPlans(t *testing.T) {
 	first, _ := strconv.ParseUint(os.Getenv("CHAOS_FIRST"), 10, 64)
 	for seed := first; seed < first+seeds; seed++ {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Draw(seed, plan.Limits{Can: can, MostRate: 60, Duration: 15 * time.Second})
+			p := plan.Draw(seed, plan.Limits{Can: can, MaxRate: 60, Duration: 15 * time.Second})
 			playWorld(t, p, func(w *world) { playPlan(w, target{w}) })
 		})
 	}

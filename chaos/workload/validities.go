@@ -16,16 +16,16 @@ const (
 	// process's clock.
 	sharp   = time.Millisecond
 	sharper = 10 * time.Microsecond
-	// lostPoll is how often to check a grant that is no longer valid, and lostPatience for how
+	// lostPoll is how often to check a grant that is no longer valid, and lostTimeout for how
 	// long. After that, seldomPoll applies.
-	lostPoll     = 20 * time.Millisecond
-	lostPatience = 2 * time.Second
-	seldomPoll   = 500 * time.Millisecond
+	lostPoll    = 20 * time.Millisecond
+	lostTimeout = 2 * time.Second
+	seldomPoll  = 500 * time.Millisecond
 	// stoppedFor is the time between two clock readings that indicates a stopped or busy process.
 	// The check is then repeated.
 	stoppedFor = time.Millisecond
-	// mostTries bounds these repetitions.
-	mostTries = 50
+	// maxTries bounds these repetitions.
+	maxTries = 50
 )
 
 // holding is one acquisition that this process has or had.
@@ -131,7 +131,7 @@ func (b *validities) lostLocked(h *holding, now time.Time) {
 		h.lostAt = now
 	}
 	h.due = now.Add(lostPoll)
-	if now.Sub(h.lostAt) > lostPatience {
+	if now.Sub(h.lostAt) > lostTimeout {
 		h.due = now.Add(seldomPoll)
 	}
 }
@@ -159,7 +159,7 @@ type stater interface{ State() client.GrantState }
 // once records what is true at that moment.
 func (b *validities) sample(g stater) (now time.Time, st client.GrantState, left time.Duration) {
 	clocks := b.p.deps.Clocks
-	for range mostTries {
+	for range maxTries {
 		boot, before := clocks.Boot(), clocks.Mono.Now()
 		st = g.State()
 		now = clocks.Mono.Now()
@@ -273,7 +273,7 @@ func (b *validities) again(h *holding) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	old := h.due.Sub(h.lostAt) > lostPatience
+	old := h.due.Sub(h.lostAt) > lostTimeout
 	if h.grant.Session().Context().Err() != nil || h.timed && old {
 		b.forgetLocked(h)
 	}

@@ -22,14 +22,14 @@ func (w *worker) write(ctx context.Context, a *plan.Write) bool {
 	if a.Late && w.last != nil && w.last.grant.Path() == a.Path {
 		c.Token = uint64(w.last.grant.Token())
 	}
-	ctx, cancel := w.within(ctx, a.Patience)
+	ctx, cancel := w.within(ctx, a.Timeout)
 	defer cancel()
 	return w.writeValue(ctx, session, c, a.Clear)
 }
 
 // writeAsHolder writes the value of a lock that the worker holds.
 func (w *worker) writeAsHolder(ctx context.Context, v lockRequest, h *holding) {
-	ctx, cancel := w.within(ctx, v.Patience)
+	ctx, cancel := w.within(ctx, v.Timeout)
 	defer cancel()
 	w.writeValue(ctx, h.grant.Session(), history.Call{
 		Path: h.grant.Path(), Token: uint64(h.grant.Token()), GoesWithGrant: v.Writes == plan.WritesToGo,

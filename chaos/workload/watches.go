@@ -90,13 +90,17 @@ func (w *worker) consume(ctx context.Context, a *plan.Watch, s *watching, name s
 		var gone *client.CompactedError
 		switch {
 		case errors.As(err, &gone):
-			next.Step, next.After, next.Locks = history.WatchHistoryGone, position(gone.Position), locks(gone.Locks)
+			next.Step = history.WatchHistoryGone
+			next.After = position(gone.Position)
+			next.Locks = locks(gone.Locks)
 			s.seen(gone.Position, 0)
 		case err != nil:
 			end.Detail = err.Error()
 			continue
 		case e.Kind == client.EventListing:
-			next.Step, next.After, next.Locks = history.WatchListing, position(e.Position), locks(e.Locks)
+			next.Step = history.WatchListing
+			next.After = position(e.Position)
+			next.Locks = locks(e.Locks)
 			s.seen(e.Position, 0)
 		default:
 			next.Step, next.Change = history.WatchChange, change(e)
@@ -142,7 +146,7 @@ func (w *worker) hearAll(ctx context.Context) {
 		}
 		a := &plan.Acquire{Path: path, Mode: plan.Shared, Wait: plan.Forever, Through: plan.Handle, End: plan.EndRelease}
 		for tries := 0; !w.acquire(ctx, a) || !w.heard(ctx, s, w.last.grant.Token()); tries++ {
-			if !w.sleep(ctx, w.lately(tries)) {
+			if !w.sleep(ctx, w.backoff(tries)) {
 				return
 			}
 		}

@@ -39,9 +39,9 @@ type worker struct {
 const (
 	// maxSlots is the number of watch slots of a worker.
 	maxSlots = 8
-	// mostKept bounds the acquisitions that a worker keeps. It releases the oldest before it
+	// maxKept bounds the acquisitions that a worker keeps. It releases the oldest before it
 	// exceeds the bound.
-	mostKept = 3
+	maxKept = 3
 )
 
 // run runs the steps and then finishes.
@@ -80,11 +80,11 @@ func (w *worker) round(ctx context.Context) bool {
 			continue
 		}
 		w.idle++
-		if !w.pause(ctx, w.lately(w.idle)) {
+		if !w.pause(ctx, w.backoff(w.idle)) {
 			return false
 		}
 	}
-	if w.mono.Now().Sub(began) < leastPause && !w.pause(ctx, leastPause) {
+	if w.mono.Now().Sub(began) < minPause && !w.pause(ctx, minPause) {
 		return false // steps that take no time must not loop forever at one instant
 	}
 	if w.spec.Rounds == 0 {
@@ -184,8 +184,8 @@ func (w *worker) resume(ctx context.Context) {
 	}
 }
 
-// takeOverPatience bounds a take-over, which would never end without a quorum.
-const takeOverPatience = 10 * time.Second
+// takeOverTimeout bounds a take-over, which would never end without a quorum.
+const takeOverTimeout = 10 * time.Second
 
 // succeed takes over a session with all its grants.
 func (w *worker) succeed(ctx context.Context, c client.Credential) bool {
@@ -193,7 +193,7 @@ func (w *worker) succeed(ctx context.Context, c client.Credential) bool {
 		return false
 	}
 	defer w.slot.free()
-	ctx, cancel := w.within(ctx, takeOverPatience)
+	ctx, cancel := w.within(ctx, takeOverTimeout)
 	defer cancel()
 	session := w.slot.takeOver(ctx, w.name, c)
 	if session == nil {

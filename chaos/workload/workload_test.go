@@ -262,7 +262,7 @@ func TestProcessCrashesItself(t *testing.T) {
 func TestDrawnWorkloads(t *testing.T) {
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			p := plan.Draw(seed, plan.Limits{Calm: true, MostRate: 60, Duration: 15 * time.Second})
+			p := plan.Draw(seed, plan.Limits{Calm: true, MaxRate: 60, Duration: 15 * time.Second})
 			p.Settings.Voters = 3
 			playWorld(t, p, func(w *world) {
 				for _, name := range p.Clients() {

@@ -46,7 +46,7 @@ type kind struct {
 func (a *app) kindsCommand() *cobra.Command {
 	var all []kind
 	for _, k := range fault.Kinds() {
-		all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.Least})
+		all = append(all, kind{k.Name, k.Family, k.Does, k.Heals, k.Needs.String(), k.MinDuration})
 	}
 	return a.list("kinds", "List the kinds of faults",
 		`Lists the kinds of faults that can occur in a run, by the names used in plans. --kinds takes a

@@ -30,8 +30,8 @@ func drawn(cmd *cobra.Command) *recipeFlags {
 	flags.DurationVar(&limits.Duration, "time", 0, "virtual time under faults (default: chosen by the seed)")
 	flags.StringSliceVar(&limits.Kinds, "kinds", nil, "inject faults of exactly these kinds; lockstep-sim kinds lists them")
 	flags.BoolVar(&limits.Calm, "calm", false, "inject no faults")
-	flags.IntVar(&limits.MostClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
-	flags.IntVar(&limits.MostRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
+	flags.IntVar(&limits.MaxClients, "clients", 0, "maximum number of client processes (default: set by the scene)")
+	flags.IntVar(&limits.MaxRate, "rate", 0, "maximum planned operations per second (default: set by the scene)")
 	flags.StringSliceVar(&r.given.Mutants, "with-mutant", nil, "switch on these mutants; lockstep-sim mutants list shows them")
 	flags.StringSliceVar(&r.given.Silent, "silent", nil, "disable these oracles")
 	flags.IntVar(&r.given.Steps, "steps", 0,
@@ -59,7 +59,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	}
 	// Zero means that the flag was not given, so an explicit zero is an error.
 	for flag, n := range map[string]int64{
-		"time": int64(l.Duration), "clients": int64(l.MostClients), "rate": int64(l.MostRate), "steps": int64(recipe.Steps),
+		"time": int64(l.Duration), "clients": int64(l.MaxClients), "rate": int64(l.MaxRate), "steps": int64(recipe.Steps),
 	} {
 		if n <= 0 && cmd.Flags().Changed(flag) {
 			return swarm.Recipe{}, usage("%s: --%s %v: want more than 0, or leave it out", cmd.CommandPath(), flag, cmd.Flag(flag).Value)

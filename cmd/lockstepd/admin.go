@@ -88,7 +88,7 @@ func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	}))
 	if s.Admin.Pprof {
 		one := make(chan struct{}, 1)
-		handle := func(path string, h http.HandlerFunc) { mux.Handle(path, costly(one, h)) }
+		handle := func(path string, h http.HandlerFunc) { mux.Handle(path, oneAtATime(one, h)) }
 		handle("GET /traces", admin.Traces(d.recorder).ServeHTTP)
 		handle("GET /debug/pprof/", pprof.Index)
 		handle("GET /debug/pprof/cmdline", pprof.Cmdline)
@@ -100,8 +100,8 @@ func adminHandler(s *settings.Settings, d adminDeps) http.Handler {
 	return mux
 }
 
-// costly serves one request at a time, because each can slow down the whole node.
-func costly(one chan struct{}, next http.HandlerFunc) http.Handler {
+// oneAtATime serves one request at a time, because each can slow down the whole node.
+func oneAtATime(one chan struct{}, next http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if text := r.URL.Query().Get("seconds"); text != "" {
 			if n, err := strconv.ParseFloat(text, 64); err != nil || !(n >= 0 && n <= maxProfile) {

@@ -44,7 +44,7 @@ func certsInit(stdout io.Writer) *cobra.Command {
 		Use:     "init",
 		Short:   "Create the certificate authority of a new cluster",
 		Example: "  lockstepd certs init --dir pki --cluster orders",
-		Args:    nothing,
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			if err := settings.CheckCluster(cluster); err != nil {
 				return usagef("certs init: --cluster: %w", err)
@@ -70,7 +70,7 @@ func certsNode(stdout io.Writer) *cobra.Command {
 		Use:     "node ID",
 		Short:   "Issue the certificate of a node",
 		Example: "  lockstepd certs node n1 --authority pki --dir n1 --host 10.0.0.1",
-		Args:    takes(1, 1, "ID"),
+		Args:    rangeArgs(1, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := settings.CheckID(args[0]); err != nil {
 				return usagef("certs node: %w", err)
@@ -102,7 +102,7 @@ func certsClient(stdout io.Writer) *cobra.Command {
 client.yaml. Then the output directory has everything that a client's machine needs: copy it to
 /etc/lockstep there.`,
 		Example: "  lockstepd certs client operator --authority pki --dir client --endpoints 10.0.0.1:7411,10.0.0.2:7411",
-		Args:    takes(1, 1, "PRINCIPAL"),
+		Args:    rangeArgs(1, 1, "PRINCIPAL"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			for _, address := range endpoints {
 				if err := settings.CheckAddress(address); err != nil {

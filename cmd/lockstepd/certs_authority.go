@@ -49,7 +49,7 @@ func authorityAdd(stdout io.Writer, dir *string) *cobra.Command {
 		Long: `Creates the next authority of the same cluster. From now on, all folders that "lockstepd certs"
 writes contain both authorities. The command does nothing if there are two already.`,
 		Example: "  lockstepd certs authority add --dir pki",
-		Args:    nothing,
+		Args:    noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			added, err := pki.Add(*dir, certs.Validity{Now: time.Now(), For: valid})
 			if err != nil {
@@ -73,7 +73,7 @@ func authorityUse(stdout io.Writer, dir *string) *cobra.Command {
 		Long: `Lets the newest authority issue all certificates from now on. All nodes and clients must trust it by
 then. With the ID of the former authority, the command goes one step back.`,
 		Example: "  lockstepd certs authority use --dir pki",
-		Args:    takes(0, 1, "ID"),
+		Args:    rangeArgs(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := pki.Use(*dir, strings.Join(args, "")); err != nil {
 				return certError(err)
@@ -90,7 +90,7 @@ func authorityDrop(stdout io.Writer, dir *string) *cobra.Command {
 		Long: `Removes the former authority and its key. All nodes and clients must have certificates of the other
 one by then. With the ID of the next authority, the command gives that one up.`,
 		Example: "  lockstepd certs authority drop --dir pki",
-		Args:    takes(0, 1, "ID"),
+		Args:    rangeArgs(0, 1, "ID"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			dropped, err := pki.Drop(*dir, strings.Join(args, ""))
 			if err != nil {

@@ -26,7 +26,7 @@ ca.pem by the one of the authority. It does not need the old keys. It is safe to
 
 Copy the files to their machines afterwards. Nodes and clients notice them without a restart.`,
 		Example: "  lockstepd certs renew n1 n2 n3 client --authority pki",
-		Args:    takes(1, math.MaxInt, "DIR"),
+		Args:    rangeArgs(1, math.MaxInt, "DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			a, err := pki.Authority(authority)
 			if err != nil {

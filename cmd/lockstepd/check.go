@@ -35,7 +35,7 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 		return err
 	}
 	credentials, err := credentials(&loaded.Settings)
-	if err := errors.Join(err, usable(&loaded.Settings)); err != nil {
+	if err := errors.Join(err, checkAccess(&loaded.Settings)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(stdout, "%s\nThe configuration is valid for the user %s. The certificate of %s is valid until %s.\n",
@@ -46,8 +46,8 @@ func check(stdout io.Writer, loaded *settings.Loaded) error {
 	return err
 }
 
-// usable returns an error for each file, directory and port of the settings that this process may not use.
-func usable(s *settings.Settings) error {
+// checkAccess returns an error for each file, directory and port of the settings that this process may not use.
+func checkAccess(s *settings.Settings) error {
 	var problems []error
 	if s.Admin.Listen != "" {
 		_, err := adminPair(s)
@@ -56,9 +56,9 @@ func usable(s *settings.Settings) error {
 			problems = append(problems, coded(exits.Config, "admin.token: %w", err))
 		}
 	}
-	problems = append(problems, writable("data", s.Data))
+	problems = append(problems, checkWritable("data", s.Data))
 	if s.Audit.Size > 0 && s.Audit.Directory != "" { // otherwise it is a part of the data
-		problems = append(problems, writable("audit.directory", s.Audit.Directory))
+		problems = append(problems, checkWritable("audit.directory", s.Audit.Directory))
 	}
 	if s.Backup.Directory != "" { // the node would start nevertheless, and write no backups
 		problems = append(problems, backupDirectory(s.Backup.Directory))
@@ -73,7 +73,7 @@ func usable(s *settings.Settings) error {
 			problems = append(problems, err)
 		}
 	}
-	return errors.Join(append(problems, roomToStart(s))...)
+	return errors.Join(append(problems, checkFreeSpace(s))...)
 }
 
 // backupDirectory is like writable, but the node does not create this directory: its disk may not be mounted.
@@ -83,21 +83,21 @@ func backupDirectory(directory string) error {
 		return coded(exits.Config,
 			"backup.directory: %w: create it for the user of the node (install -d -m 700 -o %s %s)", err, userName(os.Geteuid()), directory)
 	}
-	return writable("backup.directory", directory)
+	return checkWritable("backup.directory", directory)
 }
 
-// roomToStart returns an error if the disk of the data has less free space than the node needs to start.
-func roomToStart(s *settings.Settings) error {
+// checkFreeSpace returns an error if the disk of the data has less free space than the node needs to start.
+func checkFreeSpace(s *settings.Settings) error {
 	// After an error, the check of the directory says why.
-	if free, err := disk.Free(existing(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
+	if free, err := disk.Free(nearestExisting(s.Data)); err == nil && free < uint64(s.Disk.MinFree) {
 		return fmt.Errorf("data: %w: %s has %d MiB, and the node does not start with less than %d MiB: make room, or lower disk.min-free",
 			disk.ErrNoSpace, s.Data, free>>20, s.Disk.MinFree>>20)
 	}
 	return nil
 }
 
-// writable returns an error if this process cannot change the directory and everything in it, or create it.
-func writable(key, directory string) error {
+// checkWritable returns an error if this process cannot change the directory and everything in it, or create it.
+func checkWritable(key, directory string) error {
 	if temporary(directory) {
 		return coded(exits.Config, "%s: %s is in a folder for temporary files, "+
 			"which the service loses when it or its machine stops: choose another directory", key, directory)
@@ -116,19 +116,19 @@ func writable(key, directory string) error {
 	})
 	advice := "chown -R"
 	if errors.Is(err, fs.ErrNotExist) {
-		advice, err = "install -d -m 700 -o", mayWrite(existing(directory), true)
+		advice, err = "install -d -m 700 -o", mayWrite(nearestExisting(directory), true)
 	}
 	if err == nil {
 		return nil
 	}
 	name := userName(os.Geteuid())
-	remedy := cmp.Or(outOfReach(directory, err),
+	remedy := cmp.Or(pathRemedy(directory, err),
 		fmt.Sprintf("give it to this user (%s %s %s), or choose another directory", advice, name, directory))
 	return coded(exits.Config, "%s: the user %s cannot write to %s: %w; %s", key, name, directory, err, remedy)
 }
 
-// existing returns the path or, if this process finds nothing there, the nearest folder above it that it finds.
-func existing(path string) string {
+// nearestExisting returns the path or, if this process finds nothing there, the nearest folder above it that it finds.
+func nearestExisting(path string) string {
 	for path != filepath.Dir(path) {
 		if _, err := os.Stat(path); err == nil {
 			break
@@ -152,7 +152,7 @@ func mayWrite(path string, directory bool) error {
 // becomeOwner makes root the owner of the data, as whom the node runs. Data that does not exist yet will belong to the
 // owner of the folder in which it is created.
 func becomeOwner(data string) error {
-	data = existing(data)
+	data = nearestExisting(data)
 	info, err := os.Stat(data)
 	if err != nil || os.Geteuid() != 0 {
 		return nil //nolint:nilerr // the check of the directory says why

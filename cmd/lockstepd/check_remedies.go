@@ -25,15 +25,15 @@ func temporary(path string) bool {
 
 // within reports whether a path is at or below one of the folders, or leads there through symbolic links.
 func within(path string, folders ...string) bool {
-	target, _ := filepath.EvalSymlinks(existing(path)) // "" is in no folder
+	target, _ := filepath.EvalSymlinks(nearestExisting(path)) // "" is in no folder
 	return slices.ContainsFunc(folders, func(folder string) bool {
 		return strings.HasPrefix(path+"/", folder+"/") || strings.HasPrefix(target+"/", folder+"/")
 	})
 }
 
-// outOfReach says what to do if a path has failed with err, and another owner would not help. Otherwise it returns "".
-func outOfReach(path string, err error) string {
-	above := existing(filepath.Dir(path))
+// pathRemedy says what to do if a path has failed with err, and another owner would not help. Otherwise it returns "".
+func pathRemedy(path string, err error) string {
+	above := nearestExisting(filepath.Dir(path))
 	closed := errors.Is(unix.Access(above, unix.X_OK), fs.ErrPermission)
 	switch {
 	case errors.Is(err, syscall.EROFS):
@@ -59,7 +59,7 @@ func withRemedy(err error, otherwise string) error {
 			}
 			remedy = fmt.Sprintf("run chgrp %s %s && chmod 640 %s", group, file.Path, file.Path)
 		}
-		remedy = cmp.Or(outOfReach(file.Path, err), remedy)
+		remedy = cmp.Or(pathRemedy(file.Path, err), remedy)
 	}
 	if remedy == "" {
 		return err

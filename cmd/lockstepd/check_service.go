@@ -24,8 +24,8 @@ const serviceUnit = "lockstepd.service"
 // asServiceVariable is set in the environment of a check that runs with the settings of the service.
 const asServiceVariable = "LOCKSTEPD_CHECK_AS_SERVICE"
 
-// firstOfSystemd is the first exit code with which systemd says that it could not start a process as its unit demands.
-const firstOfSystemd = 200
+// minSystemdExitCode is the first exit code with which systemd says that it could not start a process as its unit demands.
+const minSystemdExitCode = 200
 
 // notForChecks matches the settings of a unit that say what runs when, and not what it may do.
 var notForChecks = regexp.MustCompile(
@@ -90,7 +90,7 @@ func runAsService(command []string, stdout io.Writer) (asked bool, err error) {
 	if err == nil {
 		return true, nil
 	}
-	if code := run.ProcessState.ExitCode(); code >= firstOfSystemd {
+	if code := run.ProcessState.ExitCode(); code >= minSystemdExitCode {
 		return true, coded(exits.Config,
 			"systemd cannot start a process with the settings of %s (%d): `journalctl --lines 20` says why", serviceUnit, code)
 	}

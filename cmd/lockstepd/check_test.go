@@ -47,7 +47,7 @@ func TestWritableDirectories(t *testing.T) {
 	for path, fine := range map[string]bool{
 		filepath.Join(dir, "data"): true, filepath.Join(dir, "new/one"): true, filepath.Join(file, "data"): false,
 	} {
-		err := writable("data", path)
+		err := checkWritable("data", path)
 		assert.Equal(t, fine, err == nil, "%s: %v", path, err)
 	}
 }

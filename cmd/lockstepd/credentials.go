@@ -63,15 +63,15 @@ func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credenti
 	if err := c.Check(); err != nil {
 		return nil, coded(exits.Config, "tls.certificate: %w; to renew it: `lockstepd certs renew`", err)
 	}
-	if err := private(s.TLS.Key); err != nil {
+	if err := checkKeyPermissions(s.TLS.Key); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// private returns an error if users other than the node's can read the private key. If the file belongs to
+// checkKeyPermissions returns an error if users other than the node's can read the private key. If the file belongs to
 // root, its group may read it: that is how packages and Kubernetes give a secret to one service.
-func private(path string) error {
+func checkKeyPermissions(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return coded(exits.Config, "tls.key: %w", err)

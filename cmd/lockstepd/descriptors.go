@@ -8,16 +8,16 @@ import (
 	"syscall"
 )
 
-// ownDescriptors is how many file descriptors a node keeps for its log, snapshots, audit log, admin HTTP and connections to
+// reservedDescriptors is how many file descriptors a node keeps for its log, snapshots, audit log, admin HTTP and connections to
 // other nodes. If it may open few, it keeps half of them.
-const ownDescriptors = 1024
+const reservedDescriptors = 1024
 
 // spareDescriptors returns how many TCP connections a port can accept, up to most. It also returns a function that warns, once,
 // that they were not enough. A Redis port gets half of all, so that its clients cannot keep nodes and operators out.
 func spareDescriptors(most int, withRedis bool, logger *slog.Logger) (spare int, warn func()) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) == nil { // Go has raised it to the hard limit
-		most = min(most, int(min(limit.Cur-min(limit.Cur/2, ownDescriptors), 1<<30)))
+		most = min(most, int(min(limit.Cur-min(limit.Cur/2, reservedDescriptors), 1<<30)))
 	}
 	if withRedis {
 		most /= 2

@@ -24,7 +24,7 @@ import (
 )
 
 func devCommand(stdout io.Writer) *cobra.Command {
-	cfg := dev.Config{Ports: launch.UsualPorts()}
+	cfg := dev.Config{Ports: launch.DefaultPorts()}
 	level := settings.New().Flags.Lookup("log-level")
 	cmd := &cobra.Command{
 		Use:   "dev",
@@ -45,7 +45,7 @@ the others at the next free ports. Clients need no password there, unless you ad
 		Example: `  lockstepd dev
   lockstepd dev --data /tmp/play --nodes 5
   lockstepd dev --redis 127.0.0.1:6379`,
-		Args: nothing,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("nodes") && (cfg.Nodes < 1 || cfg.Nodes > launch.MaxNodes) {
 				return usagef("dev: --nodes %d: want 1 to %d", cfg.Nodes, launch.MaxNodes)
@@ -60,7 +60,7 @@ the others at the next free ports. Clients need no password there, unless you ad
 	cmd.Flags().StringVar(&cfg.Data, "data", cmp.Or(os.Getenv(client.EnvData), client.DefaultDataDir),
 		"directory for all files of the cluster ($LOCKSTEP_DATA)")
 	cmd.Flags().IntVar(&cfg.Nodes, "nodes", 0, "number of nodes of a new cluster, 1 to 9 (default 3)")
-	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.UsualHTTPPort, "port of the HTTP API without TLS; 0: none")
+	cmd.Flags().Uint16Var(&cfg.HTTPPort, "http-port", dev.DefaultHTTPPort, "port of the HTTP API without TLS; 0: none")
 	cmd.Flags().Func("redis", "loopback `address` of the first node's Redis port; port 0: any (default none)", func(text string) error {
 		cfg.Redis, _ = netip.ParseAddrPort(strings.Replace(text, "localhost:", "127.0.0.1:", 1)) // the zero address is not on loopback
 		if !cfg.Redis.Addr().IsLoopback() {
@@ -83,7 +83,7 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	}
 	ctx, hurry, release := stopping(parent)
 	defer release()
-	asker := asker{steer: cfg.Redis.IsValid()}
+	asker := healthChecker{steer: cfg.Redis.IsValid()}
 	defer asker.close()
 	return dev.Run(ctx, hurry, cfg, dev.Deps{
 		Program: program,
@@ -93,8 +93,8 @@ func runDev(parent context.Context, cfg dev.Config, level string, stdout io.Writ
 	})
 }
 
-// asker requests the cluster's health through an ordinary client.
-type asker struct {
+// healthChecker requests the cluster's health through an ordinary client.
+type healthChecker struct {
 	// mu is held during a question.
 	mu     sync.Mutex
 	client *client.Client
@@ -103,7 +103,7 @@ type asker struct {
 	steer bool
 }
 
-func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
+func (a *healthChecker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.Health {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.client == nil {
@@ -141,13 +141,13 @@ func (a *asker) ask(ctx context.Context, l launch.Layout, p *launch.Plan) dev.He
 	return h
 }
 
-func (a *asker) close() {
+func (a *healthChecker) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closeLocked()
 }
 
-func (a *asker) closeLocked() {
+func (a *healthChecker) closeLocked() {
 	if a.client != nil {
 		_ = a.client.Close()
 		a.client = nil

@@ -44,7 +44,7 @@ clients to other nodes while it is not ready, but do not restart it: it may be w
 		Example: `  lockstepd health
   lockstepd health --ready
   lockstepd health --config n1/node.yaml`,
-		Args: nothing,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			given := cmd.Flags().Changed("config")
 			if !given && cmd.Flags().Changed("admin-listen") {

@@ -87,7 +87,7 @@ func TestPrivateKeyIsPrivate(t *testing.T) {
 		0o600: true, 0o400: true, 0o640: os.Getuid() == 0, 0o440: os.Getuid() == 0, 0o660: false, 0o644: false, 0o604: false,
 	} {
 		require.NoError(t, os.Chmod(key, mode))
-		assert.Equal(t, fine, private(key) == nil, "%v", mode)
+		assert.Equal(t, fine, checkKeyPermissions(key) == nil, "%v", mode)
 	}
 }
 

@@ -58,13 +58,13 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 	})
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
 		recoverCommand(stdout), manual.Command("lockstepd", version.String()))
-	version.AddTo(root, "", nothing)
+	version.AddTo(root, "", noArgs)
 	span.Everywhere(root)
 	return root
 }
 
-// takes requires least to most arguments. Errors call a missing one by the name.
-func takes(least, most int, name string) cobra.PositionalArgs {
+// rangeArgs requires least to most arguments. Errors call a missing one by the name.
+func rangeArgs(least, most int, name string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < least:
@@ -76,5 +76,5 @@ func takes(least, most int, name string) cobra.PositionalArgs {
 	}
 }
 
-// nothing reports any argument as an error.
-var nothing = takes(0, 0, "")
+// noArgs reports any argument as an error.
+var noArgs = rangeArgs(0, 0, "")

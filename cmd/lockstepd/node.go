@@ -167,8 +167,12 @@ func scheduleOf(s *settings.Settings, node *nodes.Node, measured *metrics.Metric
 func nodeConfig(s *settings.Settings) nodes.Config {
 	cfg := nodes.DefaultConfig()
 	cfg.Config = s.Raft
-	cfg.Node, cfg.Cluster, cfg.Version = s.Node, s.Cluster, version.Agent("lockstepd")
-	cfg.Listen, cfg.Address, cfg.Members = s.Listen, s.AdvertiseAddress(), s.Members
+	cfg.Node = s.Node
+	cfg.Cluster = s.Cluster
+	cfg.Version = version.Agent("lockstepd")
+	cfg.Listen = s.Listen
+	cfg.Address = s.AdvertiseAddress()
+	cfg.Members = s.Members
 	cfg.Operators, cfg.Lengthening = s.Operators, int(s.Sessions.Lengthening)
 	cfg.StopTimeout, cfg.FormAfter = s.Stop.Timeout, s.Form.After
 	cfg.WallTime = true

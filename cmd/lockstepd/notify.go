@@ -38,7 +38,7 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 	for last := ""; ; {
 		if node.Healthy() == nil {
 			state := daemon.SdNotifyWatchdog
-			if now := situation(node); now != last {
+			if now := statusLine(node); now != last {
 				state += "\n" + daemon.SdNotifyReady + "\nSTATUS=" + now
 				last = now
 			}
@@ -55,8 +55,8 @@ func notify(ctx context.Context, node reported, interval time.Duration, logger *
 	}
 }
 
-// situation says in one line whether the node serves clients, as `systemctl status` shows it.
-func situation(node reported) string {
+// statusLine says in one line whether the node serves clients, as `systemctl status` shows it.
+func statusLine(node reported) string {
 	if err := node.Ready(); err != nil {
 		return "Running, but cannot serve clients: " + strings.TrimPrefix(err.Error(), "nodes: ")
 	}

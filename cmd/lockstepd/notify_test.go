@@ -16,19 +16,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// patient is a node that first does not run, then waits for a leader, then serves.
-type patient struct {
+// fakeNode is a node that first does not run, then waits for a leader, then serves.
+type fakeNode struct {
 	healthy, ready atomic.Bool
 	// asked counts how often somebody asked whether it runs.
 	asked atomic.Int64
 }
 
-func (p *patient) Healthy() error {
+func (p *fakeNode) Healthy() error {
 	p.asked.Add(1)
 	return unless(p.healthy.Load(), "nodes: not running")
 }
 
-func (p *patient) Ready() error {
+func (p *fakeNode) Ready() error {
 	if !p.healthy.Load() {
 		return errors.New("nodes: not running")
 	}
@@ -62,7 +62,7 @@ func TestNotify(t *testing.T) {
 			}
 		}
 	}
-	node := new(patient)
+	node := new(fakeNode)
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -84,7 +84,7 @@ func TestNotify(t *testing.T) {
 // Without systemd, notify ends at once.
 func TestNotifyWithoutSupervisor(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "")
-	node := new(patient)
+	node := new(fakeNode)
 	node.healthy.Store(true)
 	notify(t.Context(), node, time.Hour, slog.New(slog.DiscardHandler))
 }

@@ -59,7 +59,7 @@ and says so.
 All options of "lockstepd serve" are accepted.`,
 		Example: `  lockstepd recover --config node.yaml                  # shows what would happen
   lockstepd recover --config node.yaml --accept-loss    # on one node only`,
-		Args: nothing,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := load(loaded, file); err != nil {
 				return err
@@ -105,8 +105,9 @@ func recoverFrom(ctx context.Context, s *settings.Settings, file string, accept 
   state     epoch %d, %d locks, %d sessions, %d leases, %d values, last token %d
   members   %s
 `, s.Node, s.Cluster, s.Data, have.End.Index, have.End.Term, have.Saved.UTC().Format("2006-01-02 15:04:05 MST"),
-		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Leases, counts.Values, have.Engine.LastToken(), listed(have.End.Servers, run))
-	if err := needless(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
+		have.Engine.Epoch(), counts.Locks, counts.Sessions, counts.Leases, counts.Values, have.Engine.LastToken(),
+		describeMembers(have.End.Servers, run))
+	if err := checkRecoveryNeeded(s.Node, survivors.Node{Term: have.End.Term, Index: have.End.Index, Epoch: have.Engine.Epoch()},
 		others, run); err != nil {
 		return err
 	}
@@ -145,8 +146,8 @@ What to do next:
 	return err
 }
 
-// needless returns an error if the cluster can go on without this node's data, or better with that of another one.
-func needless(node string, own survivors.Node, others []raftwire.Server, run map[string]survivors.Node) error {
+// checkRecoveryNeeded returns an error if the cluster can go on without this node's data, or better with that of another one.
+func checkRecoveryNeeded(node string, own survivors.Node, others []raftwire.Server, run map[string]survivors.Node) error {
 	for _, m := range others {
 		if run[m.Node].Epoch > own.Epoch {
 			return coded(exits.Config, "recover: %s has begun epoch %d already, and the cluster goes on there: "+
@@ -192,8 +193,8 @@ func configFlag(file string) string {
 	return " --config " + file
 }
 
-// listed names the members, with what is known about each.
-func listed(members []raftwire.Server, run map[string]survivors.Node) string {
+// describeMembers names the members, with what is known about each.
+func describeMembers(members []raftwire.Server, run map[string]survivors.Node) string {
 	var all []string
 	for _, m := range members {
 		what := m.Node + " at " + m.Address

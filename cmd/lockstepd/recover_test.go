@@ -50,7 +50,7 @@ func TestRecoveryThatIsNotNeeded(t *testing.T) {
 			map[string]survivors.Node{"n2": {Term: 3, Index: 9, Epoch: 2}, "n3": {Term: 3, Index: 9, Epoch: 2}}, "lockstep members add n1 ADDRESS",
 		},
 	} {
-		err := needless("n1", survivors.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
+		err := checkRecoveryNeeded("n1", survivors.Node{Term: 3, Index: 10, Epoch: 1}, others, c.run)
 		if c.want == "" {
 			assert.NoError(t, err, name)
 			continue

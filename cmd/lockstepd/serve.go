@@ -32,7 +32,7 @@ flag. Flags override the file. Relative paths in the file are relative to its di
 		Example: `  lockstepd serve --config node.yaml
   lockstepd serve --config node.yaml --check
   lockstepd serve --config node.yaml --log-level debug`,
-		Args: nothing,
+		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := load(loaded, file); err != nil {
 				return err

@@ -15,35 +15,35 @@ import (
 
 func TestRefusesAnotherSize(t *testing.T) {
 	dir := t.TempDir()
-	_, err := Layout{dir}.Prepare(1, UsualPorts())
+	_, err := Layout{dir}.Prepare(1, DefaultPorts())
 	require.NoError(t, err)
-	_, err = Layout{dir}.Prepare(3, UsualPorts())
+	_, err = Layout{dir}.Prepare(3, DefaultPorts())
 	require.ErrorIs(t, err, ErrPlan)
 	assert.Contains(t, err.Error(), "has a cluster of 1 nodes, not 3")
-	_, err = Layout{dir}.Prepare(10, UsualPorts())
+	_, err = Layout{dir}.Prepare(10, DefaultPorts())
 	require.ErrorIs(t, err, ErrPlan)
 }
 
 func TestRefusesAPortThatSomebodyTook(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := Layout{dir}.Prepare(1, UsualPorts())
+	plan, err := Layout{dir}.Prepare(1, DefaultPorts())
 	require.NoError(t, err)
 	conn, err := net.ListenPacket("udp", plan.Members[0].Address)
 	require.NoError(t, err)
 	defer conn.Close()
-	_, err = Layout{dir}.Prepare(0, UsualPorts())
+	_, err = Layout{dir}.Prepare(0, DefaultPorts())
 	require.ErrorIs(t, err, ErrBusy)
 	assert.Contains(t, err.Error(), plan.Members[0].Address+" of n1 is in use")
 }
 
 func TestTakesOtherPortsWhenTheUsualOnesAreTaken(t *testing.T) {
 	// The plan avoids the usual port, whether this test or another process holds it.
-	if conn, err := net.ListenPacket("udp", loopback(UsualPorts().Listen)); err == nil {
+	if conn, err := net.ListenPacket("udp", loopback(DefaultPorts().Listen)); err == nil {
 		defer conn.Close()
 	}
-	plan, err := pick(3, UsualPorts())
+	plan, err := pick(3, DefaultPorts())
 	require.NoError(t, err)
-	assert.NotEqual(t, loopback(UsualPorts().Listen), plan.Members[0].Address)
+	assert.NotEqual(t, loopback(DefaultPorts().Listen), plan.Members[0].Address)
 	require.NoError(t, plan.taken())
 }
 
@@ -69,7 +69,7 @@ func TestRefusesAForeignPlan(t *testing.T) {
 func TestFailedCertificatesAreNoFirstStart(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(Layout{dir}.pki(), nil, 0o600))
-	_, err := Layout{dir}.Prepare(0, UsualPorts())
+	_, err := Layout{dir}.Prepare(0, DefaultPorts())
 	require.ErrorContains(t, err, "certificate authority")
 	plan, err := Layout{dir}.Plan()
 	require.NoError(t, err)

@@ -13,8 +13,8 @@ type Ports struct {
 	Listen, Admin int
 }
 
-// UsualPorts returns the default ports.
-func UsualPorts() Ports { return Ports{Listen: 7411, Admin: 7421} }
+// DefaultPorts returns the default ports.
+func DefaultPorts() Ports { return Ports{Listen: 7411, Admin: 7421} }
 
 // maxTries bounds how many ports are tried. The ports are not left to the system to
 // choose, because it could assign such a port to another program while the node is down.

@@ -41,7 +41,7 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, 
 		if err := saveBundle(dir, a); err != nil {
 			return all, err
 		}
-		pair, err := again(a, old, validity)
+		pair, err := reissue(a, old, validity)
 		if err != nil {
 			return all, fmt.Errorf("%s: %w", path, err)
 		}
@@ -65,8 +65,8 @@ func Renew(a *certs.Authority, dir string, validity certs.Validity) ([]Renewed, 
 	return all, nil
 }
 
-// again issues a certificate with the names of an old one.
-func again(a *certs.Authority, old *x509.Certificate, validity certs.Validity) (certs.Pair, error) {
+// reissue issues a certificate with the names of an old one.
+func reissue(a *certs.Authority, old *x509.Certificate, validity certs.Validity) (certs.Pair, error) {
 	principal, node, err := certs.Identity(old)
 	if err != nil {
 		return certs.Pair{}, err

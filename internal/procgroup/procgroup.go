@@ -43,9 +43,9 @@ type Process struct {
 	sending bool
 }
 
-// longestLine is the length in bytes at which a line is split, so that a child cannot exhaust the
+// maxLine is the length in bytes at which a line is split, so that a child cannot exhaust the
 // parent's memory.
-const longestLine = 64 << 20
+const maxLine = 64 << 20
 
 // Run starts a program as the leader of a new process group, and reads its output. On Linux, the program is killed when
 // this process ends for any reason.
@@ -99,7 +99,7 @@ func readLines(out *os.File, line func([]byte)) {
 		part, err := in.ReadSlice('\n')
 		whole = append(whole, part...)
 		full := errors.Is(err, bufio.ErrBufferFull)
-		if full && len(whole) < longestLine {
+		if full && len(whole) < maxLine {
 			continue
 		}
 		if len(whole) > 0 {

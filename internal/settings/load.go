@@ -100,7 +100,7 @@ func (l *Loaded) entry(prefix string, name, value *yaml.Node) error {
 	}
 	option := l.option(key)
 	if option == nil {
-		return l.problem(name, key, "no such option%s", l.meant(prefix, name.Value))
+		return l.problem(name, key, "no such option%s", l.suggestion(prefix, name.Value))
 	}
 	written := value.Value
 	switch {
@@ -141,9 +141,9 @@ func (l *Loaded) entry(prefix string, name, value *yaml.Node) error {
 	return nil
 }
 
-// meant returns the end of the message about an unknown option: a suggestion, preferably from the
+// suggestion returns the end of the message about an unknown option: a suggestion, preferably from the
 // same group.
-func (l *Loaded) meant(prefix, name string) string {
+func (l *Loaded) suggestion(prefix, name string) string {
 	here := l.keys(prefix)
 	// Other programs write such names with underscores.
 	if near := suggest.Near(strings.ReplaceAll(name, "_", "-"), here); near != "" {

@@ -97,7 +97,9 @@ func Default() Settings {
 	s.Audit.Size, s.Audit.Keep = 256<<20, 90*24*time.Hour
 	s.Disk.MinFree, s.Disk.SegmentSize = Bytes(files.MinFree), Bytes(files.SegmentSize)
 	s.Backup.Every, s.Backup.Keep = 6*time.Hour, 28
-	s.Sessions.Lengthening, s.Form.After, s.Stop.Timeout = uint64(node.Lengthening), node.FormAfter, node.StopTimeout
+	s.Sessions.Lengthening = uint64(node.Lengthening)
+	s.Form.After = node.FormAfter
+	s.Stop.Timeout = node.StopTimeout
 	return s
 }
 

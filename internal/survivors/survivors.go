@@ -18,8 +18,8 @@ import (
 	"lockstep/transport/secure"
 )
 
-// patience bounds how long Find waits for answers.
-const patience = 5 * time.Second
+// timeout bounds how long Find waits for answers.
+const timeout = 5 * time.Second
 
 // Node is what is known of a node that runs with data of the cluster.
 type Node struct {
@@ -51,7 +51,7 @@ func Find(
 }
 
 func ask(ctx context.Context, network transport.Network, hello *lockstepv1.Hello, addresses map[string]string) map[string]Node {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	var mu sync.Mutex

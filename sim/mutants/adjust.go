@@ -51,7 +51,7 @@ var readersAndWriters = acquires(func(n int, a *plan.Acquire) {
 var upgraders = acquires(func(n int, a *plan.Acquire) {
 	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
 	a.Mode, a.Wait, a.Hold, a.End, a.Owner = plan.Shared, plan.Forever, 0, plan.EndRelease, 0
-	a.Become, a.BecomeWait, a.Patience = plan.Exclusive, plan.Forever, 0
+	a.Become, a.BecomeWait, a.Timeout = plan.Exclusive, plan.Forever, 0
 	a.Keep = max(a.Keep, 200*time.Millisecond)
 })
 
@@ -69,7 +69,7 @@ var extended = acquires(func(n int, a *plan.Acquire) { a.Keep, a.Extend = a.Hold
 var delayed = acquires(func(n int, a *plan.Acquire) { a.Delay = time.Duration(1+n%4) * time.Second })
 
 // impatient makes clients give up acquires when the request may or may not have arrived.
-var impatient = acquires(func(n int, a *plan.Acquire) { a.Patience = time.Duration(1+n%8) * 40 * time.Millisecond })
+var impatient = acquires(func(n int, a *plan.Acquire) { a.Timeout = time.Duration(1+n%8) * 40 * time.Millisecond })
 
 // trying makes all workers try to acquire the same two locks without waiting, and keep them for a
 // moment.

@@ -92,7 +92,7 @@ func revoked(yield time.Duration) func(*plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2"}
 	return func(p *plan.Plan) {
 		acquires(func(n int, a *plan.Acquire) {
-			a.Path, a.Mode, a.Wait, a.Patience = hot[n%2], plan.Exclusive, plan.Forever, 0
+			a.Path, a.Mode, a.Wait, a.Timeout = hot[n%2], plan.Exclusive, plan.Forever, 0
 			a.Keep, a.Hold, a.Yield, a.End = time.Second, 0, yield, plan.EndRelease
 			a.Act = a.Keep / 16
 		})(p)
@@ -122,7 +122,7 @@ func overlapping(patience time.Duration) func(*plan.Plan) {
 		for n, a := range plan.Actions[*plan.AcquireAll](*p) {
 			a.Locks = []plan.LockRequest{{Path: hot[n%3], Mode: plan.Exclusive}, {Path: hot[(n+1)%3], Mode: plan.Exclusive}}
 			a.Wait, a.Keep, a.Act, a.End = plan.Forever, 100*time.Millisecond, 25*time.Millisecond, plan.EndRelease
-			a.Patience = patience * time.Duration(1+n%8) / 4
+			a.Timeout = patience * time.Duration(1+n%8) / 4
 		}
 	}
 }

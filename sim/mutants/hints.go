@@ -25,7 +25,7 @@ func habits(names ...string) plan.Limits { return plan.Limits{Habits: names} }
 
 // few restricts the draw to these faults and to two slow clients, whose runs are cheap.
 func few(names ...string) plan.Limits {
-	return plan.Limits{Kinds: names, Calm: len(names) == 0, MostClients: 2, MostRate: 20}
+	return plan.Limits{Kinds: names, Calm: len(names) == 0, MaxClients: 2, MaxRate: 20}
 }
 
 // hints lists the mutants that seldom take effect in unrestricted runs.
@@ -36,7 +36,7 @@ var hints = map[string]hint{
 	"lock-delays-end-with-leader": {limits: kinds("transfers", "crash-leader", "client-crash"), adjust: all(hot, delayed)},
 	"no-clock-rate-margin":        {limits: plan.Limits{Scene: plan.SceneRatesAtBound}},
 	"hold-by-wall-clock":          {limits: kinds("client-wall-back", "client-cut-off"), adjust: all(hot, held)},
-	"validity-by-wall-clock":      {limits: plan.Limits{Kinds: []string{"jitter"}, MostClients: 2}, adjust: all(hot, setBackWhenCutOff)},
+	"validity-by-wall-clock":      {limits: plan.Limits{Kinds: []string{"jitter"}, MaxClients: 2}, adjust: all(hot, setBackWhenCutOff)},
 	"valid-until-told":            {limits: kinds("client-cut-off", "client-pause", "zombie"), adjust: hot},
 	"release-not-retried":         {limits: few("transfers", "crash-leader", "pause-leader"), adjust: hot},
 	"unknown-outcome-is-refusal":  {limits: few(), adjust: all(hot, deafLeaders)},
@@ -72,7 +72,7 @@ var hints = map[string]hint{
 	"removed-node-accepted":          {limits: kinds("stolen-key")},
 	"audit-repeats-after-restart":    {limits: kinds("crash")},
 	"audit-hides-gap":                {adjust: directed("installed")},
-	"leader-yields-after-snapshot":   {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: rareSnapshots},
+	"leader-yields-after-snapshot":   {limits: plan.Limits{Calm: true, MaxClients: 2}, adjust: rareSnapshots},
 	"level-raised-early":             {limits: kinds("transfers"), adjust: twoVersions},
 	"extension-from-answer":          {limits: kinds("slow-client", "jitter"), adjust: all(hot, held, extended)},
 	"extension-ignored":              {limits: kinds("jitter"), adjust: all(hot, held, extended)},
@@ -95,7 +95,7 @@ var hints = map[string]hint{
 	"value-version-ignored":       {limits: habits("writer")},
 	"value-survives-expiry":       {limits: habits("writer")},
 	"value-lost-with-last-holder": {limits: habits("writer")},
-	"value-read-from-memory":      {limits: plan.Limits{Calm: true, MostClients: 2}, adjust: rereading},
+	"value-read-from-memory":      {limits: plan.Limits{Calm: true, MaxClients: 2}, adjust: rereading},
 
 	// Revocation and changes of the TTL.
 	"revoked-dropped-at-once": {limits: habits("revoker"), adjust: revoked(300 * time.Millisecond)},

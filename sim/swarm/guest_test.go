@@ -21,7 +21,7 @@ import (
 
 // Digests depend on the seed alone, not on the other runs, their order, concurrency or the host.
 func TestSeedIsOneExecution(t *testing.T) {
-	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MostClients: 2, MostRate: 20}}
+	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
 		r, err := PlayAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, Again: 3},
 			Deps{Play: simtest.Play(t), Now: clockwork.NewRealClock().Now})
@@ -62,7 +62,7 @@ func TestClocksAtTheBoundAndBeyond(t *testing.T) {
 
 // A run that never finishes is ended and reports why it is broken.
 func TestEndlessRunEnds(t *testing.T) {
-	p := Recipe{Limits: plan.Limits{Duration: time.Minute, MostClients: 1, MostRate: 1}}.Draw(1)
+	p := Recipe{Limits: plan.Limits{Duration: time.Minute, MaxClients: 1, MaxRate: 1}}.Draw(1)
 	var printed bytes.Buffer
 	o, err := simtest.Host(t).Run(t.Context(), host.Run{
 		Seed: 1, Args: []string{"-latest=5s"}, Stdin: strings.NewReader(p.String()), Stdout: &printed, Stderr: io.Discard,

@@ -89,8 +89,8 @@ func (r Recipe) flags() string {
 	add(l.Duration != 0, "time %v", l.Duration)
 	add(len(l.Kinds) > 0, "kinds %s", strings.ReplaceAll(strings.Join(l.Kinds, ","), " ", `\ `)) // for a shell
 	add(l.Calm, "calm")
-	add(l.MostClients != 0, "clients %d", l.MostClients)
-	add(l.MostRate != 0, "rate %d", l.MostRate)
+	add(l.MaxClients != 0, "clients %d", l.MaxClients)
+	add(l.MaxRate != 0, "rate %d", l.MaxRate)
 	add(len(r.Mutants) > 0, "with-mutant %s", strings.Join(r.Mutants, ","))
 	return b.String()
 }

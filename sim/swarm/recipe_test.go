@@ -34,7 +34,7 @@ func TestCommandReplaysTheRecipe(t *testing.T) {
 		},
 		{
 			"some kinds",
-			Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MostClients: 2}},
+			Recipe{Limits: plan.Limits{Kinds: []string{"crash", "shape=ring"}, MaxClients: 2}},
 			"bin/lockstep-sim run --seed 7 --kinds crash,shape=ring --clients 2",
 		},
 		{

@@ -268,7 +268,7 @@ func TestGates(t *testing.T) {
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
 	// Only a quarter of the seeds have faults that begin at events, so all pairs take more seeds than all other kinds.
-	timed := Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Transport: plan.Auto, Can: fault.EverythingCan &^ fault.CanReport}}}
+	timed := Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Transport: plan.Auto, Can: fault.AllCapabilities &^ fault.CanReport}}}
 	for _, c := range []struct {
 		name  string
 		cfg   Config

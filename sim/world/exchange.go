@@ -79,7 +79,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 }
 
 // Intrude starts a process of a stranger.
-func (w *World) Intrude(s fault.Stranger) error {
+func (w *World) Intrude(s fault.Intruder) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n, err := w.node(s.Name)
@@ -115,7 +115,7 @@ func (w *World) Intrude(s fault.Stranger) error {
 
 // ownCluster reports whether a stranger may form a cluster, which it may only do with other
 // strangers.
-func (w *World) ownCluster(s fault.Stranger) bool {
+func (w *World) ownCluster(s fault.Intruder) bool {
 	for _, name := range s.Members {
 		if n, err := w.node(name); err != nil || !n.stranger {
 			return false

@@ -108,7 +108,7 @@ func (w *World) Resume(name string) error {
 func (w *World) Preempt(node string, p fault.Preemption) error {
 	n, err := w.node(node)
 	if err == nil {
-		n.clocks.Preempt(func() { w.delays.draw(p.Share, p.Most) })
+		n.clocks.Preempt(func() { w.delays.draw(p.Share, p.Max) })
 		n.lag.Store(int64(p.Apply))
 	}
 	return err

@@ -159,7 +159,7 @@ func (rest) Restored(*engine.Engine) {}
 
 // restoreAgain returns the disk contents with which a stranger begins an epoch from the last backup. The caller holds
 // world.mu.
-func (w *World) restoreAgain(n *node, s fault.Stranger) (disk.Contents, error) {
+func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 	var state epoch.State
 	_, err := w.offline(w.backup, func(stores raftwire.Stores) (err error) {
 		state, _, err = epoch.Read(stores, limits(w.plan.Settings), w.deps.Logger)

@@ -46,7 +46,7 @@ func (w *World) begin(ctx context.Context) error {
 	}
 	for w.Leader() == "" {
 		if w.Now() > beginWithin {
-			return nemesis.ErrNoBeginning
+			return nemesis.ErrNoInitialLeader
 		}
 		if err := w.Wait(ctx, w.Now()+look); err != nil {
 			return err

@@ -109,7 +109,7 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 		}
 	}
 	deps.Inside.Know(names)
-	for i, name := range p.Strangers() {
+	for i, name := range p.Intruders() {
 		made, err := w.newNode(name, uint64(len(w.nodes)+i))
 		if err != nil {
 			return nil, err

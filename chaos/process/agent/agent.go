@@ -49,8 +49,8 @@ func Run(in io.Reader, out, logs io.Writer) error {
 		begin: begin, plan: p, healed: make(chan struct{}), orders: make(chan fault.Order, maxOrders),
 		logger: slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelWarn})).With("client", begin.Client),
 	}
-	a.pen = newPen(out, begin.now, func(error) { crash() })
-	a.shared = newShared(a.pen)
+	a.output = newLineWriter(out, begin.now, func(error) { crash() })
+	a.shared = newShared(a.output)
 	a.ops.Store(begin.FirstOp())
 	if begin.Healed {
 		close(a.healed)
@@ -64,7 +64,7 @@ func Run(in io.Reader, out, logs io.Writer) error {
 type agent struct {
 	begin  Begin
 	plan   plan.Plan
-	pen    *pen
+	output *lineWriter
 	shared *shared
 	logger *slog.Logger
 	orders chan fault.Order
@@ -82,7 +82,7 @@ func crash() {
 func (a *agent) listen(lines *json.Decoder, stop context.CancelCauseFunc) {
 	healed := a.begin.Healed
 	for {
-		var t Told
+		var t Message
 		if err := lines.Decode(&t); err != nil {
 			crash()
 		}
@@ -122,7 +122,7 @@ func (a *agent) work(ctx context.Context) error {
 			cfg := workload.ClientConfig(a.plan.Settings, a.begin.Cluster, "chaos", slices.Sorted(maps.Values(a.begin.Nodes)))
 			return client.New(ctx, cfg, client.Deps{
 				Network: network, Clocks: clocks, Rand: random.New(a.plan.Seed, random.ForClients, chance(1)),
-				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.pen, a.begin.now),
+				Logger: a.logger, Observer: observe.New(a.begin.Client, incarnation, a.output, a.begin.now),
 			})
 		},
 		HTTP:    overHTTP,
@@ -131,7 +131,7 @@ func (a *agent) work(ctx context.Context) error {
 		Address: func(node string) string { return a.begin.Nodes[node] },
 		Clocks:  clocks,
 		Rand:    random.New(a.plan.Seed, random.ForClients, chance(0)),
-		Record:  a.pen,
+		Record:  a.output,
 		NextOp:  func() uint64 { return a.ops.Add(1) },
 		Board:   a.shared,
 		Act:     a.shared.Act,
@@ -145,6 +145,6 @@ func (a *agent) work(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.pen.say(Say{Done: true})
+	a.output.say(Request{Done: true})
 	return nil
 }

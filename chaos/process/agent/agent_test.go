@@ -32,7 +32,7 @@ func clock() func() time.Duration {
 
 func TestEventsAreLines(t *testing.T) {
 	var out bytes.Buffer
-	p := newPen(&out, clock(), func(err error) { t.Error(err) })
+	p := newLineWriter(&out, clock(), func(err error) { t.Error(err) })
 	events := []history.Event{
 		history.Call{Op: 1, Client: "c1", Worker: "c1/w1", Operation: history.OpAcquire, Path: "/a"},
 		history.Return{Op: 1, Outcome: history.OutcomeOK, Token: 7},
@@ -64,17 +64,17 @@ func (brokenPipe) Write([]byte) (int, error) { return 0, io.ErrClosedPipe }
 // TestNobodyListens checks that a process ends when its run is gone.
 func TestNobodyListens(t *testing.T) {
 	var broken error
-	p := newPen(brokenPipe{}, clock(), func(err error) { broken = err })
+	p := newLineWriter(brokenPipe{}, clock(), func(err error) { broken = err })
 	p.Record(history.Call{Op: 1})
 	require.ErrorIs(t, broken, io.ErrClosedPipe)
 }
 
 // counterpart answers an agent's calls.
-func counterpart(t *testing.T, answer func(Say) *Answer) *shared {
+func counterpart(t *testing.T, answer func(Request) *Answer) *shared {
 	t.Helper()
 	read, write := io.Pipe()
 	t.Cleanup(func() { write.Close() })
-	s := newShared(newPen(write, clock(), func(error) {}))
+	s := newShared(newLineWriter(write, clock(), func(error) {}))
 	go func() {
 		in := bufio.NewReader(read)
 		for {
@@ -82,7 +82,7 @@ func counterpart(t *testing.T, answer func(Say) *Answer) *shared {
 			if err != nil {
 				return
 			}
-			var say Say
+			var say Request
 			if line[0] != LetterSay || json.Unmarshal(line[1:], &say) != nil {
 				t.Errorf("no call: %s", line)
 				return
@@ -98,7 +98,7 @@ func counterpart(t *testing.T, answer func(Say) *Answer) *shared {
 
 func TestTheBoardIsElsewhere(t *testing.T) {
 	sessions := map[string]client.Credential{}
-	s := counterpart(t, func(say Say) *Answer {
+	s := counterpart(t, func(say Request) *Answer {
 		switch {
 		case say.Publish != nil:
 			sessions[say.Publish.Worker] = say.Publish.Credential
@@ -127,8 +127,8 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 		"held": {true, true, true}, "lost meanwhile": {true, false, false}, "never": {false, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			said := make(chan Say, 2)
-			s := counterpart(t, func(say Say) *Answer {
+			said := make(chan Request, 2)
+			s := counterpart(t, func(say Request) *Answer {
 				said <- say
 				if say.Act == nil {
 					return nil
@@ -139,7 +139,7 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 			act := <-said
 			require.NotNil(t, act.Act)
 			assert.False(t, act.Act.Valid, "nobody knows yet")
-			s.pen.say(Say{Done: true})
+			s.output.say(Request{Done: true})
 			next := <-said
 			assert.Equal(t, c.want, next.Still)
 			if c.want {
@@ -150,7 +150,7 @@ func TestActsAreValidOnBothSides(t *testing.T) {
 }
 
 func TestACallThatNobodyAnswers(t *testing.T) {
-	s := counterpart(t, func(Say) *Answer { return nil })
+	s := counterpart(t, func(Request) *Answer { return nil })
 	gone := errors.New("gone")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(gone)

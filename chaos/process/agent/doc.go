@@ -7,5 +7,5 @@
 // Each output line is one message: the letter E and an event of the history with its true time, or
 // the letter S and a call or notice in JSON. The agent writes each line before it continues, so
 // that a kill loses nothing that another process can know of. The input is one Begin line, followed
-// by one Told per line.
+// by one Message per line.
 package agent

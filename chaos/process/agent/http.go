@@ -24,8 +24,8 @@ import (
 )
 
 const (
-	// attemptFor bounds one HTTP request. A caller that waits longer disconnects, and repeats its request at the next node.
-	attemptFor = 2 * time.Second
+	// attemptTimeout bounds one HTTP request. A caller that waits longer disconnects, and repeats its request at the next node.
+	attemptTimeout = 2 * time.Second
 	// attemptPause is the time between two attempts.
 	attemptPause = 50 * time.Millisecond
 )
@@ -36,8 +36,8 @@ type caller struct {
 	clock clockwork.Clock
 	http  *http.Client
 	nodes []string
-	// turn counts the requests. Each goes to the next node.
-	turn atomic.Uint64
+	// requests counts the requests. Each goes to the next node.
+	requests atomic.Uint64
 }
 
 func (a *agent) newCaller(clock clockwork.Clock) (*caller, error) {
@@ -65,8 +65,8 @@ func (c *caller) call(ctx context.Context, method string, command history.Comman
 	record := history.Request{Client: c.agent.begin.Client, Call: c.agent.ops.Add(1), Command: command}
 	for {
 		record.Attempt++
-		record.Node = c.nodes[c.turn.Add(1)%uint64(len(c.nodes))]
-		c.agent.pen.Record(record)
+		record.Node = c.nodes[c.requests.Add(1)%uint64(len(c.nodes))]
+		c.agent.output.Record(record)
 		sent := c.clock.Now()
 		err := c.post(ctx, "https://"+c.agent.begin.Nodes[record.Node]+"/lockstep.v1.LeaseService/"+method, request, answer)
 		if _, refused := errors.AsType[*client.Error](err); refused || err == nil {
@@ -83,7 +83,7 @@ func (c *caller) call(ctx context.Context, method string, command history.Comman
 
 // post makes one attempt. A refusal is a *client.Error.
 func (c *caller) post(ctx context.Context, url string, request object, answer any) error {
-	ctx, cancel := clockwork.WithTimeout(ctx, c.clock, attemptFor)
+	ctx, cancel := clockwork.WithTimeout(ctx, c.clock, attemptTimeout)
 	defer cancel()
 	body, _ := json.Marshal(request) // it has only texts and numbers
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))

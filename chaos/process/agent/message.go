@@ -43,9 +43,9 @@ type Begin struct {
 	Dir string `json:"dir"`
 }
 
-// Say is a call or notice of an agent. Calls have an ID, which the answer repeats. Exactly
+// Request is a call or notice of an agent. Calls have an ID, which the answer repeats. Exactly
 // one of the other fields is set.
-type Say struct {
+type Request struct {
 	ID uint64 `json:"id,omitzero"`
 	// Publish publishes a worker's session. It is answered.
 	Publish *Session `json:"publish,omitempty"`
@@ -67,8 +67,8 @@ type Session struct {
 	Credential client.Credential `json:"credential"`
 }
 
-// Told is a message to an agent.
-type Told struct {
+// Message is a message to an agent.
+type Message struct {
 	// Answer answers the call with its ID.
 	Answer *Answer `json:"answer,omitempty"`
 	// Order is an order of the nemesis.
@@ -78,7 +78,7 @@ type Told struct {
 	Stop   bool `json:"stop,omitzero"`
 }
 
-// Answer answers the Say with its ID.
+// Answer answers the Request with its ID.
 type Answer struct {
 	ID         uint64            `json:"id"`
 	Found      bool              `json:"found,omitzero"`

@@ -14,7 +14,7 @@ import (
 // shared gives access to the state that all client processes share. It asks the parent process for
 // it.
 type shared struct {
-	pen *pen
+	output *lineWriter
 
 	mu      sync.Mutex
 	last    uint64
@@ -23,17 +23,17 @@ type shared struct {
 
 var _ workload.Board = (*shared)(nil)
 
-func newShared(p *pen) *shared { return &shared{pen: p, pending: map[uint64]chan Answer{}} }
+func newShared(p *lineWriter) *shared { return &shared{output: p, pending: map[uint64]chan Answer{}} }
 
 // ask sends a call and waits for the answer.
-func (s *shared) ask(ctx context.Context, call Say) (Answer, error) {
+func (s *shared) ask(ctx context.Context, call Request) (Answer, error) {
 	answer := make(chan Answer, 1)
 	s.mu.Lock()
 	s.last++
 	call.ID = s.last
 	s.pending[call.ID] = answer
 	s.mu.Unlock()
-	s.pen.say(call)
+	s.output.say(call)
 	select {
 	case a := <-answer:
 		return a, nil
@@ -54,18 +54,18 @@ func (s *shared) answered(a Answer) {
 
 // Publish implements workload.Board.
 func (s *shared) Publish(worker string, c client.Credential) {
-	_, _ = s.ask(context.Background(), Say{Publish: &Session{worker, c}}) // the context never ends
+	_, _ = s.ask(context.Background(), Request{Publish: &Session{worker, c}}) // the context never ends
 }
 
 // Find implements workload.Board.
 func (s *shared) Find(worker string) (client.Credential, bool) {
-	a, err := s.ask(context.Background(), Say{Find: worker})
+	a, err := s.ask(context.Background(), Request{Find: worker})
 	return a.Credential, err == nil && a.Found
 }
 
 // Workers implements workload.Board.
 func (s *shared) Workers(process string) []string {
-	a, _ := s.ask(context.Background(), Say{Workers: process}) // see above
+	a, _ := s.ask(context.Background(), Request{Workers: process}) // see above
 	return a.Workers
 }
 
@@ -74,12 +74,12 @@ func (s *shared) Workers(process string) []string {
 func (s *shared) Act(ctx context.Context, act history.Act, still func() bool) error {
 	valid := act.Valid
 	act.Valid = false
-	a, err := s.ask(ctx, Say{Act: &act})
+	a, err := s.ask(ctx, Request{Act: &act})
 	if err != nil {
 		return err
 	}
 	if valid && still() {
-		s.pen.say(Say{ID: a.ID, Still: true})
+		s.output.say(Request{ID: a.ID, Still: true})
 	}
 	return nil
 }

@@ -9,20 +9,20 @@ import (
 )
 
 // Quality is the quality of one direction between two processes. The zero Quality is perfect. Latency and Jitter keep packets
-// in order. Packets that would wait longer than mostQueued for Bandwidth are lost. Duplicate and Reorder have no effect on TCP,
+// in order. Packets that would wait longer than maxQueueDelay for Bandwidth are lost. Duplicate and Reorder have no effect on TCP,
 // and BulkLag and Reset have none at all.
 type Quality = fault.LinkQuality
 
 const (
 	million = 1_000_000
-	// mostQueued is the longest time that a packet waits for bandwidth.
-	mostQueued = 250 * time.Millisecond
-	// mostOvertaken is the longest delay of a packet that is overtaken, and mostLater the longest
+	// maxQueueDelay is the longest time that a packet waits for bandwidth.
+	maxQueueDelay = 250 * time.Millisecond
+	// maxReorderDelay is the longest delay of a packet that is overtaken, and maxDuplicateDelay the longest
 	// delay between a packet and its duplicate.
-	mostOvertaken = 20 * time.Millisecond
-	mostLater     = 10 * time.Millisecond
-	// usualStall is what a loss costs TCP if LossStall is 0: the shortest retransmission timeout of Linux.
-	usualStall = 200 * time.Millisecond
+	maxReorderDelay   = 20 * time.Millisecond
+	maxDuplicateDelay = 10 * time.Millisecond
+	// defaultStall is what a loss costs TCP if LossStall is 0: the shortest retransmission timeout of Linux.
+	defaultStall = 200 * time.Millisecond
 )
 
 // way is one direction between two processes.
@@ -43,12 +43,12 @@ func (w *way) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
 	if w.cut || happens(q.Loss, chance) {
 		return nil
 	}
-	if q.Bandwidth > 0 && w.free.Sub(now) > mostQueued {
+	if q.Bandwidth > 0 && w.free.Sub(now) > maxQueueDelay {
 		return nil
 	}
 	at := w.send(now, size).Add(q.Latency + upTo(q.Jitter, chance))
 	if happens(q.Reorder, chance) {
-		at = at.Add(time.Millisecond + upTo(mostOvertaken, chance))
+		at = at.Add(time.Millisecond + upTo(maxReorderDelay, chance))
 	} else {
 		if at.Before(w.last) {
 			at = w.last
@@ -56,7 +56,7 @@ func (w *way) arrivals(now time.Time, size int, chance *rand.Rand) []time.Time {
 		w.last = at
 	}
 	if happens(q.Duplicate, chance) {
-		return []time.Time{at, at.Add(upTo(mostLater, chance))}
+		return []time.Time{at, at.Add(upTo(maxDuplicateDelay, chance))}
 	}
 	return []time.Time{at}
 }
@@ -66,7 +66,7 @@ func (w *way) segment(now time.Time, size int, chance *rand.Rand) (due time.Time
 	q, sent := w.quality, w.send(now, size)
 	due = sent.Add(q.Latency + upTo(q.Jitter, chance))
 	if happens(q.Loss, chance) {
-		due = due.Add(cmp.Or(q.LossStall, usualStall))
+		due = due.Add(cmp.Or(q.LossStall, defaultStall))
 	}
 	return due, sent.Sub(now)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/jonboulle/clockwork"
 )
 
-// mostWaiting bounds the packets in flight; further ones are lost.
-const mostWaiting = 1 << 16
+// maxWaiting bounds the packets in flight; further ones are lost.
+const maxWaiting = 1 << 16
 
 // queue delivers packets when they are due. Packets due at the same time keep their order.
 type queue struct {
@@ -36,7 +36,7 @@ func newQueue(clock clockwork.Clock) *queue {
 func (q *queue) put(due time.Time, deliver func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.waiting) >= mostWaiting {
+	if len(q.waiting) >= maxWaiting {
 		return
 	}
 	i := sort.Search(len(q.waiting), func(i int) bool { return q.waiting[i].due.After(due) })

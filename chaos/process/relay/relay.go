@@ -70,8 +70,8 @@ type path struct {
 }
 
 const (
-	// mostBytes is the largest packet.
-	mostBytes = 64 << 10
+	// maxBytes is the largest packet.
+	maxBytes = 64 << 10
 	// socketBuffer is the size of the kernel's buffer for each socket.
 	socketBuffer = 4 << 20
 )
@@ -246,7 +246,7 @@ func (r *Relay) carry(on *flow, from, to string, size int, deliver func()) {
 
 // receive calls handle with each packet that arrives at a socket, until the socket is closed. handle may keep the data.
 func receive(socket *net.UDPConn, handle func(data []byte, from netip.AddrPort)) {
-	buffer := make([]byte, mostBytes)
+	buffer := make([]byte, maxBytes)
 	for {
 		n, from, err := socket.ReadFromUDPAddrPort(buffer)
 		if errors.Is(err, net.ErrClosed) {

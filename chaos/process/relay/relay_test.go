@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const patience = 5 * time.Second
+const timeout = 5 * time.Second
 
 // ends is a server behind a front, and a peer that reaches it through the relay.
 type ends struct {
@@ -64,7 +64,7 @@ func (e *ends) send(text string) (got string, from *net.UDPAddr) {
 	e.t.Helper()
 	_, err := e.peer.WriteTo([]byte(text), e.front)
 	require.NoError(e.t, err)
-	return e.read(e.server, patience)
+	return e.read(e.server, timeout)
 }
 
 func (e *ends) read(c *net.UDPConn, within time.Duration) (string, *net.UDPAddr) {
@@ -92,7 +92,7 @@ func TestPacketsGoThereAndBack(t *testing.T) {
 	require.Equal(t, "hello", got)
 	_, err := e.server.WriteTo([]byte("hello yourself"), from)
 	require.NoError(t, err)
-	answer, by := e.read(e.peer, patience)
+	answer, by := e.read(e.peer, timeout)
 	assert.Equal(t, "hello yourself", answer)
 	assert.Equal(t, e.front.String(), by.String(), "it comes from where it was asked")
 }
@@ -108,11 +108,11 @@ func TestCutIsOneWay(t *testing.T) {
 	require.NoError(t, err)
 	got, _ := e.send("b")
 	require.Equal(t, "b", got, "the other way is open")
-	require.Eventually(t, func() bool { return e.asked("n1", "c1") == 1 }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return e.asked("n1", "c1") == 1 }, timeout, time.Millisecond)
 	e.relay.Join("n1", "c1")
 	_, err = e.server.WriteTo([]byte("again"), from)
 	require.NoError(t, err)
-	got, _ = e.read(e.peer, patience)
+	got, _ = e.read(e.peer, timeout)
 	require.Equal(t, "again", got, "what was cut off is lost, and nothing after it")
 }
 
@@ -147,16 +147,16 @@ func TestWaysHaveTheirOwnQuality(t *testing.T) {
 	_, err := e.server.WriteTo([]byte("twice"), from)
 	require.NoError(t, err)
 	for range 2 {
-		got, _ = e.read(e.peer, patience)
+		got, _ = e.read(e.peer, timeout)
 		require.Equal(t, "twice", got)
 	}
 }
 
-func TestStrangersAreNotCarried(t *testing.T) {
+func TestUnknownProcessesAreNotRelayed(t *testing.T) {
 	e := newEnds(t)
 	e.relay.Know("c1", netip.MustParseAddr("127.9.9.9"))
 	_, err := listen(t, "127.9.9.8").WriteTo([]byte("who?"), e.front)
 	require.NoError(t, err)
-	got, _ := e.send("me") // arrives after the stranger's packet, through the same socket
+	got, _ := e.send("me") // arrives after the unknown sender's packet, through the same socket
 	require.Equal(t, "me", got)
 }

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// mostSegments bounds the reads that are in flight in one direction. Then the sender has to wait.
-	mostSegments = 256
+	// maxSegments bounds the reads that are in flight in one direction. Then the sender has to wait.
+	maxSegments = 256
 	// segmentBytes is the size of the largest read.
 	segmentBytes = 16 << 10
 	// retransmit is how often bytes that are held back try again.
@@ -97,7 +97,7 @@ func (s *stream) carry(ctx context.Context, peer *net.TCPConn) {
 
 // read returns what one side sends. The last segment has an error. Then read calls ended.
 func (s *stream) read(ctx context.Context, from net.Conn, on between, ended func()) <-chan segment {
-	r, segments := s.front.relay, make(chan segment, mostSegments)
+	r, segments := s.front.relay, make(chan segment, maxSegments)
 	r.beside.Go(func() {
 		defer ended()
 		buffer := make([]byte, segmentBytes)

@@ -53,7 +53,7 @@ func TestFaultsHoldBytesBack(t *testing.T) {
 			require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the end is held back, too")
 			require.Empty(t, got)
 			fault.heal(e.relay)
-			got, err = rest(peer, patience)
+			got, err = rest(peer, timeout)
 			require.NoError(t, err)
 			assert.Equal(t, "late", got)
 		})
@@ -70,7 +70,7 @@ func TestBothSidesNoticeAReset(t *testing.T) {
 	require.NoError(t, err, "that was another pair")
 	e.relay.Reset("n1", "c1")
 	for _, side := range []net.Conn{peer, server} {
-		_, err := rest(side, patience)
+		_, err := rest(side, timeout)
 		assert.ErrorIs(t, err, syscall.ECONNRESET)
 	}
 }
@@ -88,6 +88,6 @@ func TestBlockedPacketsAreLost(t *testing.T) {
 func TestSegmentsWaitWherePacketsAreLost(t *testing.T) {
 	w := &way{quality: Quality{Latency: time.Millisecond, Loss: million, Bandwidth: 1000}}
 	due, pause := w.segment(begin, 2000, rand.New(rand.NewPCG(1, 1)))
-	assert.Equal(t, 2*time.Second+time.Millisecond+usualStall, due.Sub(begin))
+	assert.Equal(t, 2*time.Second+time.Millisecond+defaultStall, due.Sub(begin))
 	assert.Equal(t, 2*time.Second, pause)
 }

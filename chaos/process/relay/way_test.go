@@ -100,7 +100,7 @@ func TestBandwidth(t *testing.T) {
 	assert.InDelta(t, 200, passed, 40)
 	for _, one := range took {
 		if len(one) > 0 {
-			require.LessOrEqual(t, one[0], mostQueued+20*time.Millisecond)
+			require.LessOrEqual(t, one[0], maxQueueDelay+20*time.Millisecond)
 		}
 	}
 }

@@ -47,16 +47,16 @@ func New(cfg Config, handler http.Handler, logger *slog.Logger) *Server {
 	only := new(http.Protocols)
 	only.SetHTTP1(true) // HTTP/2 has many requests in one connection, which the bounds do not count
 	return &Server{http.Server{
-		Handler: paced(cfg.Access.protect(handler, cfg.Open)), TLSConfig: cfg.TLS, Protocols: only,
+		Handler: rateLimited(cfg.Access.protect(handler, cfg.Open)), TLSConfig: cfg.TLS, Protocols: only,
 		ReadTimeout: requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: responseTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeader,
-		// A stranger can cause an error with each connection.
+		// An unauthenticated peer can cause an error with each connection.
 		ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
 	}}
 }
 
-// paced lets requests begin one after the other, with requestPause between them.
-func paced(next http.Handler) http.Handler {
+// rateLimited lets requests begin one after the other, with requestPause between them.
+func rateLimited(next http.Handler) http.Handler {
 	var mu sync.Mutex
 	var last time.Time
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -70,7 +70,7 @@ func paced(next http.Handler) http.Handler {
 
 // Serve accepts connections until Close.
 func (s *Server) Serve(listener net.Listener) {
-	listener = &bounded{Listener: listener, most: MaxConnections}
+	listener = &limitListener{Listener: listener, most: MaxConnections}
 	if s.http.TLSConfig != nil {
 		listener = tls.NewListener(listener, s.http.TLSConfig)
 	}

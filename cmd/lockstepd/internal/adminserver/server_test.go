@@ -284,8 +284,8 @@ func TestNewConnectionsReplaceTheOldest(t *testing.T) {
 	}
 }
 
-// A web page or a stranger could keep a processor busy with requests that are refused.
-func TestRequestsArePaced(t *testing.T) {
+// A web page or an unauthenticated peer could keep a processor busy with requests that are refused.
+func TestRequestsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		handler := New(Config{}, http.NotFoundHandler(), slog.New(slog.DiscardHandler)).http.Handler
 		began := time.Now()

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// firstPause and longestPause bound the pause before a child is restarted. The pause doubles at
+	// minBackoff and maxBackoff bound the pause before a child is restarted. The pause doubles at
 	// each restart, and is reset after the child has run for calm.
-	firstPause   = 250 * time.Millisecond
-	longestPause = 10 * time.Second
-	// calm is how long a child must have run for the pause to be reset.
-	calm = 30 * time.Second
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 10 * time.Second
+	// backoffReset is how long a child must have run for the pause to be reset.
+	backoffReset = 30 * time.Second
 )
 
 // child is a supervised node process.
@@ -41,7 +41,7 @@ type child struct {
 // child to end; the caller stops the child with signal. supervise returns early, with the reason,
 // if a restart would not help.
 func (c *child) supervise(ctx context.Context) error {
-	backoff := firstPause
+	backoff := minBackoff
 	for {
 		began := time.Now()
 		exit, err := c.runOnce(ctx)
@@ -55,8 +55,8 @@ func (c *child) supervise(ctx context.Context) error {
 		if !exit.Restart() {
 			return fmt.Errorf("%s %s", c.name, exit.Meaning())
 		}
-		if time.Since(began) > calm {
-			backoff = firstPause
+		if time.Since(began) > backoffReset {
+			backoff = minBackoff
 		}
 		c.say("%s %s; restarting it in %v", c.name, exit.Meaning(), backoff)
 		select {
@@ -64,7 +64,7 @@ func (c *child) supervise(ctx context.Context) error {
 			return nil
 		case <-time.After(backoff):
 		}
-		backoff = min(2*backoff, longestPause)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 

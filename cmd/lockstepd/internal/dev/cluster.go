@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	// stopPatience is how long the nodes may take to stop cleanly.
-	stopPatience = 15 * time.Second
+	// stopTimeout is how long the nodes may take to stop cleanly.
+	stopTimeout = 15 * time.Second
 	// healthInterval is how often the cluster's health is checked until it is healthy.
 	healthInterval = 200 * time.Millisecond
-	// healthPatience is how long the cluster may take to become healthy before the user is told.
-	healthPatience = 30 * time.Second
+	// healthTimeout is how long the cluster may take to become healthy before the user is told.
+	healthTimeout = 30 * time.Second
 )
 
 // Config configures a development cluster.
@@ -186,7 +186,7 @@ func (c *cluster) run(ctx context.Context, hurry <-chan struct{}) error {
 	return errors.Join(given...)
 }
 
-// stop stops the children cleanly. It kills them when hurry is closed or after stopPatience.
+// stop stops the children cleanly. It kills them when hurry is closed or after stopTimeout.
 func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 	for _, ch := range c.children {
 		if !c.verbose {
@@ -194,7 +194,7 @@ func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 		}
 		ch.signal(syscall.SIGTERM)
 	}
-	late := time.After(stopPatience)
+	late := time.After(stopTimeout)
 	kill := func() {
 		for _, ch := range c.children {
 			ch.signal(syscall.SIGKILL)
@@ -208,7 +208,7 @@ func (c *cluster) stop(hurry <-chan struct{}, ended <-chan error, running int) {
 			hurry = nil
 			kill()
 		case <-late:
-			c.say("A node did not stop within %v; killing it", stopPatience)
+			c.say("A node did not stop within %v; killing it", stopTimeout)
 			kill()
 		}
 	}
@@ -229,10 +229,10 @@ func (c *cluster) announce(ctx context.Context) {
 		case health.Leader != "" && health.Answering >= len(c.children)-int(c.given.Load()):
 			c.say("%s", c.banner(health, time.Since(began)))
 			return
-		case !told && time.Since(began) > healthPatience:
+		case !told && time.Since(began) > healthTimeout:
 			told = true
 			c.say("The cluster is not healthy after %v: %d of %d nodes answer, the leader is %q. See the nodes' log lines above.",
-				healthPatience, health.Answering, len(c.children), health.Leader)
+				healthTimeout, health.Answering, len(c.children), health.Leader)
 		}
 	}
 }

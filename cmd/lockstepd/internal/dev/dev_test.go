@@ -27,7 +27,7 @@ import (
 )
 
 // The test binary acts as lockstepd. It prints its process ID and exits with the code in the file
-// "orders" in its directory, once. When told to stop, it exits with the code in "farewell".
+// "orders" in its directory, once. When told to stop, it exits with the code in "exitCode".
 func TestMain(m *testing.M) {
 	if os.Getenv("LOCKSTEP_TEST_NODE") == "" {
 		os.Exit(m.Run())
@@ -43,8 +43,8 @@ func TestMain(m *testing.M) {
 		os.Exit(code)
 	}
 	<-terminated
-	if farewell, err := os.ReadFile(filepath.Join(dir, "farewell")); err == nil {
-		code, _ := strconv.Atoi(string(farewell))
+	if exitCode, err := os.ReadFile(filepath.Join(dir, "exitCode")); err == nil {
+		code, _ := strconv.Atoi(string(exitCode))
 		fmt.Println("cannot stop cleanly")
 		os.Exit(code)
 	}
@@ -136,7 +136,7 @@ func TestBannerLeadsToThisCluster(t *testing.T) {
 
 func TestStartsRemembersAndStops(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
 	for _, n := range []string{"n1", "n2", "n3"} {
 		assert.Contains(t, w.out.String(), n+" | process")
@@ -150,7 +150,7 @@ func TestStartsRemembersAndStops(t *testing.T) {
 
 	first, err := os.ReadFile(filepath.Join(dir, "dev.json"))
 	require.NoError(t, err)
-	again := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
+	again := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
 	again.eventually(t, "The cluster is healthy")
 	require.NoError(t, again.end(t))
 	second, err := os.ReadFile(filepath.Join(dir, "dev.json"))
@@ -161,9 +161,9 @@ func TestStartsRemembersAndStops(t *testing.T) {
 // A node's last lines are shown if it does not stop cleanly.
 func TestFailureToStopIsShown(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: dir, Ports: launch.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "farewell"), []byte("74"), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "n2", "exitCode"), []byte("74"), 0o600))
 	require.NoError(t, w.end(t))
 	// The other nodes stop meanwhile, and say so between the two lines.
 	assert.Regexp(t, `n2 \| cannot stop cleanly\n(n\d stopped\n)*n2 halted because its disk failed`, w.out.String())
@@ -173,7 +173,7 @@ func TestFailureToStopIsShown(t *testing.T) {
 // `lockstepd serve` accepts the configurations that dev writes.
 func TestWritesValidConfigurations(t *testing.T) {
 	dir := t.TempDir()
-	plan, err := launch.Layout{Root: dir}.Prepare(5, launch.UsualPorts())
+	plan, err := launch.Layout{Root: dir}.Prepare(5, launch.DefaultPorts())
 	require.NoError(t, err)
 	for _, m := range plan.Members {
 		l := settings.New()
@@ -189,7 +189,7 @@ func TestWritesValidConfigurations(t *testing.T) {
 }
 
 func TestRestartsWhatCrashed(t *testing.T) {
-	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: t.TempDir(), Nodes: 1, Ports: launch.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
 	pid := regexp.MustCompile(`process (\d+) serves`).FindStringSubmatch(w.out.String())[1]
 	n, err := strconv.Atoi(pid)
@@ -204,7 +204,7 @@ func TestGivesUpWhereRestartingDoesNotHelp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.DiskFull)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 2, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 2, Ports: launch.DefaultPorts()})
 	w.eventually(t, "n1 halted because its disk is full: make room")
 	w.eventually(t, "1 of 2 nodes are left")
 	assert.Equal(t, 1, strings.Count(w.out.String(), "serves n1"))
@@ -218,7 +218,7 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "n1"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "n1", "orders"), fmt.Append(nil, int(exits.Config)), 0o600))
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.DefaultPorts()})
 	err := <-w.result
 	w.result <- nil
 	require.Error(t, err)
@@ -227,9 +227,9 @@ func TestEndsWhenAllHaveGivenUp(t *testing.T) {
 
 func TestRefusesADirectoryInUse(t *testing.T) {
 	dir := t.TempDir()
-	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.UsualPorts()})
+	w := start(t, Config{Data: dir, Nodes: 1, Ports: launch.DefaultPorts()})
 	w.eventually(t, "The cluster is healthy")
-	err := Run(t.Context(), nil, Config{Data: dir, Ports: launch.UsualPorts()}, deps(t, &output{}))
+	err := Run(t.Context(), nil, Config{Data: dir, Ports: launch.DefaultPorts()}, deps(t, &output{}))
 	require.ErrorIs(t, err, launch.ErrBusy)
 	assert.Contains(t, err.Error(), "is in use by another lockstepd dev (process "+strconv.Itoa(os.Getpid())+")")
 	require.NoError(t, w.end(t))

@@ -21,8 +21,8 @@ import (
 	"lockstep/internal/launch"
 )
 
-// UsualHTTPPort is where a development cluster serves the HTTP API without TLS.
-const UsualHTTPPort = 7410
+// DefaultHTTPPort is where a development cluster serves the HTTP API without TLS.
+const DefaultHTTPPort = 7410
 
 // servePlain serves the HTTP API on loopback without TLS, and returns its URL. It passes each request to a node, with the certificate
 // of the cluster's clients. So nodes have no code that serves anybody without credentials.
@@ -32,7 +32,7 @@ func servePlain(layout launch.Layout, plan *launch.Plan, port int) (address stri
 		return "", nil, err
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
-	if err != nil && port == UsualHTTPPort {
+	if err != nil && port == DefaultHTTPPort {
 		listener, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {

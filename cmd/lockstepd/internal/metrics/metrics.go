@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// scrapesAtOnce bounds the scrapes in progress. Further ones get status 503.
-	scrapesAtOnce = 8
+	// maxConcurrentScrapes bounds the scrapes in progress. Further ones get status 503.
+	maxConcurrentScrapes = 8
 	// scrapeTimeout bounds one scrape.
 	scrapeTimeout = 10 * time.Second
 )
@@ -45,7 +45,7 @@ type Metrics struct {
 	registry  *prometheus.Registry
 	described []Description
 
-	led        led
+	led        leaderMetrics
 	heartbeats prometheus.Observer
 	expiries   prometheus.Observer
 	logWrites  prometheus.Observer
@@ -74,7 +74,7 @@ func New() *Metrics {
 func (m *Metrics) Handler(deps Deps) http.Handler {
 	m.deps = deps
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
-		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: scrapesAtOnce, Timeout: scrapeTimeout,
+		ErrorHandling: promhttp.ContinueOnError, MaxRequestsInFlight: maxConcurrentScrapes, Timeout: scrapeTimeout,
 	})
 }
 

@@ -24,7 +24,7 @@ type namespace struct {
 }
 
 // namespace returns the metrics of the namespace that a path belongs to.
-func (l *led) namespace(path string) *namespace {
+func (l *leaderMetrics) namespace(path string) *namespace {
 	name := path
 	if i := strings.IndexByte(path[min(1, len(path)):], '/'); i >= 0 {
 		name = path[:i+1]
@@ -42,7 +42,7 @@ func (l *led) namespace(path string) *namespace {
 	return l.namespaces[name]
 }
 
-func (l *led) newNamespace(name string) *namespace {
+func (l *leaderMetrics) newNamespace(name string) *namespace {
 	own := prometheus.Labels{"namespace": name}
 	n := &namespace{
 		grantsEnded: countsOf(l.grantsEnded.MustCurryWith(own), label[engine.EndReason]),

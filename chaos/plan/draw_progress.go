@@ -13,20 +13,22 @@ func (d *drawing) anchor() {
 	const few, entries = 3, 4
 	all, least := Actions[*Acquire](d.plan), entries*d.plan.Settings.entryTime()
 	acts := slices.ContainsFunc(all, func(a *Acquire) bool { return a.Act > 0 })
-	useless := func(a *Acquire) bool { return acts && a.Act == 0 || a.Patience > 0 && a.Patience < least }
+	useless := func(a *Acquire) bool { return acts && a.Act == 0 || a.Timeout > 0 && a.Timeout < least }
 	tree := func(a *Acquire) string { return strings.SplitN(a.Path+"/", "/", 3)[1] }
 	trees := slices.ContainsFunc(all, func(a *Acquire) bool { return tree(a) != tree(all[0]) })
 	if len(all) > 0 && (!trees || len(slices.DeleteFunc(all, useless)) < few) {
-		a := usual(new(Acquire))
-		a.Path, a.Keep, a.Act = "/anchor", time.Millisecond, time.Millisecond
+		a := withDefaults(new(Acquire))
+		a.Path = "/anchor"
+		a.Keep = time.Millisecond
+		a.Act = time.Millisecond
 		d.plan.Workers = append(d.plan.Workers, Worker{Client: "c1", Name: "w99", Rounds: 1, Steps: []Step{{Do: a}}})
 	}
 }
 
-// room raises the lock limit where values could exhaust it permanently. A lock with a value is
+// raiseLockLimit raises the lock limit where values could exhaust it permanently. A lock with a value is
 // kept, with all its ancestors, after its release, and each worker must acquire each of its locks
 // once more at the end.
-func (d *drawing) room() {
+func (d *drawing) raiseLockLimit() {
 	kept, deepest := map[string]bool{}, 0
 	keep := func(path string) {
 		for ; path != ""; path = path[:strings.LastIndexByte(path, '/')] {

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// bounded is a listener that keeps at most a number of connections open. It closes the oldest one to accept
+// limitListener is a listener that keeps at most a number of connections open. It closes the oldest one to accept
 // another.
-type bounded struct {
+type limitListener struct {
 	net.Listener
 	most int
 
@@ -20,11 +20,11 @@ type bounded struct {
 
 type conn struct {
 	net.Conn
-	listener *bounded
+	listener *limitListener
 }
 
 // Accept implements net.Listener.
-func (l *bounded) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	time.Sleep(acceptPause)
 	accepted, err := l.Listener.Accept()
 	if err != nil {
@@ -38,7 +38,7 @@ func (l *bounded) Accept() (net.Conn, error) {
 }
 
 // add adds a connection. It returns the oldest one if there are too many.
-func (l *bounded) add(c *conn) (oldest *conn) {
+func (l *limitListener) add(c *conn) (oldest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.open) >= l.most {

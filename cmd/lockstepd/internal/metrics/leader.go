@@ -13,9 +13,9 @@ import (
 	"lockstep/nodes/group/replica"
 )
 
-// led measures the entries that the node applies as leader. Only the goroutine that applies entries uses its
+// leaderMetrics measures the entries that the node applies as leader. Only the goroutine that applies entries uses its
 // maps.
-type led struct {
+type leaderMetrics struct {
 	commits, batches, handoffs prometheus.Observer
 	commands                   counts[reflect.Type]
 	refusals                   counts[engine.Reason]
@@ -32,9 +32,9 @@ var _ nodes.Observer = (*Metrics)(nil)
 // long has the buckets for durations that people and jobs cause: 1 ms to 4.7 h.
 var long = prometheus.ExponentialBuckets(0.001, 4, 13)
 
-func newLed(m *Metrics) led {
+func newLed(m *Metrics) leaderMetrics {
 	sessions := m.counter("lockstep_sessions_ended_total", "sessions that ended, by reason: `ended` by their client, or `expired`", "reason")
-	l := led{
+	l := leaderMetrics{
 		commits: m.histogram("lockstep_commit_duration_seconds",
 			"time from closing a batch of commands until the leader has applied it", fast).WithLabelValues(),
 		batches: m.histogram("lockstep_commit_commands",
@@ -101,7 +101,7 @@ func (m *Metrics) Led(_ *engine.Engine, a *replica.Applied, now engine.LogTime) 
 }
 
 // decided counts a command and its result.
-func (l *led) decided(c engine.Command, result engine.Result) {
+func (l *leaderMetrics) decided(c engine.Command, result engine.Result) {
 	t := reflect.TypeOf(c)
 	l.commands.of(t).Inc()
 	switch r := result.(type) {
@@ -116,7 +116,7 @@ func (l *led) decided(c engine.Command, result engine.Result) {
 }
 
 // event counts an event of an entry that was closed at the given log time.
-func (l *led) event(ev *engine.Event, closed, now engine.LogTime) {
+func (l *leaderMetrics) event(ev *engine.Event, closed, now engine.LogTime) {
 	switch ev.Kind { //nolint:exhaustive // the other events are at most counted
 	case engine.EventGranted:
 		begun := closed

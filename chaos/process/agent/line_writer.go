@@ -13,10 +13,10 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// pen writes an agent's output lines, each with one write. It is a history.Recorder whose events
+// lineWriter writes an agent's output lines, each with one write. It is a history.Recorder whose events
 // carry the true time of their recording, or an earlier one. No two events recorded as they happen
 // have the same time.
-type pen struct {
+type lineWriter struct {
 	now func() time.Duration
 	// broken is called when the output cannot be written, and does not return.
 	broken func(error)
@@ -28,19 +28,19 @@ type pen struct {
 	last  time.Duration
 }
 
-var _ workload.Backdating = (*pen)(nil)
+var _ workload.Backdating = (*lineWriter)(nil)
 
-func newPen(out io.Writer, now func() time.Duration, broken func(error)) *pen {
-	p := &pen{now: now, broken: broken, out: out}
+func newLineWriter(out io.Writer, now func() time.Duration, broken func(error)) *lineWriter {
+	p := &lineWriter{now: now, broken: broken, out: out}
 	p.lines = history.NewWriter(&p.line)
 	return p
 }
 
 // Moment implements workload.Backdating.
-func (p *pen) Moment() time.Duration { return p.now() }
+func (p *lineWriter) Moment() time.Duration { return p.now() }
 
 // Record writes an event that happens now.
-func (p *pen) Record(e history.Event) {
+func (p *lineWriter) Record(e history.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := p.now()
@@ -52,14 +52,14 @@ func (p *pen) Record(e history.Event) {
 }
 
 // RecordAt writes an event that happened earlier.
-func (p *pen) RecordAt(moment time.Duration, e history.Event) {
+func (p *lineWriter) RecordAt(moment time.Duration, e history.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.write(moment, e)
 }
 
 // write writes an event; mu is held.
-func (p *pen) write(at time.Duration, e history.Event) {
+func (p *lineWriter) write(at time.Duration, e history.Event) {
 	p.line.Reset()
 	p.line.WriteByte(LetterEvent)
 	if err := p.lines.Take(history.Line{Seq: 1, At: at, Event: e}); err != nil {
@@ -69,7 +69,7 @@ func (p *pen) write(at time.Duration, e history.Event) {
 }
 
 // say writes a call or a notice.
-func (p *pen) say(s Say) {
+func (p *lineWriter) say(s Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.line.Reset()
@@ -80,7 +80,7 @@ func (p *pen) say(s Say) {
 	p.send()
 }
 
-func (p *pen) send() {
+func (p *lineWriter) send() {
 	if _, err := p.out.Write(p.line.Bytes()); err != nil {
 		p.broken(err)
 	}

@@ -15,9 +15,9 @@ type placed struct {
 	event history.Event
 }
 
-// book collects the events of one source. It is a history.Recorder for the run itself. Its methods
+// eventLog collects the events of one source. It is a history.Recorder for the run itself. Its methods
 // are safe for concurrent use.
-type book struct {
+type eventLog struct {
 	now func() time.Duration
 
 	mu     sync.Mutex
@@ -25,10 +25,10 @@ type book struct {
 	events []placed
 }
 
-var _ history.Recorder = (*book)(nil)
+var _ history.Recorder = (*eventLog)(nil)
 
 // Record adds an event that happens now.
-func (b *book) Record(e history.Event) {
+func (b *eventLog) Record(e history.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	at := b.now()
@@ -40,14 +40,14 @@ func (b *book) Record(e history.Event) {
 }
 
 // put adds an event that happened at the given time.
-func (b *book) put(at time.Duration, e history.Event) {
+func (b *eventLog) put(at time.Duration, e history.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.events = append(b.events, placed{at, e})
 }
 
 // all returns the events so far.
-func (b *book) all() []placed {
+func (b *eventLog) all() []placed {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.events
