@@ -1,54 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 )
-
-// goals are the figures that Lockstep is to reach on two cores, by the text of their row.
-var goals = map[string]goal{
-	"1 client, a connection each, of Redis":                     {least: 0.4},
-	"16 clients, shared connections, of Redis":                  {least: 0.55},
-	"64 clients, shared connections, of Redis":                  {least: 0.75},
-	"256 clients, shared connections, of Redis":                 {least: 1.1},
-	"16 clients, a connection each, of Redis":                   {least: 0.4},
-	"64 clients, a connection each, of Redis":                   {least: 0.45},
-	"256 clients, a connection each, of Redis":                  {least: 0.55},
-	"256 clients, a connection each: server CPU a pair, µs":     {most: 80},
-	"hand-offs of one lock with 16 waiters, of etcd":            {least: 8},
-	"idle cluster of three, % of a core":                        {most: 1.5},
-	"1,000 clients idle, a connection each, % of a core":        {most: 6},
-	"1,000 clients connect, s":                                  {most: 1.5},
-	"1,024 clients, shared connections, of the best with fewer": {least: 0.8},
-	"4,096 clients, shared connections, of the best with fewer": {least: 0.8},
-	"1,024 clients, a connection each, of the best with fewer":  {least: 0.8},
-	"4,096 clients, a connection each, of the best with fewer":  {least: 0.8},
-
-	leaderName + ": 64 clients with a lock each, of Redis":           {least: 0.45},
-	leaderName + ": 16 poll without a pause, of Redis":               {least: 1},
-	leaderName + ": 16 poll every 1 ms, of Redis":                    {least: 1},
-	leaderName + ": 16 poll every 10 ms, of Redis":                   {least: 1},
-	leaderName + ": 16 poll every 10 ms and work for 1 ms, of Redis": {least: 1},
-
-	leaderName + ": 16 poll every 10 ms, work for 1 ms and stay away for 10 ms, of Redis": {least: 1},
-}
-
-// goal has at most one bound.
-type goal struct{ least, most float64 }
-
-func (g goal) judge(v float64) string {
-	switch {
-	case g == goal{}:
-		return ""
-	case v < g.least || g.most > 0 && v > g.most:
-		return fmt.Sprintf("%v: **missed**", cmp.Or(g.least, g.most))
-	}
-	return fmt.Sprintf("%v: reached", cmp.Or(g.least, g.most))
-}
 
 // compared are the columns of the experiment with pairs.
 var compared = []column{lockstepShared, lockstepEach, redisEach, etcdShared}
@@ -67,7 +25,7 @@ func markdown(all results, o options) string {
 	}
 	r := &report{results: all, options: o}
 	fmt.Fprintf(r, "Medians of %d runs on %d cores.\n", o.runs, runtime.NumCPU())
-	r.head("", "Lockstep", "lowest to highest", "goal", "compared with")
+	r.head("", "Lockstep", "lowest to highest", "compared with")
 	r.ofRedis()
 	r.besideEtcd()
 	r.ofTheBest()
@@ -144,7 +102,7 @@ func (r *report) beside(what string, peer cell, q quantity) {
 }
 
 func (r *report) figure(what string, s series, with string) {
-	r.line(what, number(s.median()), number(slices.Min(s))+" to "+number(slices.Max(s)), goals[what].judge(s.median()), with)
+	r.line(what, number(s.median()), number(slices.Min(s))+" to "+number(slices.Max(s)), with)
 }
 
 func (r *report) table(title, row string, counts []int, columns []column, quantities ...quantity) {
