@@ -1,0 +1,33 @@
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: .ci/bare make test
+      - run: .ci/install ci
+      - run: make --assume-old=test ci
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failures
+          path: |
+            sim-failures
+            chaos-failures
+            **/testdata/fuzz

@@ -1,0 +1,35 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          check-latest: true
+      - run: .ci/install nightly
+      - name: make nightly, as root because some tests change users and mount disks
+        run: |
+          sudo git config --system --add safe.directory "$PWD"
+          sudo env "PATH=$PATH" make --keep-going nightly vulncheck
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failures
+          path: |
+            sim-failures
+            chaos-failures
+            **/testdata/fuzz
