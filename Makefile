@@ -4,6 +4,8 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
+# Each target uses all cores, and tests with real clocks must not compete with the others.
+.NOTPARALLEL:
 MAKEFLAGS += --no-print-directory
 
 GO    ?= go
@@ -19,12 +21,9 @@ LDFLAGS := -s -w -X lockstep/internal/version.version=$(VERSION)
 # compiler made, and a fresh machine compiles everything once.
 GO_BUILD := $(GO) build -ldflags '$(LDFLAGS)'
 
-# Tests in CI must say the same each time about the same commit: the order of the tests
-# and the cases of rapid are fixed there. Elsewhere both are random, and a failure names
-# its seed.
-ifdef CI
-export RAPID_SEED := 1
-endif
+# The gate must give the same verdict for the same commit, so CI fixes the order of the tests and the cases of rapid.
+# Elsewhere both are random, and a failure names its seed.
+SEEDED = $(if $(CI),RAPID_SEED=1)
 # A machine that compiles everything once sets NO_DWARF=-dwarf=false, and GOFLAGS to match, as .ci/run does. A large test that
 # runs for a moment is not optimized, which saves a third of its compilation. It shares the standard library with the rest.
 UNOPTIMIZED := -gcflags='all=-N -l -dwarf=false' -gcflags='std=$(NO_DWARF)'
@@ -34,14 +33,14 @@ TOOLS := $(BIN)/tools/$(GO_SERIES)
 BUF := $(TOOLS)/buf/1.66.0/bin/buf
 LINTER := $(TOOLS)/golangci-lint/2.12.2/bin/golangci-lint
 # `make lint` does what `go test` would do with go vet.
-GO_TEST := $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
+GO_TEST = $(SEEDED) $(GO) test -json -vet=off -shuffle=$(if $(CI),1,on)
 # gotestsum prints what `go test` writes into a pipe. Command skips then lists the skipped tests, and fails if no test ran.
 # With STRICT=1 it also fails if a test lacked a program.
 REPORT = $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summary skipped --jsonfile $(BIN)/$@.json --raw-command -- cat && \
   $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 # Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
-build service guest native wasip1 release previous unit probes race cover alerts lint generate: export GOGC ?= 400
+build service guest native wasip1 release previous unit properties probes race race-ci cover alerts lint generate: export GOGC ?= 400
 
 # Everything but the tests with real processes, which `make e2e` runs alone so
 # that nothing else competes with their clocks.
@@ -57,6 +56,7 @@ WASIP1_PACKAGES = $(call some,packages for the guest,$(shell $(GO) list ./engine
 some = $(or $(strip $2),$(error found no $1))
 PROBED_PACKAGES = $(call some,tests of probes,$(sort $(dir $(shell grep -rl --include='*_test.go' '^//go:build.*[^!]probes' .))))
 FUZZED_PACKAGES = $(call some,fuzzers,$(sort $(dir $(shell grep -rl --include='*_test.go' '^func Fuzz' .))))
+E2E = LOCKSTEP_E2E_BIN='$(abspath $(BIN))' $(GO_TEST) -count=1 -timeout 30m
 CHOSEN = $(if $(RUN),-run '$(RUN)')
 
 .PHONY: help
@@ -125,15 +125,27 @@ npm: $(TYPESCRIPT) ## compile the TypeScript client, and pack it into bin/client
 ##@ Check it
 
 .PHONY: test
-test: ## what to run before each commit: unit, wasip1, e2e (and `make lint`, which first fetches or compiles its linters)
-	@start=$$SECONDS; \
-	for part in unit wasip1 e2e; do \
-	  began=$$SECONDS; echo "=== $$part"; $(MAKE) $$part; echo "=== $$part: $$((SECONDS - began)) s"; \
-	done; \
-	echo "=== test passed in $$((SECONDS - start)) s"
+test: service ## before each commit: the quick unit and end-to-end tests; needs only Go, and lists what it skips
+	@{ GOGC=400 $(GO_TEST) -short -timeout 10m $(CHOSEN) $(UNIT_PACKAGES) && $(E2E) -short $(CHOSEN) ./e2e/...; } | $(REPORT)
+
+# docs/testing.md says what each part checks.
+.PHONY: ci
+ci: export CI := true
+ci: test generate-check lint properties e2e-ci race-ci wasip1 sim-ci plans mutants-ci tla-ci ## the gate: the same verdict for the same commit
+
+.PHONY: nightly nightly-tests nightly-sim nightly-real
+nightly: nightly-tests nightly-sim nightly-real ## all that is slow or statistical, or needs other programs (`.ci/install nightly`)
+nightly-tests nightly-real: STRICT := 1
+nightly-tests: unit race probes cover fuzz alerts mypy ## its first part: all tests within one process
+nightly-sim: mutants reaches sim-nightly tla tla-trace ## its second part: the simulator and the specifications
+nightly-real: e2e redis-clients chaos-nightly package ## its third part: real processes, other languages and servers
+
+.PHONY: properties
+properties: ## the long property tests of the engine, against both of its models
+	@$(GO_TEST) -timeout 10m -run '^TestProp' ./engine ./sim/modeltest | $(REPORT)
 
 .PHONY: unit
-unit: ## unit, scenario and property tests (RUN=regexp chooses)
+unit: ## all unit, scenario and property tests (RUN=regexp chooses)
 	@# The guest is compiled when the tests that need none have passed.
 	@{ $(GO_TEST) -timeout 5m $(CHOSEN) $(filter-out $(GUEST_PACKAGES),$(UNIT_PACKAGES)) && $(MAKE) guest >&2 && \
 	  LOCKSTEP_GUEST='$(abspath $(GUEST))' $(GO_TEST) -timeout 5m $(CHOSEN) $(GUEST_PACKAGES) && \
@@ -155,9 +167,11 @@ RACE_RAFT := $(BIN)/race/raft
 # The detector finds races between goroutines. `make unit` has made the long random searches of a single goroutine, and has run
 # other programs, into which the detector does not see: -short does less of the former, and leaves out the latter.
 # These packages start no goroutine, and their tests take long under the detector.
-SEQUENTIAL := . internal/render internal/generate internal/skips sim/modeltest sim/picture tla
-.PHONY: race
-race: ## the unit tests under the race detector
+SEQUENTIAL := internal/repotest internal/render internal/generate internal/skips sim/modeltest sim/picture tla
+.PHONY: race race-ci
+race: RACED = $(filter-out $(SEQUENTIAL:%=lockstep/%),$(UNIT_PACKAGES)) ## the unit tests under the race detector
+race-ci: RACED = ./nodes/... ./client/... ./transport/... ./gateway/... ## the same for nodes, client, transport and gateway
+race race-ci:
 	@status=0; grep -nE '^\s*go [[:alpha:]]|\.Go\(|AfterFunc\(|\.Parallel\(\)' $(SEQUENTIAL:=/*.go) || status=$$?; \
 	  [ $$status = 1 ] || { echo '!!! this is concurrent, or gone: take its package out of SEQUENTIAL'; exit 1; }
 	@rm -rf $(BIN)/race && mkdir -p $(BIN)/race
@@ -166,8 +180,7 @@ race: ## the unit tests under the race detector
 	@grep -q 'id := s.peer.ID' $(RACE_RAFT)/replication.go
 	@cp go.mod $(BIN)/race/go.mod && cp go.sum $(BIN)/race/go.sum
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod
-	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) \
-	  $(filter-out $(patsubst %/.,%,$(SEQUENTIAL:%=lockstep/%)),$(UNIT_PACKAGES)) | $(REPORT)
+	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) $(RACED) | $(REPORT)
 
 # The last released version. Each release moves this to its own commit, as its last step: the next
 # version is then tested with an upgrade from there. This one speaks version 1 of the protocol, so the upgrade
@@ -193,9 +206,14 @@ e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp
 	  echo 'the upgrade test is skipped: `make previous` says why'; fi
 	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_PREVIOUS='$(abspath $(PREVIOUS_BIN))' $(GO_TEST) -count=1 -timeout 20m $(CHOSEN) ./e2e/... | $(REPORT)
 
+.PHONY: e2e-ci
+e2e-ci: STRICT := 1
+e2e-ci: service ## those of them that need curl, jq or Python, and nothing else
+	@$(E2E) -run 'Readme|ServesHTTP|Curl' -skip '/docs' ./e2e | $(REPORT)
+
 .PHONY: languages
 languages: service ## run all programs of docs/languages.md, also Rust and C#, which e2e leaves out (needs cargo and dotnet)
-	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_ALL_LANGUAGES=1 $(GO_TEST) -count=1 -timeout 30m -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
+	@LOCKSTEP_E2E_ALL_LANGUAGES=1 $(E2E) -run '^TestExamplesOfEveryLanguage$$' ./e2e | $(REPORT)
 
 # A module of its own: no library for Redis gets into the product's.
 FAILOVER := internal/tools/failover
@@ -511,33 +529,9 @@ generate: $(BUF) ## regenerate the protobuf code with the pinned tools, and what
 generate-check: generate ## fail when the generated code differs from what is committed
 	@git diff --exit-code --stat -- api '*.gen.go' && [ -z "$$(git ls-files --others --exclude-standard -- api '*.gen.go')" ] || { echo 'generated code is stale: commit what make generate wrote'; exit 1; }
 
-# These write files that the other parts read.
-CI_FIRST := generate-check build guest wasip1 checker
-# These have tests with real clocks, and run one after the other. The first four mostly sleep.
-CI_CLOCKS := e2e redis-clients chaos-ci package unit probes cover race
-# These come out the same however slowly they run, and get the processor only while the others leave it idle. The simulator
-# goes first, because it hardly uses the disk, on which the nodes of the first four wait.
-CI_IDLE := plans mutants-ci sim-ci tla-trace tla alerts mypy lint
-
-# A part's output is printed when it ends, and is in bin/ci meanwhile. After a failure no other part begins.
-.PHONY: ci
-ci: ## the gate: the same verdict for the same commit, every time
-	@export CI=true; logs='$(BIN)/ci'; rm -rf "$$logs"; mkdir -p "$$logs"; \
-	parts() { \
-	  for part in $$1; do \
-	    [ ! -e "$$logs/failed" ] || break; \
-	    echo "##### $$part begins after $$SECONDS s"; TIMEFORMAT="$$part %R %U %S"; \
-	    { time "$${@:2}" $$part > "$$logs/$$part.log" 2>&1 3>&-; } 2>> "$$logs/times" || echo $$part >> "$$logs/failed"; \
-	    echo "##### $$part ends after $$SECONDS s" | cat "$$logs/$$part.log" -; \
-	  done; \
-	}; \
-	idle='chrt --idle 0'; $$idle true 2> /dev/null || idle='nice -n 19'; \
-	parts '$(CI_FIRST)' $(MAKE); \
-	{ parts '$(CI_CLOCKS)' $(MAKE) >&3 | parts '$(CI_IDLE)' $$idle $(MAKE) -o build -o guest 'SIM_ARGS=--patience 1h $(SIM_ARGS)'; } 3>&1; \
-	awk -v all=$$SECONDS '{ printf "##### %-15s %5d s %5d s of a core\n", $$1, $$2, $$3 + $$4; cpu += $$3 + $$4 } \
-	  END { printf "##### %-15s %5d s %5d s of a core\n", "all", all, cpu }' "$$logs/times"; \
-	if [ -e "$$logs/failed" ]; then sed "s|.*|!!! & failed: see $$logs/&.log|" "$$logs/failed"; exit 1; fi; \
-	git log -1 --format="##### %h passed, $$(git rev-list --count HEAD) commits"
+.PHONY: vulncheck
+vulncheck: ## look for known vulnerabilities in the dependencies (asks vuln.go.dev)
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@latest ./...
 
 .PHONY: clean
 clean: ## remove binaries and caches of this tree (never DATA)

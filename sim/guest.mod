@@ -2,7 +2,7 @@ module lockstep
 
 go 1.26.0
 
-// Parts of `make ci` write there while others look for packages.
+// The Makefile writes copies of packages there.
 ignore ./bin
 
 require (

@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -66,25 +68,20 @@ func TestReportsOfTests(t *testing.T) {
 	}
 }
 
-// The gate fails with any of its parts, wherever that runs. The target history fails without a file.
-func TestGateFailsWithAnyPart(t *testing.T) {
-	for _, failing := range []string{"", "CI_FIRST", "CI_CLOCKS", "CI_IDLE"} {
-		t.Run(failing, func(t *testing.T) {
-			args := []string{"ci", "GO=true", "BIN=" + t.TempDir(), "CI_FIRST=service", "CI_CLOCKS=release", "CI_IDLE=woven"}
-			if failing != "" {
-				args = append(args, failing+"=history help")
-			}
-			out, err := exec.CommandContext(t.Context(), "make", args...).CombinedOutput()
-			if failing == "" {
-				require.NoError(t, err, "%s", out)
-				assert.Regexp(t, `(?s)release ends.*passed`, string(out))
-				assert.Regexp(t, `(?s)woven ends.*passed`, string(out))
-				return
-			}
-			require.Error(t, err, "%s", out)
-			assert.Regexp(t, `(?s)which history\?.*!!! history failed`, string(out))
-			assert.NotContains(t, string(out), "help begins")
-		})
+// The table in docs/testing.md names each part of the gate and of the nightly run.
+func TestPartsOfTheGateAreDocumented(t *testing.T) {
+	makefile, err := os.ReadFile("Makefile")
+	require.NoError(t, err)
+	page, err := os.ReadFile("docs/testing.md")
+	require.NoError(t, err)
+	_, table, _ := strings.Cut(string(page), "\n## What runs where\n")
+	table, _, _ = strings.Cut(table, "\n## ")
+	rules := regexp.MustCompile(`(?m)^(?:ci|nightly-\w+): (.+) ##`).FindAllStringSubmatch(string(makefile), -1)
+	require.Len(t, rules, 4)
+	for _, rule := range rules {
+		for part := range strings.FieldsSeq(rule[1]) {
+			assert.Contains(t, table, "`"+part+"`")
+		}
 	}
 }
 
