@@ -16,7 +16,6 @@ import (
 	"syscall"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/cmd/lockstepd/internal/adminserver"
 	"lockstep/cmd/lockstepd/internal/exits"
 	"lockstep/cmd/lockstepd/internal/metrics"
@@ -27,6 +26,7 @@ import (
 	"lockstep/nodes"
 	"lockstep/nodes/audit"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/disk/auditlog"
 	"lockstep/nodes/group/raftwire"
 	"lockstep/nodes/tracing"
 	"lockstep/transport/choice"
@@ -332,11 +332,11 @@ func advice(code exits.Code) string {
 }
 
 // openAudit opens the audit log. It returns nil if the node keeps none.
-func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditfiles.Log, error) {
+func openAudit(s *settings.Settings, epoch uint64, logger *slog.Logger) (*auditlog.Log, error) {
 	if s.Audit.Size == 0 {
 		return nil, nil
 	}
-	log, err := auditfiles.Open(auditfiles.Config{
+	log, err := auditlog.Open(auditlog.Config{
 		Node: s.Node, Epoch: epoch, Directory: s.AuditDirectory(),
 		Total: uint64(s.Audit.Size), Keep: s.Audit.Keep, MinFree: uint64(s.Disk.MinFree),
 	}, logger)

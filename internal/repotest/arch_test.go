@@ -151,6 +151,7 @@ var rules = []rule{
 		[]string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."},
 		"it says what the audit log records, and touches no file",
 	},
+	{"nodes/disk/auditlog", []string{"nodes/audit", "nodes/disk"}, "it stores audit records in files"},
 	{"nodes/group/leadership", []string{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
@@ -173,6 +174,7 @@ var rules = []rule{
 var forbidden = []struct{ folder, except, imported, why string }{
 	{"nodes", "nodes/disk", "lockstep/nodes/disk", "stores are handed in: the simulator brings its own"},
 	{"nodes", "nodes/disk", "lockstep/nodes/disk/stores", "stores are handed in: the simulator brings its own"},
+	{"nodes", "nodes/disk", "lockstep/nodes/disk/auditlog", "the audit log is handed in: the simulator has no files"},
 	{"sim", "", "lockstep/nodes/disk", "it opens real directories; the simulator hands its files to nodes/disk/stores"},
 	{"nodes", "nodes/disk", "lockstep/transport/quic", "the network is handed in: the simulator brings its own"},
 	{"nodes", "nodes/disk", "github.com/hashicorp/raft-wal", "only nodes/disk may reach a disk"},

@@ -23,13 +23,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lockstep/cmd/lockstep/internal/cli"
-	auditfiles "lockstep/cmd/lockstepd/audit"
 	"lockstep/internal/backups"
 	"lockstep/internal/render"
 	"lockstep/internal/settings"
 	"lockstep/internal/survivors"
 	"lockstep/nodes/backup"
 	"lockstep/nodes/disk"
+	"lockstep/nodes/disk/auditlog"
 	"lockstep/nodes/disk/offline"
 	"lockstep/nodes/group/epoch"
 	"lockstep/transport/certs"
@@ -215,7 +215,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 				return err
 			}
 		}
-		state.Later = auditfiles.LastEpoch(s.AuditDirectory())
+		state.Later = auditlog.LastEpoch(s.AuditDirectory())
 		begun, err := offline.Create(s.Data, state, epoch.Config{
 			Cluster: s.Cluster, Node: s.Node, Members: members, Now: time.Now(), AboveToken: f.above,
 			Rand: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),

@@ -1,0 +1,31 @@
+package ratelimit
+
+import "time"
+
+// pauseFactor is the length of a pause, as a multiple of the work before it.
+const pauseFactor = 2
+
+// Throttle limits background work to a third of a CPU, so that requests find an idle one. It is not safe for concurrent use.
+type Throttle struct {
+	// TimeSlice is how long the work runs between two pauses.
+	TimeSlice time.Duration
+	// MaxPause bounds a pause. A very long slice has mostly waited for I/O or for the scheduler.
+	MaxPause time.Duration
+	// Now reads a monotonic clock, and Sleep waits on it.
+	Now   func() time.Time
+	Sleep func(time.Duration)
+
+	sliceStart time.Time
+}
+
+// Yield pauses if the time slice is used up. Call it after each small piece of work. The first call starts the first slice.
+func (t *Throttle) Yield() {
+	now := t.Now()
+	if t.sliceStart.IsZero() {
+		t.sliceStart = now
+	}
+	if worked := now.Sub(t.sliceStart); worked >= t.TimeSlice {
+		t.Sleep(min(pauseFactor*worked, t.MaxPause))
+		t.sliceStart = t.Now()
+	}
+}
