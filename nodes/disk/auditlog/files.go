@@ -49,9 +49,6 @@ type files struct {
 	tended   sync.WaitGroup
 	unpacked int
 	tidied   time.Time
-	// learnt has the extents of files that an earlier version has packed, by their paths. Searches find them out, so that
-	// only the first is slow until the files are packed again.
-	learnt sync.Map
 	// rest waits while a file is packed. It returns an error if the log is being closed.
 	rest func(time.Duration) error
 }

@@ -43,7 +43,7 @@ type extent struct {
 	Gaps bool           `json:"gaps,omitempty"`
 }
 
-// extentOf describes lines. It calls each, if that is not nil, for every line.
+// extentOf describes lines. It calls each for every line.
 func extentOf(text []byte, each func(line []byte, s *audit.Skim)) extent {
 	e := extent{First: audit.First(text).Position}
 	var s audit.Skim
@@ -52,9 +52,7 @@ func extentOf(text []byte, each func(line []byte, s *audit.Skim)) extent {
 		if s.Read(line); e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
 			e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
 		}
-		if each != nil {
-			each(line, &s)
-		}
+		each(line, &s)
 	}
 	return e
 }
@@ -88,8 +86,6 @@ type block struct {
 	text     []byte
 	file     *os.File
 	at, size int64
-	// old is set for a packed file that does not say what it has.
-	old bool
 }
 
 func (b *block) mayHave(q *audit.Query) bool {
@@ -112,7 +108,7 @@ func (b *block) read(to *bytes.Buffer, most int64) {
 const maxFileBytes = 64 << 20
 
 // blocksOf lists the blocks of a file. One that does not say what it has extends to the end of the file, such as a file that
-// is not packed, or was by an earlier version.
+// is not packed, or is damaged.
 func blocksOf(file *os.File) (all []block) {
 	info, err := file.Stat()
 	if err != nil {
@@ -125,7 +121,7 @@ func blocksOf(file *os.File) (all []block) {
 			b.size = int64(binary.LittleEndian.Uint32(about))
 		}
 		if b.size <= 0 {
-			b.size, b.old = info.Size()-at, at == 0 && strings.HasSuffix(file.Name(), packed)
+			b.size = info.Size() - at
 			var begin bytes.Buffer
 			b.read(&begin, 2*audit.MaxLine)
 			b.extent = extent{First: audit.First(begin.Bytes()).Position, End: info.ModTime().Add(slack), Of: []audit.Action{""}}

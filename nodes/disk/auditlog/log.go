@@ -102,6 +102,7 @@ func Open(cfg Config, logger *slog.Logger) (*Log, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("audit log in %s: %w", cfg.Directory, err), f.close())
 	}
+	f.reportUnsupported(logger)
 	l := &Log{
 		Collector: audit.NewCollector(cfg.Node, cfg.Epoch, last, f.through(), time.Now),
 		cfg:       cfg, logger: logger, files: f, last: last,

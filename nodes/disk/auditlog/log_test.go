@@ -135,8 +135,7 @@ func TestOldFilesArePackedAndDeletedInTime(t *testing.T) {
 	})
 }
 
-// The last version packed files without a summary.
-func TestFilesOfTheLastVersionStayReadable(t *testing.T) {
+func TestFileWithoutSummaryIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := config(t)
 		l := opened(t, cfg)
@@ -153,41 +152,14 @@ func TestFilesOfTheLastVersionStayReadable(t *testing.T) {
 		require.NoError(t, os.WriteFile(join(cfg.Directory, "audit.000008.log"), bytes.Join(lines[100:200], nil), 0o600))
 		require.NoError(t, os.WriteFile(join(cfg.Directory, current), bytes.Join(lines[200:], nil), 0o600))
 
-		l = opened(t, cfg)
+		var logged bytes.Buffer
+		l, err = Open(cfg, slog.New(slog.NewTextHandler(&logged, nil)))
+		require.NoError(t, err)
 		defer l.Close()
-		for range 2 { // as they are, and packed again
-			all, _ := found(t, l)
-			assert.Equal(t, numbers(0, 299), all)
-			time.Sleep(2 * tidyEvery)
-		}
-		files, err := l.files.old()
-		require.NoError(t, err)
-		for _, o := range l.files.summarized(files) {
-			assert.NotNil(t, o.summary, o.name)
-		}
+		assert.Regexp(t, `^.*unsupported format.*audit.000007.log.gz\n$`, logged.String())
+		all, _ := found(t, l)
+		assert.Equal(t, numbers(0, 299), all)
 	})
-}
-
-// New records wait for the files before them to be packed, and must not wait for all that an earlier version has left.
-func TestFilesOfTheLastVersionArePackedOneAtATime(t *testing.T) {
-	cfg := config(t)
-	l := opened(t, cfg)
-	defer l.Close()
-	for n := range 5 {
-		var old bytes.Buffer
-		z := gzip.NewWriter(&old)
-		_, err := z.Write(audit.AppendLine(nil,
-			&audit.Record{Time: time.Now(), Action: audit.Granted, Path: "/a", Position: audit.Position{Epoch: 1, Index: uint64(n + 1)}}))
-		require.NoError(t, errors.Join(err, z.Close()))
-		require.NoError(t, os.WriteFile(join(cfg.Directory, fmt.Sprintf("audit.%06d.log.gz", n+1)), old.Bytes(), 0o600))
-	}
-	for n := range 6 {
-		old, err := l.files.old()
-		require.NoError(t, err)
-		again := slices.DeleteFunc(l.files.summarized(old), func(o oldFile) bool { return o.summary == nil })
-		require.Len(t, again, min(n, 5))
-		require.NoError(t, l.files.packAll())
-	}
 }
 
 // A crash can leave files whose records another one has.

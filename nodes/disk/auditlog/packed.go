@@ -19,7 +19,7 @@ import (
 
 const (
 	packed = ".gz"
-	// format is how files are packed. Those of earlier versions are packed again, in the background.
+	// format is the version of the format of packed files.
 	format = 2
 	// little is the part of a file below which a principal's records count with those of all others who wrote little.
 	little = 64
@@ -155,7 +155,7 @@ func (f *files) pack(path string, lines io.Reader) error {
 // summaryOf returns the summary of a packed file, or nil if it has none.
 func summaryOf(file *os.File) *summary {
 	s := new(summary)
-	if json.Unmarshal(headerOf(file, 0)[summaryMark], s) != nil || s.Bytes <= 0 {
+	if json.Unmarshal(headerOf(file, 0)[summaryMark], s) != nil || s.Format != format || s.Bytes <= 0 {
 		return nil
 	}
 	return s

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"log/slog"
 	"os"
 	"regexp"
 	"slices"
@@ -38,7 +39,7 @@ type oldFile struct {
 	first, last int
 	size        int64
 	at          time.Time
-	// summary is set by summarized. It is nil if the file is not packed, or was by an earlier version.
+	// summary is set by summarized. It is nil if the file is not packed, is damaged, or has another format.
 	*summary
 }
 
@@ -110,11 +111,6 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 				continue
 			}
 			for k, b := range slices.Backward(blocksOf(file)) {
-				known, whole := f.learnt.Load(file.Name())
-				whole = whole && b.old
-				if whole {
-					b.extent = known.(extent)
-				}
 				most := int64(maxFileBytes)
 				if !b.mayHave(q) {
 					if i+k > 0 {
@@ -124,9 +120,6 @@ func (f *files) parts(q *audit.Query) (parts audit.Parts, done func(), err error
 				}
 				text.Reset()
 				b.read(&text, most)
-				if b.old && !whole && most == maxFileBytes {
-					f.learnt.Store(file.Name(), extentOf(text.Bytes(), nil))
-				}
 				if !yield(text.Bytes(), nil) {
 					return
 				}
@@ -182,23 +175,19 @@ func (f *files) tend() {
 	})
 }
 
-// packAll packs the finished files, and deletes those that are too old. Of those that an earlier version has packed it does one
-// at a time, because rotate may wait for this.
+// packAll packs the finished files, and deletes those that are too old.
 func (f *files) packAll() error {
 	old, err := f.old()
 	if err != nil {
 		return err
 	}
-	again := false
-	for _, o := range slices.Backward(f.summarized(old)) { // the latest are searched first
+	for _, o := range slices.Backward(old) { // the latest are searched first
 		switch {
 		case time.Since(f.begun) >= clockTrust && time.Since(o.at) > f.cfg.Keep:
 			err = f.replace([]oldFile{o}, nil)
 		case o.size == 0:
 		case !strings.HasSuffix(o.name, packed):
 			err = f.packNew(o)
-		case !again && (o.summary == nil || o.Format < format):
-			again, err = f.packAgain(o)
 		}
 		if err != nil {
 			return err
@@ -216,13 +205,15 @@ func (f *files) packNew(o oldFile) error {
 	return f.replace([]oldFile{o}, file)
 }
 
-// packAgain packs a file of an earlier version. It leaves a damaged one alone: perhaps somebody can repair it.
-func (f *files) packAgain(o oldFile) (whole bool, err error) {
-	text, err := f.read(o)
-	if err != nil || len(text) == 0 || o.summary != nil && len(text) < o.Bytes {
-		return false, err
+// reportUnsupported logs an error for each packed file without a valid summary. Such a file must not keep the node from starting.
+func (f *files) reportUnsupported(logger *slog.Logger) {
+	old, _ := f.old() // Open has just listed them
+	for _, o := range f.summarized(old) {
+		if strings.HasSuffix(o.name, packed) && o.summary == nil {
+			logger.Error("an audit file is damaged or has an unsupported format; it slows searches and escapes the size limit: move it away",
+				"file", join(f.cfg.Directory, o.name))
+		}
 	}
-	return true, f.replace([]oldFile{o}, bytes.NewReader(text))
 }
 
 // prune deletes the oldest files until the rest is small enough.
