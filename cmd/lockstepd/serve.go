@@ -72,7 +72,7 @@ func newLogger(s *settings.Settings, w io.Writer) *slog.Logger {
 	if s.Log.Format == settings.FormatJSON {
 		handler = slog.NewJSONHandler(w, options)
 	}
-	return slog.New(newCalm(handler, time.Now)).With("node", s.Node)
+	return slog.New(newSampledHandler(handler, time.Now)).With("node", s.Node)
 }
 
 // serve runs the node until a signal stops it.

@@ -26,9 +26,14 @@ var rules = []rule{
 	{"internal/probe", []string{}, "every package imports probe, so it imports none"},
 	{"engine", []string{"engine/...", "internal/probe"}, "the engine is a pure function of its log"},
 	{"api", []string{}, "every package may import the protocol, so it imports none"},
-	{"transport", []string{"transport/...", "api/...", "internal/probe"}, "transport carries bytes and knows nothing of locks or servers"},
+	{
+		"transport",
+		[]string{"transport/...", "api/...", "internal/probe", "internal/ratelimit"},
+		"transport carries bytes and knows nothing of locks or servers",
+	},
 	{"internal/skips", []string{}, "it reads the output of go test"},
 	{"internal/testenv", []string{}, "the tests of every package may import it"},
+	{"internal/ratelimit", []string{}, "it limits any rate"},
 	{"internal/point", []string{}, "it says what a position is made of"},
 	{"internal/traffic", []string{"api/..."}, "clients and recorders share its types, so it imports neither"},
 	{"internal/configfile", []string{}, "it knows no options"},
@@ -94,13 +99,13 @@ var rules = []rule{
 
 	// Inside nodes: each row may use the rows above it, as far as it lists them.
 	{"nodes/tracing", []string{}, "every part of a node measures with it"},
-	{"nodes/share", []string{}, "it counts what clients use, whatever that is"},
+	{"nodes/share", []string{"internal/ratelimit"}, "it counts what clients use, whatever that is"},
 	{"nodes/group/expiry", []string{"engine/...", "internal/probe"}, "silence is arithmetic on clocks that are handed in"},
 	{"nodes/group/quorum", []string{"internal/probe"}, "a quorum check needs answers of voters, not Raft itself"},
 	{"nodes/group/detector", []string{"api/...", "internal/probe"}, "it asks nodes through functions that are handed in"},
 	{
 		"nodes/peers",
-		[]string{"nodes/share", "api/...", "transport/...", "internal/probe"},
+		[]string{"nodes/share", "api/...", "transport/...", "internal/probe", "internal/ratelimit"},
 		"connections between nodes know nothing of what they carry",
 	},
 	{
@@ -134,7 +139,7 @@ var rules = []rule{
 		[]string{"nodes/identity", "nodes/group/raftwire", "nodes/group/replica", "engine/..."},
 		"it writes the first state of an epoch to stores that are handed in",
 	},
-	{"nodes/backup", []string{"nodes/group/raftwire", "engine/..."}, "a file format knows no servers"},
+	{"nodes/backup", []string{"nodes/group/raftwire", "engine/...", "internal/ratelimit"}, "a file format knows no servers"},
 	{
 		"nodes/group/propose",
 		[]string{"nodes/share", "nodes/group/raftwire", "nodes/group/replica", "nodes/tracing", "engine/...", "internal/probe"},
@@ -143,7 +148,9 @@ var rules = []rule{
 	{"nodes/wire", []string{"engine/...", "api/...", "transport/..."}, "it translates between the protocol and the engine"},
 	{
 		"nodes/group/watch",
-		[]string{"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "internal/probe"},
+		[]string{
+			"nodes/share", "nodes/group/replica", "nodes/wire", "engine/...", "api/...", "transport/...", "internal/probe", "internal/ratelimit",
+		},
 		"watches need applied entries only",
 	},
 	{
@@ -151,7 +158,7 @@ var rules = []rule{
 		[]string{"nodes/group/replica", "nodes/share", "engine/...", "api/..."},
 		"it says what the audit log records, and touches no file",
 	},
-	{"nodes/disk/auditlog", []string{"nodes/audit", "nodes/disk"}, "it stores audit records in files"},
+	{"nodes/disk/auditlog", []string{"nodes/audit", "nodes/disk", "internal/ratelimit"}, "it stores audit records in files"},
 	{"nodes/group/leadership", []string{
 		"nodes/group/expiry", "nodes/group/quorum", "nodes/group/propose", "nodes/group/replica",
 		"nodes/group/raftwire", "nodes/tracing", "engine/...", "transport/...", "internal/probe",
@@ -159,7 +166,7 @@ var rules = []rule{
 	{"nodes/serve", []string{
 		"nodes/audit", "nodes/group/leadership", "nodes/group/expiry", "nodes/group/quorum",
 		"nodes/group/propose", "nodes/peerrpc", "nodes/peers", "nodes/group/raftwire", "nodes/group/replica",
-		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe",
+		"nodes/share", "nodes/wire", "nodes/backup", "engine/...", "api/...", "transport/...", "internal/probe", "internal/ratelimit",
 	}, "it serves clients and reaches no disk"},
 	{"nodes/nodestest", []string{"nodes/...", "engine/...", "api/...", "transport/..."}, "it runs whole nodes, for tests"},
 	{"nodes/admin", []string{"nodes/tracing", "api/..."}, "health checks need no lock"},
@@ -203,6 +210,7 @@ var forbidden = []struct{ folder, except, imported, why string }{
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/operate", "command groups share code through cli and query"},
 	{"cmd/lockstep/internal", "", "lockstep/cmd/lockstep/internal/config", "command groups share code through cli and query"},
 	{".", "cmd/lockstep", "charm.land/bubbletea/v2", "only lockstep draws on a terminal"},
+	{".", "", "golang.org/x/time/rate", "use internal/ratelimit: there is one token bucket"},
 	{".", "", "math/rand", "use math/rand/v2 with a generator that is handed in"},
 	{".", "", "github.com/golang/protobuf", "use google.golang.org/protobuf"},
 	{".", "", "gopkg.in/yaml.v3", "use go.yaml.in/yaml/v4"},

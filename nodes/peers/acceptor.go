@@ -5,16 +5,14 @@ import (
 	"io"
 	"time"
 
+	"lockstep/internal/ratelimit"
 	"lockstep/nodes/share"
 	"lockstep/transport"
 )
 
-// A client keeps its streams. After briefAtOnce that it ended within a second, it may open one more each perBrief: a stream
-// costs the node more than the client.
-const (
-	perBrief    = 50 * time.Millisecond
-	briefAtOnce = 200
-)
+// shortStreamLimit limits the streams of a client that end within a second. Ordinary clients keep their streams, and a new one costs
+// the node more than the client.
+var shortStreamLimit = ratelimit.Limit{PerSecond: 20, Burst: 200}
 
 // acceptor serves the streams of a connection side by side. While MaxStreams streams are open it accepts no more, and the
 // transport's own limit then blocks the opener.
@@ -22,10 +20,10 @@ type acceptor struct {
 	*Manager
 	conn transport.Conn
 	// account is that of a client, or nil.
-	account *share.Account
-	slots   chan struct{}
-	brief   share.Spending
-	ended   func()
+	account      *share.Account
+	slots        chan struct{}
+	shortStreams ratelimit.TokenBucket
+	ended        func()
 }
 
 // acceptStreams returns at once, and calls ended when the connection has ended.
@@ -65,7 +63,7 @@ func (a *acceptor) next() bool {
 	}
 	in := &Inbound{Conn: a.conn, Stream: stream, Peer: a.conn.Peer(), Account: a.account, Writers: &a.writers}
 	if a.account != nil {
-		a.pause(ctx, a.brief.Spend(0, briefAtOnce*perBrief, clock.Now()))
+		a.pause(ctx, a.shortStreams.Take(shortStreamLimit, 0, clock.Now()))
 		if err := a.account.Take(share.Streams, 1); err != nil {
 			a.refuseFull(in, err) // before the next one, so that refusals need no room
 			<-a.slots
@@ -87,7 +85,7 @@ func (a *acceptor) release(in *Inbound, began time.Time) {
 		in.Frames.Drop()
 	}
 	if now := a.deps.Clocks.Mono.Now(); now.Sub(began) < time.Second {
-		a.brief.Spend(perBrief, briefAtOnce*perBrief, now)
+		a.shortStreams.Take(shortStreamLimit, 1, now)
 	}
 	if in.Account != nil {
 		a.finish(in.Stream)

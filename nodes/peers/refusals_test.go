@@ -215,7 +215,7 @@ func TestBriefStreamsHaveToWait(t *testing.T) {
 			hello, err := transport.AppendMessage(nil, &lockstepv1.Hello{Kind: lockstepv1.Hello_KIND_CLIENT, Version: Version})
 			require.NoError(t, err)
 			began := mono.Now()
-			for range briefAtOnce + 100 {
+			for range int(shortStreamLimit.Burst) + 100 {
 				s, err := conn.OpenStream(t.Context(), transport.PurposeOps)
 				require.NoError(t, err)
 				_, err = s.Write(hello)
@@ -229,7 +229,7 @@ func TestBriefStreamsHaveToWait(t *testing.T) {
 			if took := mono.Since(began); keeps {
 				require.Less(t, took, 2*time.Second)
 			} else {
-				require.Greater(t, took, 90*perBrief)
+				require.Greater(t, took, 90*shortStreamLimit.TimeFor(1))
 			}
 		})
 	}

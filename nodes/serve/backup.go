@@ -91,7 +91,7 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 		h.Members = append(h.Members, backup.Member{Node: m.GetNode(), Address: m.GetAddress(), Voter: m.GetVoter()})
 	}
 	h.Describe(view)
-	return h, backup.Write(w, h, backup.Gentle(view, s.clocks.Mono))
+	return h, backup.Write(w, h, backup.Throttled(view, s.clocks.Mono))
 }
 
 // serveBackup sends a backup to a client.

@@ -3,21 +3,25 @@ package serve
 import (
 	"fmt"
 	"maps"
-	"math"
 	"sync"
 	"time"
 
-	timerate "golang.org/x/time/rate"
-
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
+	"lockstep/internal/ratelimit"
 )
 
 // meters counts the requests of each principal that has a quota for them. Each has a bucket that fills with the quota in every
 // second, and holds as many as one second brings.
 type meters struct {
 	mu sync.Mutex
-	of map[string]*timerate.Limiter
+	of map[string]*quotaBucket
+}
+
+// quotaBucket is a token bucket with the limit under which it was last used.
+type quotaBucket struct {
+	ratelimit.TokenBucket
+	limit ratelimit.Limit
 }
 
 const (
@@ -44,22 +48,19 @@ const manyMeters = 1024
 func (m *meters) take(principal string, quota uint32, weight int, least float64, now time.Time) (wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	full := int(min(quota, math.MaxInt32))
+	limit := ratelimit.Limit{PerSecond: float64(quota), Burst: float64(quota)}
 	b := m.of[principal]
 	if b == nil {
 		m.dropIdle(now)
-		b = timerate.NewLimiter(timerate.Limit(full), full)
+		b = &quotaBucket{limit: limit}
 		m.of[principal] = b
-	} else if b.Burst() != full {
-		b.SetLimitAt(now, timerate.Limit(full))
-		b.SetBurstAt(now, full)
 	}
-	if left := b.TokensAt(now); left < least {
-		return time.Duration((least - left) / float64(full) * float64(time.Second))
+	left := b.Tokens(b.limit, now) // a new quota applies only from now on
+	b.limit = limit
+	if left < least {
+		return limit.TimeFor(least - left)
 	}
-	for ; weight > 0; weight -= full { // a Limiter goes into debt, but by at most a full bucket at a time
-		b.ReserveN(now, min(weight, full))
-	}
+	b.Take(limit, float64(weight), now)
 	return 0
 }
 
@@ -71,10 +72,10 @@ func (m *meters) exhausted(principal string, quota uint32, now time.Time) bool {
 // dropIdle makes room for another meter. A full bucket is as good as none.
 func (m *meters) dropIdle(now time.Time) {
 	if m.of == nil {
-		m.of = map[string]*timerate.Limiter{}
+		m.of = map[string]*quotaBucket{}
 	}
 	if len(m.of) >= manyMeters {
-		maps.DeleteFunc(m.of, func(_ string, b *timerate.Limiter) bool { return b.TokensAt(now) >= float64(b.Burst()) })
+		maps.DeleteFunc(m.of, func(_ string, b *quotaBucket) bool { return b.Full(b.limit, now) })
 	}
 }
 

@@ -20,7 +20,7 @@ func TestFloodsOfUselessFramesEndTheConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWire(t)
-				w.network.overhead.add("alice", maxOverhead) // on other connections
+				w.network.allowOverhead("alice", maxOverhead) // on other connections
 				w.say(header{kindOpen, 1, 1}, h, h)
 				require.NoError(t, w.ctx.Err(), "a modest connection does not pay for them")
 				w.say(slices.Repeat([]header{h}, freeOverhead)...)
@@ -34,12 +34,12 @@ func TestOverheadIsOfOnePrincipalAndOneStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWire(t)
 		for range 2 {
-			w.network.overhead.add("bob", maxOverhead)
+			w.network.allowOverhead("bob", maxOverhead)
 			w.say(slices.Repeat([]header{{kind: kindPing}}, maxOverhead/answerOverhead)...)
 			w.network.deps.Clock.Sleep(w.network.cfg.step())
 			synctest.Wait()
 		}
-		w.network.overhead.add("alice", maxOverhead)
+		w.network.allowOverhead("alice", maxOverhead)
 		w.say(header{kind: kindPing}, header{kindOpen, 1, 1})
 		w.say(slices.Repeat([]header{{kindData, 1, 1}}, clientWindow)...)
 		require.NoError(t, w.ctx.Err())

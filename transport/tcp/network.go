@@ -175,7 +175,7 @@ func (n *Network) schedule() {
 		return
 	}
 	n.timer = n.deps.Clock.AfterFunc(n.cfg.step(), func() {
-		n.overhead.reset()
+		n.pruneOverhead()
 		for _, c := range n.all() {
 			c.step()
 		}

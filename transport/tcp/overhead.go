@@ -1,6 +1,11 @@
 package tcp
 
-import "sync"
+import (
+	"maps"
+	"sync"
+
+	"lockstep/internal/ratelimit"
+)
 
 const (
 	// freeOverhead is the overhead that each connection of a client may cause in a step. It is enough for its pings.
@@ -13,28 +18,37 @@ const (
 	bytesPerOverhead = 256
 )
 
-// overhead counts, for each principal and in the present step, the frames that bring no stream any further. They need no
-// credit, and nothing above the transport sees them. Without a bound, a client could keep a processor busy with them.
+// overhead limits, for each principal, the frames that make no progress on any stream. They need no credit, and nothing above the
+// transport sees them. Without a limit, a client could keep a CPU busy with them.
 type overhead struct {
 	mu sync.Mutex
-	of map[string]int
+	of map[string]*ratelimit.TokenBucket
 }
 
-// add returns false if the principal has caused too much.
-func (o *overhead) add(principal string, n int) bool {
+func (c Config) overheadLimit() ratelimit.Limit {
+	return ratelimit.Limit{PerSecond: maxOverhead / c.step().Seconds(), Burst: maxOverhead}
+}
+
+// allowOverhead charges a principal, or returns false if it is over its limit.
+func (n *Network) allowOverhead(principal string, cost int) bool {
+	o := &n.overhead
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.of == nil {
-		o.of = map[string]int{}
+		o.of = map[string]*ratelimit.TokenBucket{}
 	}
-	o.of[principal] += n
-	return o.of[principal] <= maxOverhead
+	if o.of[principal] == nil {
+		o.of[principal] = new(ratelimit.TokenBucket)
+	}
+	return o.of[principal].Allow(n.cfg.overheadLimit(), float64(cost), n.deps.Clock.Now())
 }
 
-func (o *overhead) reset() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.of = nil
+// pruneOverhead drops the buckets of idle principals.
+func (n *Network) pruneOverhead() {
+	n.overhead.mu.Lock()
+	defer n.overhead.mu.Unlock()
+	now := n.deps.Clock.Now()
+	maps.DeleteFunc(n.overhead.of, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(n.cfg.overheadLimit(), now) })
 }
 
 // affords counts the overhead of a frame, and returns false if the peer has caused too much. The caller holds mu.
@@ -44,7 +58,7 @@ func (c *conn) affords(h header) bool {
 	}
 	n := c.overheadOf(h)
 	c.overhead += n
-	return n == 0 || c.overhead <= freeOverhead || c.network.overhead.add(c.peer.Principal, n)
+	return n == 0 || c.overhead <= freeOverhead || c.network.allowOverhead(c.peer.Principal, n)
 }
 
 func (c *conn) overheadOf(h header) int {

@@ -49,13 +49,13 @@ type files struct {
 	tended   sync.WaitGroup
 	unpacked int
 	tidied   time.Time
-	// rest waits while a file is packed. It returns an error if the log is being closed.
-	rest func(time.Duration) error
+	// sleep waits while a file is packed. It returns an error if the log is being closed.
+	sleep func(time.Duration) error
 }
 
 // openFiles opens the files of a log. stop is closed when the log is being closed.
 func openFiles(cfg Config, stop chan struct{}) (*files, error) {
-	f := &files{cfg: cfg, begun: time.Now(), tidied: time.Now(), rest: func(d time.Duration) error {
+	f := &files{cfg: cfg, begun: time.Now(), tidied: time.Now(), sleep: func(d time.Duration) error {
 		select {
 		case <-time.After(d):
 			return nil

@@ -157,7 +157,7 @@ func appendField(to []byte, mark string, data []byte) []byte {
 }
 
 // describe describes the lines of a block, and adds their lengths to their accounts.
-func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
+func describe(text []byte, accounts map[audit.Account]int, work *throttle) block {
 	keys := make(map[uint64]bool, len(text)>>10)
 	var last audit.Account // neighbours mostly have the same, so length is added only at a change
 	length := 0
@@ -169,7 +169,7 @@ func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 			last, length = s.Account, length+len(line)
 		}
 		s.Keys(func(key []byte) { keys[hash(key)] = true })
-		work.did(line)
+		work.processed(line)
 	})
 	if length > 0 {
 		accounts[last] += length
@@ -178,7 +178,7 @@ func describe(text []byte, accounts map[audit.Account]int, work *effort) block {
 }
 
 // pack appends the packed block to a buffer. fields begin the header.
-func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work *effort) error {
+func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work *throttle) error {
 	about, err := json.Marshal(b)
 	if err != nil {
 		return err
@@ -186,11 +186,11 @@ func (b *block) pack(to *bytes.Buffer, packer *gzip.Writer, fields []byte, work 
 	begin := to.Len()
 	packer.Reset(to)
 	packer.Extra = appendField(slices.Clip(fields), blockMark, append(make([]byte, 4), about...))
-	for part := range slices.Chunk(b.text, stintBytes) {
+	for part := range slices.Chunk(b.text, yieldBytes) {
 		if _, err := packer.Write(part); err != nil {
 			return err
 		}
-		work.did(part)
+		work.processed(part)
 	}
 	if err := packer.Close(); err != nil {
 		return err

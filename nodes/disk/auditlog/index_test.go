@@ -29,7 +29,7 @@ func manyFiles(tb testing.TB, cfg Config, records, perFile int, change func(i in
 	f, err := openFiles(cfg, nil)
 	require.NoError(tb, err)
 	defer f.close()
-	f.rest = func(time.Duration) error { return nil }
+	f.sleep = func(time.Duration) error { return nil }
 	begin := time.Now().Add(-24 * time.Hour)
 	var text []byte
 	for i := range records {

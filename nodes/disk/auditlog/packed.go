@@ -107,7 +107,7 @@ func (p *packer) next() ([]byte, error) {
 }
 
 // pack fills head and tail.
-func (p *packer) pack(lines io.Reader, work *effort) error {
+func (p *packer) pack(lines io.Reader, work *throttle) error {
 	p.lines.Reset(lines)
 	p.head.Reset()
 	p.tail.Reset()
@@ -141,7 +141,7 @@ func (p *packer) pack(lines io.Reader, work *effort) error {
 func (f *files) pack(path string, lines io.Reader) error {
 	p := packers.Get().(*packer)
 	defer packers.Put(p)
-	if err := p.pack(lines, f.newEffort()); err != nil {
+	if err := p.pack(lines, f.newThrottle()); err != nil {
 		return err
 	}
 	to, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)

@@ -117,7 +117,7 @@ func (f *files) condense(old []oldFile, cuts []map[accountID]int) error {
 			length, changed = length+rest, changed || cuts[to] != nil
 		}
 		if to > from+1 || changed {
-			x := excerpt{gaps: map[accountID]*audit.Record{}, work: f.newEffort()}
+			x := excerpt{gaps: map[accountID]*audit.Record{}, work: f.newThrottle()}
 			for i, o := range old[from:to] {
 				text, err := f.read(o)
 				if err != nil {
@@ -144,13 +144,13 @@ type excerpt struct {
 	// gaps says for each account what is missing, and last is the latest record that was there.
 	gaps map[accountID]*audit.Record
 	last audit.Record
-	work *effort
+	work *throttle
 }
 
 func (x *excerpt) add(text []byte, s *summary, cuts map[accountID]int) {
 	had := map[accountID]int{}
 	for line := range bytes.Lines(text) {
-		x.work.did(line)
+		x.work.processed(line)
 		account, gap := audit.AccountOf(line)
 		id := idOf(account)
 		if _, much := s.Accounts[id]; !much && !gap {

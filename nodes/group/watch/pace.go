@@ -3,6 +3,8 @@ package watch
 import (
 	"sync"
 	"time"
+
+	"lockstep/internal/ratelimit"
 )
 
 const (
@@ -42,10 +44,9 @@ type workload struct {
 	listing chan struct{}
 	// streams is guarded by pace.mu, and the other fields by working.
 	streams int
-	// left is what the principal's share had not paid for at a time, and before an event.
-	left  time.Duration
-	at    time.Time
-	event uint64
+	// bucket counts seconds of CPU time. It has been credited with eventWork for all events before event.
+	bucket ratelimit.TokenBucket
+	event  uint64
 }
 
 func newPace() *pace { return &pace{of: map[string]*workload{}, pausing: map[*workload]struct{}{}} }
@@ -82,15 +83,13 @@ func (p *pace) spend(w *workload, work time.Duration, now time.Time, event uint6
 	defer p.mu.Unlock()
 	delete(p.pausing, w)
 	share := 2 * shareOfWork / float64(2+len(p.pausing)) // so there is always a part left for the next one
-	earned := time.Duration(share * float64(now.Sub(w.at)))
 	if event > w.event {
-		earned += time.Duration(event-w.event) * eventWork
+		work -= time.Duration(event-w.event) * eventWork
 		w.event = event
 	}
-	w.left, w.at = max(0, w.left+work-earned), now
-	if w.left <= workAtOnce {
-		return 0
+	pause = w.bucket.Take(ratelimit.Limit{PerSecond: share, Burst: workAtOnce.Seconds()}, work.Seconds(), now)
+	if pause > 0 {
+		p.pausing[w] = struct{}{}
 	}
-	p.pausing[w] = struct{}{}
-	return time.Duration(float64(w.left-workAtOnce) / share)
+	return pause
 }

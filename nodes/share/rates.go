@@ -2,9 +2,10 @@ package share
 
 import (
 	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"lockstep/internal/ratelimit"
 )
 
 const (
@@ -24,14 +25,21 @@ const (
 	mostExpected = 2 * time.Millisecond
 )
 
+var (
+	// arrivalLimit counts bytes.
+	arrivalLimit = ratelimit.Limit{PerSecond: arrivingPerSecond, Burst: arrivingPerSecond}
+	// workLimit counts seconds of CPU time.
+	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workAtOnce.Seconds()}
+)
+
 // manySpent is the number of principals at which the node forgets what those without connections have spent.
 const manySpent = 1024
 
-// spent is what a principal has spent of everything that comes back with time.
+// spent holds the token buckets of a principal. They outlive its connections.
 type spent struct {
-	arrived, worked Spending
+	arrived, worked ratelimit.TokenBucket
 	// done is like worked, without what is only expected.
-	done Spending
+	done ratelimit.TokenBucket
 	// usual is how long the node usually works for a large answer, in nanoseconds. Small ones lower it slowly.
 	usual atomic.Int64
 }
@@ -49,38 +57,19 @@ func (t *Table) spentBy(principal string) *spent {
 	return s
 }
 
-// Spending is what somebody has used of something that comes back with time. Its zero value is ready, and safe for concurrent use.
-type Spending struct {
-	mu sync.Mutex
-	// paid is until when all that comes back is used up.
-	paid time.Time
-}
-
-// Spend uses what comes back in the time d. It returns how long to wait first. After a pause, what comes back in the time
-// atOnce is there without a wait.
-func (s *Spending) Spend(d, atOnce time.Duration, now time.Time) (wait time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if least := now.Add(-atOnce); s.paid.Before(least) {
-		s.paid = least
-	}
-	s.paid = s.paid.Add(d)
-	return s.paid.Sub(now)
-}
-
 // Arrive returns how long to wait before the node reads n more bytes of a large request.
 func (a *Account) Arrive(n int, now time.Time) (wait time.Duration) {
 	if a.table.operator(a.principal) {
 		return 0
 	}
-	return a.arrived.Spend(time.Duration(n)*time.Second/arrivingPerSecond, time.Second, now)
+	return a.arrived.Take(arrivalLimit, float64(n), now)
 }
 
 // Work returns how long to wait before the node works on another large answer. Until Worked is called, this one counts as
 // much as usual.
 func (a *Account) Work(now time.Time) (wait, counted time.Duration) {
 	counted = time.Duration(a.usual.Load())
-	return a.worked.Spend(counted*workShare, workAtOnce*workShare, now), counted
+	return a.worked.Take(workLimit, counted.Seconds(), now), counted
 }
 
 // Worked replaces what Work has counted by how long the node has worked, which is 0 if it did not answer.
@@ -91,12 +80,12 @@ func (a *Account) Worked(took, counted time.Duration, now time.Time) {
 	took = min(took, longestWork)
 	usual := a.usual.Load()
 	a.usual.Store(max(int64(min(took, mostExpected)), usual-usual/8))
-	a.worked.Spend((took-counted)*workShare, workAtOnce*workShare, now)
-	a.done.Spend(took*workShare, workAtOnce*workShare, now)
+	a.worked.Take(workLimit, (took - counted).Seconds(), now)
+	a.done.Take(workLimit, took.Seconds(), now)
 }
 
 // Behind returns how long to wait before the node begins with a large answer, because earlier ones took more work than was
 // expected. Otherwise a principal could ask for thousands at once after many that took none.
 func (a *Account) Behind(now time.Time) (wait time.Duration) {
-	return a.done.Spend(0, workAtOnce*workShare, now)
+	return a.done.Take(workLimit, 0, now)
 }

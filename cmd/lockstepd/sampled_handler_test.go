@@ -13,7 +13,8 @@ import (
 func TestLogIsBounded(t *testing.T) {
 	var out strings.Builder
 	now := time.Unix(1, 0)
-	logger := slog.New(newCalm(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}), func() time.Time { return now }))
+	text := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})
+	logger := slog.New(newSampledHandler(text, func() time.Time { return now }))
 	count := func(log func(i int)) int {
 		out.Reset()
 		for i := range 10_000 {
@@ -22,12 +23,12 @@ func TestLogIsBounded(t *testing.T) {
 		return strings.Count(out.String(), "\n")
 	}
 	client := logger.With("principal", "mallory")
-	assert.Equal(t, calmBurst, count(func(int) { client.Warn("client cut off") }))
-	assert.Equal(t, calmBurst, count(func(int) { logger.Info("another message") }))
-	assert.Equal(t, calmMessages-2+calmBurst, count(func(i int) { logger.Error("message " + strconv.Itoa(i)) }))
+	assert.Equal(t, logBurst, count(func(int) { client.Warn("client cut off") }))
+	assert.Equal(t, logBurst, count(func(int) { logger.Info("another message") }))
+	assert.Equal(t, maxLogMessages-2+logBurst, count(func(i int) { logger.Error("message " + strconv.Itoa(i)) }))
 	assert.Equal(t, 10_000, count(func(int) { logger.Debug("client cut off") }))
 
-	now = now.Add(calmPause)
+	now = now.Add(logInterval)
 	assert.Equal(t, 1, count(func(int) { client.Warn("client cut off") }))
 	assert.Contains(t, out.String(), `msg="client cut off" principal=mallory omitted=9950`)
 }

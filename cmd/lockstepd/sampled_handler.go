@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	"lockstep/internal/ratelimit"
+)
+
+const (
+	// The log takes a burst of logBurst lines with the same message, and then one every logInterval.
+	logBurst    = 50
+	logInterval = time.Second
+	// maxLogMessages is the number of different messages that are counted separately. All others share one bucket.
+	maxLogMessages = 1000
+)
+
+// sampledHandler limits the rate of log lines, because clients and unauthenticated peers can cause some of them at will.
+// Each line says how many with the same message were omitted before it. Debug messages are not limited.
+type sampledHandler struct {
+	slog.Handler
+	lines *lines
+}
+
+// lines counts lines by message.
+type lines struct {
+	now func() time.Time
+
+	mu sync.Mutex
+	of map[string]*bucket
+}
+
+// bucket limits the lines with one message.
+type bucket struct {
+	ratelimit.TokenBucket
+	omitted int
+}
+
+func newSampledHandler(h slog.Handler, now func() time.Time) slog.Handler {
+	return &sampledHandler{h, &lines{now: now, of: map[string]*bucket{}}}
+}
+
+// take reports whether the log takes another line with a message, and how many were omitted before it.
+func (l *lines) take(message string) (omitted int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	b := l.of[message]
+	if b == nil && len(l.of) >= maxLogMessages {
+		message = ""
+		b = l.of[message]
+	}
+	if b == nil {
+		b = new(bucket)
+		l.of[message] = b
+	}
+	if !b.Allow(ratelimit.Limit{PerSecond: 1 / logInterval.Seconds(), Burst: logBurst}, 1, l.now()) {
+		b.omitted++
+		return 0, false
+	}
+	omitted, b.omitted = b.omitted, 0
+	return omitted, true
+}
+
+// Handle implements slog.Handler.
+func (c *sampledHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level >= slog.LevelInfo {
+		omitted, ok := c.lines.take(r.Message)
+		if !ok {
+			return nil
+		}
+		if omitted > 0 {
+			r = r.Clone()
+			r.AddAttrs(slog.Int("omitted", omitted))
+		}
+	}
+	return c.Handler.Handle(ctx, r)
+}
+
+// WithAttrs implements slog.Handler.
+func (c *sampledHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &sampledHandler{c.Handler.WithAttrs(attrs), c.lines}
+}
+
+// WithGroup implements slog.Handler.
+func (c *sampledHandler) WithGroup(name string) slog.Handler {
+	return &sampledHandler{c.Handler.WithGroup(name), c.lines}
+}

@@ -1,0 +1,40 @@
+package backup
+
+import (
+	"io"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/internal/ratelimit"
+	"lockstep/nodes/group/raftwire"
+)
+
+// timeSlice is how long a throttled image is encoded between two pauses.
+const timeSlice = time.Millisecond
+
+// Throttled returns an image that uses a third of a CPU while it is written.
+func Throttled(image raftwire.Image, clock clockwork.Clock) raftwire.Image {
+	return throttledImage{image, clock}
+}
+
+type throttledImage struct {
+	raftwire.Image
+	clock clockwork.Clock
+}
+
+// WriteSnapshot implements raftwire.Image.
+func (t throttledImage) WriteSnapshot(w io.Writer) error {
+	throttle := &ratelimit.Throttle{TimeSlice: timeSlice, MaxPause: 10 * timeSlice, Now: t.clock.Now, Sleep: t.clock.Sleep}
+	return t.Image.WriteSnapshot(throttledWriter{w, throttle})
+}
+
+type throttledWriter struct {
+	to       io.Writer
+	throttle *ratelimit.Throttle
+}
+
+func (w throttledWriter) Write(p []byte) (int, error) {
+	w.throttle.Yield()
+	return w.to.Write(p)
+}
