@@ -18,9 +18,9 @@ import (
 type FrameWriter struct {
 	dst   io.Writer
 	limit int
-	// crew runs task, which is run, whenever there is work. ownCrew says that it has no other writers.
-	crew    *Crew
-	ownCrew bool
+	// pool runs task, which is run, whenever there is work. ownPool says that it has no other writers.
+	pool    *WorkerPool
+	ownPool bool
 	task    func()
 	// writing is the buffer that was written last.
 	writing []byte
@@ -33,7 +33,7 @@ type FrameWriter struct {
 	// be written either.
 	err    error
 	failed bool
-	// running is set while the crew has the task, and forever after the last write.
+	// running is set while the pool has the task, and forever after the last write.
 	running bool
 	// smallWrites counts consecutive writes for which the buffer was far too large.
 	smallWrites int
@@ -53,17 +53,17 @@ func NewFrameWriter(dst io.Writer, limit int) *FrameWriter {
 func NewCountedWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
 	// One packet of responses often wakes several goroutines that will enqueue frames. The scheduler runs the writing goroutine
 	// before them, because it was woken last. Yielding lets them add their frames to the same Write, and thus to the same packet.
-	w := (&Crew{Yields: true}).NewWriter(dst, limit, held)
-	w.ownCrew = true
+	w := (&WorkerPool{Yields: true}).NewWriter(dst, limit, held)
+	w.ownPool = true
 	return w
 }
 
 // NewWriter is like NewCountedWriter for a writer that has no goroutine of its own.
-func (c *Crew) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
+func (c *WorkerPool) NewWriter(dst io.Writer, limit int, held func(change int)) *FrameWriter {
 	if limit <= 0 {
 		panic(fmt.Sprintf("transport: write queue limit %d is not positive", limit))
 	}
-	w := &FrameWriter{dst: dst, limit: limit, crew: c, done: make(chan struct{}), held: held}
+	w := &FrameWriter{dst: dst, limit: limit, pool: c, done: make(chan struct{}), held: held}
 	w.task = w.run
 	return w
 }
@@ -184,7 +184,7 @@ func (w *FrameWriter) putMessage(m proto.Message, eager EagerWriter) error {
 func (w *FrameWriter) signal() {
 	if !w.running {
 		w.running = true
-		w.crew.Go(w.task)
+		w.pool.Go(w.task)
 	}
 }
 
@@ -224,8 +224,8 @@ func (w *FrameWriter) run() {
 			return
 		}
 	}
-	if w.ownCrew {
-		w.crew.Dismiss()
+	if w.ownPool {
+		w.pool.Close()
 	}
 	close(w.done)
 }

@@ -30,7 +30,7 @@ type Manager struct {
 	end      context.CancelFunc
 	running  sync.WaitGroup
 	// readers accepts and serves streams, and writers is for their answers.
-	readers, writers transport.Crew
+	readers, writers transport.WorkerPool
 
 	mu sync.Mutex
 	// heard has the latest epoch that other nodes have named, by the ID of their cluster.
@@ -74,7 +74,7 @@ func New(cfg Config, deps Deps) (*Manager, error) {
 		links:      make(map[string]*link),
 		conns:      make(map[Client]struct{}),
 		rand:       deps.Rand,
-		writers:    transport.Crew{Yields: true},
+		writers:    transport.WorkerPool{Yields: true},
 		refusals: refusals{
 			clock: deps.Clocks.Mono, logger: deps.Logger, counts: make(map[lockstepv1.Code]uint64),
 		},
@@ -308,8 +308,8 @@ func (m *Manager) Close() {
 	for conn := range conns {
 		conn.Close("stopping")
 	}
-	m.readers.Dismiss()
-	m.writers.Dismiss()
+	m.readers.Close()
+	m.writers.Close()
 	m.running.Wait()
 }
 

@@ -28,16 +28,16 @@ type Inbound struct {
 	// own streams.
 	Account *share.Account
 	// Writers is for the stream's FrameWriter.
-	Writers *transport.Crew
+	Writers *transport.WorkerPool
 	// Next may be set by a handler that returns before its stream has ended. The Manager then calls it again and again, until it
 	// returns false. Each call reads one frame. Between the calls, an idle stream needs no goroutine if its transport can park.
 	Next func() (more bool)
 }
 
-// follow calls Next until the stream has ended, and then ended. It may return before, and go on in the crew.
-func (in *Inbound) follow(crew *transport.Crew, ended func()) {
+// follow calls Next until the stream has ended, and then ended. It may return before, and go on in the pool.
+func (in *Inbound) follow(pool *transport.WorkerPool, ended func()) {
 	var run func()
-	resume := func() { crew.Go(run) }
+	resume := func() { pool.Go(run) }
 	run = func() {
 		for more := in.Next != nil; more; more = in.Next() {
 			if in.Frames.Park(resume) {

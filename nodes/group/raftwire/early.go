@@ -92,7 +92,7 @@ func (s *logStore) await(w *earlyWrite) {
 
 // drain returns when no write uses the store any more. Raft must have stopped.
 func (s *logStore) drain() {
-	s.writer.Dismiss()
+	s.writer.Close()
 	if w := s.early.Load(); w != nil {
 		<-w.ended
 	}

@@ -29,7 +29,7 @@ type logStore struct {
 	changes changes
 	// early is nil while all entries are durable.
 	early  atomic.Pointer[earlyWrite]
-	writer transport.Crew
+	writer transport.WorkerPool
 
 	bytes atomic.Uint64
 	news  news

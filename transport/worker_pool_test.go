@@ -9,18 +9,18 @@ import (
 )
 
 // The bubble also fails if a goroutine outlives Dismiss.
-func TestCrew_BlockedTasksHoldNobodyUp(t *testing.T) {
+func TestWorkerPool_BlockedTasksHoldNobodyUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const tasks = 5 * maxResting
-		var crew Crew
-		for _, resting := range []int{maxResting, maxResting, 0} {
-			if resting == 0 {
-				crew.Dismiss()
+		const tasks = 5 * maxIdleWorkers
+		var pool WorkerPool
+		for _, idle := range []int{maxIdleWorkers, maxIdleWorkers, 0} {
+			if idle == 0 {
+				pool.Close()
 			}
 			var begun atomic.Int32
 			end := make(chan struct{})
 			for range tasks {
-				crew.Go(func() {
+				pool.Go(func() {
 					begun.Add(1)
 					<-end
 				})
@@ -29,7 +29,7 @@ func TestCrew_BlockedTasksHoldNobodyUp(t *testing.T) {
 			require.EqualValues(t, tasks, begun.Load())
 			close(end)
 			synctest.Wait()
-			require.Len(t, crew.resting, resting)
+			require.Len(t, pool.idle, idle)
 		}
 	})
 }
