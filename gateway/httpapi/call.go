@@ -6,19 +6,16 @@ import (
 	"net/http"
 	"time"
 
+	"connectrpc.com/connect"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
 	"lockstep/nodes/serve"
 	"lockstep/transport"
 )
 
-const (
-	// leaderWithin is how long a request is repeated while the cluster has no leader, and repeatAfter the pause in between.
-	leaderWithin = 2 * time.Second
-	repeatAfter  = 25 * time.Millisecond
-	// answerWithin ends the repetitions while a waiting lease still has its place, so that its caller can go to another node.
-	answerWithin = engine.ClaimWithin - 3*time.Second
-)
+// retryDeadline ends the retries while a waiting lease still has its place in the queue, so that its client can try another node.
+const retryDeadline = engine.ClaimWithin - 3*time.Second
 
 // call is one HTTP request of a known caller, and its context.
 type call struct {
@@ -49,33 +46,26 @@ func (c *call) Value(key any) any {
 
 func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 
-// ask returns the answer to a frame. It repeats the frame through a change of the leader, which is safe for every request.
-// A refusal is a *refusalError.
+// ask returns the answer to a frame. It retries through a change of leader, which is safe for every request.
+// A refusal is a *serve.RefusalError, and an outcome in doubt is a problem with CODE_UNKNOWN_OUTCOME.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	var giveUp time.Time
-	began, doubtful := c.visit.clock.Now(), false
-	for {
-		answer, err := c.attempt(ctx, f)
-		code := codeOf(err)
-		lost := errors.Is(err, serve.ErrEnded) || code == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
-		if !lost && code == 0 {
-			return answer, err
-		}
-		doubtful = doubtful || lost
-		if giveUp.IsZero() {
-			giveUp = c.visit.clock.Now().Add(min(leaderWithin, answerWithin-c.visit.clock.Since(began)))
-		}
-		if (lost || code == lockstepv1.Code_CODE_NO_LEADER) && c.visit.clock.Now().Before(giveUp) && c.pause(ctx, repeatAfter) {
-			continue
-		}
-		if doubtful { // all other codes say that the request was not executed
-			err = problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
-				"the request may have taken effect: repeat it unchanged, at any node ("+err.Error()+")")
-		}
-		return nil, err
+	retry := serve.Retry{Clock: c.visit.clock, Deadline: c.visit.clock.Now().Add(retryDeadline)}
+	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
+	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
+	switch {
+	case !inDoubt:
+		return answer, err
+	case ctx.Err() != nil: // also an unknown outcome, but a timeout has its own status
+		return nil, context.Cause(ctx)
+	case f.GetAwaitLease() != nil && connect.CodeOf(doubt.Last) == connect.CodeUnauthenticated:
+		return nil, doubt.Last // revoked while waiting: the lease is not claimed, so the engine withdraws it
+	default:
+		return nil, problem(lockstepv1.Code_CODE_UNKNOWN_OUTCOME,
+			"the request may have taken effect: repeat it unchanged, at any node ("+doubt.Last.Error()+")")
 	}
 }
 
+// attempt sends a frame once. It replaces a caller that has ended.
 func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	from := c.charged
 	if from.Ended() {
@@ -107,7 +97,7 @@ func (c *call) bindAndHandle(ctx context.Context, from *caller, f *lockstepv1.Cl
 func handle(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	answer, err := serve.Handle(ctx, from, f)
 	if refusal := answer.GetRefusal(); refusal != nil {
-		return nil, &refusalError{refusal}
+		return nil, &serve.RefusalError{Refusal: refusal}
 	}
 	return answer, err
 }

@@ -19,26 +19,16 @@ import (
 
 const headerReason = "Lockstep-Reason"
 
-// refusalError says that the log has decided a request, and that the request had no effect.
-type refusalError struct{ *lockstepv1.Refusal }
-
-func (e *refusalError) Error() string { return e.GetDetail() }
-
 // reasonOf returns the reason of a refusal, or 0 for other errors.
 func reasonOf(err error) lockstepv1.Reason {
-	if refused, is := errors.AsType[*refusalError](err); is {
-		return refused.GetReason()
+	if refused, is := errors.AsType[*serve.RefusalError](err); is {
+		return refused.Refusal.GetReason()
 	}
 	return 0
 }
 
 // codeOf returns the code of a problem, or 0 for other errors.
-func codeOf(err error) lockstepv1.Code {
-	if failed, is := errors.AsType[*serve.ProblemError](err); is {
-		return failed.Problem.GetCode()
-	}
-	return 0
-}
+func codeOf(err error) lockstepv1.Code { return serve.ProblemOf(err).GetCode() }
 
 func problem(code lockstepv1.Code, detail string) error {
 	return &serve.ProblemError{Problem: &lockstepv1.Problem{Code: code, Detail: detail}}
@@ -86,8 +76,8 @@ func typed(err error) error {
 	if _, is := errors.AsType[*connect.Error](err); is || err == nil {
 		return err
 	}
-	if refused, is := errors.AsType[*refusalError](err); is {
-		return detailed(wordOf(refused.GetReason()), refused.Refusal)
+	if refused, is := errors.AsType[*serve.RefusalError](err); is {
+		return detailed(wordOf(refused.Refusal.GetReason()), refused.Refusal)
 	}
 	if failed, is := errors.AsType[*serve.ProblemError](err); is {
 		word := wordOf(failed.Problem.GetCode())

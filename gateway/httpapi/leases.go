@@ -22,6 +22,8 @@ const (
 	headerKey  = "Idempotency-Key"
 	// minKey is the length below which a key could be guessed.
 	minKey = 16
+	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
+	quotaBackoff = 250 * time.Millisecond
 )
 
 func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
@@ -122,7 +124,7 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 	var first *lockstepv1.Leased
 	for {
 		answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
-		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.pause(ctx, 10*repeatAfter) {
+		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.pause(ctx, quotaBackoff) {
 			continue // other requests of its principal should not cost the caller its place
 		}
 		if err != nil {
@@ -205,6 +207,6 @@ func passing(err error) error {
 		return err
 	}
 	return &serve.ProblemError{Problem: &lockstepv1.Problem{
-		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(repeatAfter),
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, Detail: err.Error(), RetryAfterNs: int64(serve.RetryInterval),
 	}}
 }

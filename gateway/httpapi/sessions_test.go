@@ -129,3 +129,19 @@ func TestGRPCHasErrorsReflectionAndBackups(t *testing.T) {
 		require.Equal(t, connect.CodePermissionDenied, connect.CodeOf(denied.Err()))
 	})
 }
+
+// The first attempt ends the session, so the node's retry is refused. That refusal must not suggest that the request had no effect.
+func TestARefusalAfterALostAnswerIsAnUnknownOutcome(t *testing.T) {
+	inBed(t, func(t *testing.T, b *bed) {
+		leader, node := b.Leader(), b.Followers()[0]
+		u, _, header := b.user("a", node).open()
+		u.want("200", "Session/GetSession", `{}`)
+		b.Net().PartitionOneWay(leader, node)
+		answer := u.begin("Session/EndSession", `{%s}`, header(1))
+		b.Net().ResetConnections(leader, node)
+		b.Net().HealAll()
+		got := <-answer
+		require.Equal(t, "503 unknown_outcome", got.outcome)
+		require.Contains(t, got.body, "open a new one")
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
 )
 
 // roundsTogether is how often several commands of a pipeline try to share a request. After that, one busy key would delay all.
@@ -55,7 +56,7 @@ func (c *conn) transact(calls []call) (n int, err error) {
 	deadline := c.server.clocks.Mono.Now().Add(patience)
 	for round := 0; t.changes() || t.guessed(); round++ {
 		n = len(t.replies)
-		if round > 0 && (n > 1 && round >= roundsTogether || c.server.clocks.Mono.Until(deadline) < repeatAfter) {
+		if round > 0 && (n > 1 && round >= roundsTogether || c.server.clocks.Mono.Until(deadline) < serve.RetryInterval) {
 			return n, errContended
 		}
 		var answer *lockstepv1.NodeFrame

@@ -7,7 +7,6 @@ import (
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/nodes/serve"
 )
 
 // The text of an error is its reply. Clients read the first words, so those are the same as in Redis.
@@ -66,12 +65,4 @@ func errRefused(r *lockstepv1.Refusal) error {
 	default:
 		return errors.New("ERR " + r.GetDetail())
 	}
-}
-
-// problemOf returns the problem in an error of the node, or nil.
-func problemOf(err error) *lockstepv1.Problem {
-	if p, is := errors.AsType[*serve.ProblemError](err); is {
-		return p.Problem
-	}
-	return nil
 }

@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	// patience is how long a command waits for a leader, and repeatAfter the pause between its attempts.
-	patience    = 2 * time.Second
-	repeatAfter = 20 * time.Millisecond
+	// patience is how long a command may wait for a leader or for CPU time.
+	patience = serve.RetryTimeout
 	// perLink bounds the connections of a link. A caller may have twice as many reads in progress.
 	perLink = 128
 )
@@ -98,9 +97,9 @@ func (r *road) close() {
 	}
 }
 
-// send is serve.Handle with a deadline, after which it returns errLate.
+// send is serve.Handle with a deadline, after which it returns context.Canceled.
 func (r *road) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	left := max(s.clocks.Mono.Until(deadline), repeatAfter)
+	left := max(s.clocks.Mono.Until(deadline), serve.RetryInterval)
 	if r.caller != nil && !r.caller.Ended() {
 		r.timer.Reset(left)
 	} else {
@@ -116,63 +115,67 @@ func (r *road) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*
 	if !r.timer.Stop() {
 		r.close()
 	}
-	if errors.Is(err, context.Canceled) {
-		err = errLate
-	}
 	return answer, err
 }
 
-// ask returns the answer to a request, or the error for the client. Until the deadline, it repeats the request through changes of
-// the leader, and waits for the principal's quota. changes says whether the request is a ChangeKeys with actions.
+// alsoRetried lists the problems that a command waits out, because few Redis clients would retry by themselves.
+var alsoRetried = []lockstepv1.Code{lockstepv1.Code_CODE_NO_QUORUM, lockstepv1.Code_CODE_RESOURCE_EXHAUSTED}
+
+// ask returns the answer to a request, or the error for the client. Until the deadline, it retries through changes of
+// leader, and waits for the principal's quota. changes says whether the request is a ChangeKeys with actions.
 func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	for doubt := false; c.gaveUp == nil; {
-		answer, err := c.login.road.send(c.server, f, deadline)
-		switch refusal := answer.GetRefusal(); {
-		case refusal != nil && doubt: // the first copy may have been allowed
-			return nil, fmt.Errorf("%w: %s", errInDoubt, refusal.GetDetail())
-		case refusal != nil:
-			return nil, errRefused(refusal)
-		case err == nil:
-			c.credit(len(answer.GetKeys().GetKeys()))
-			return answer, nil
-		}
-		p := problemOf(err)
-		lost := errors.Is(err, serve.ErrEnded) || errors.Is(err, errLate) || p.GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
-		if lost && changes {
-			doubt, f.GetChangeKeys().Again = true, true
-		}
-		if (lost || passes(p)) && c.pause(max(repeatAfter, time.Duration(p.GetRetryAfterNs())), deadline) {
-			continue
-		}
-		if c.giveUp(err, lost); doubt {
-			return nil, fmt.Errorf("%w: %s", errInDoubt, causeOf(err))
-		}
+	if c.gaveUp != nil {
+		return nil, c.gaveUp
 	}
-	return nil, c.gaveUp
-}
-
-// passes reports whether a problem may be gone soon.
-func passes(p *lockstepv1.Problem) bool {
-	code := p.GetCode()
-	return code == lockstepv1.Code_CODE_NO_LEADER || code == lockstepv1.Code_CODE_NO_QUORUM || code == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED
-}
-
-// giveUp notes the error for requests that were not executed.
-func (c *conn) giveUp(err error, lost bool) {
-	switch p := problemOf(err); {
-	case p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
-		c.gaveUp = fmt.Errorf("TRYAGAIN %s", p.GetDetail())
-	case p.GetCode() == lockstepv1.Code_CODE_INVALID, p.GetCode() == lockstepv1.Code_CODE_VERSION:
-		c.gaveUp = fmt.Errorf("ERR %s", p.GetDetail())
-	case lost || passes(p):
-		c.gaveUp = fmt.Errorf("%w: %s", errNoLeader, causeOf(err))
+	retry := serve.Retry{Clock: c.server.clocks.Mono, Deadline: deadline, AlsoOn: alsoRetried, ReadOnly: !changes}
+	answer, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
+		if inDoubt {
+			f.GetChangeKeys().Again = true
+		}
+		return c.login.road.send(c.server, f, deadline)
+	})
+	if err == nil {
+		c.credit(len(answer.GetKeys().GetKeys()))
+		return answer, nil
+	}
+	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
+	if inDoubt {
+		err = doubt.Last
+	}
+	refusal, refused := errors.AsType[*serve.RefusalError](err)
+	if !refused { // the rest of the pipeline would fail in the same way
+		c.gaveUp = c.notExecuted(err, retry.Retryable(err))
+	}
+	switch {
+	case inDoubt:
+		return nil, fmt.Errorf("%w: %s", errInDoubt, causeOf(err))
+	case refused:
+		return nil, errRefused(refusal.Refusal)
 	default:
-		c.gaveUp = c.notAdmitted("NOAUTH", err)
+		return nil, c.gaveUp
 	}
 }
 
+// notExecuted returns the error for commands that were not executed because of err.
+func (c *conn) notExecuted(err error, retryable bool) error {
+	switch p := serve.ProblemOf(err); {
+	case p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
+		return fmt.Errorf("TRYAGAIN %s", p.GetDetail())
+	case p.GetCode() == lockstepv1.Code_CODE_INVALID, p.GetCode() == lockstepv1.Code_CODE_VERSION:
+		return fmt.Errorf("ERR %s", p.GetDetail())
+	case retryable:
+		return fmt.Errorf("%w: %s", errNoLeader, causeOf(err))
+	default:
+		return c.notAdmitted("NOAUTH", err)
+	}
+}
+
+// causeOf explains an error of the node to a Redis client.
 func causeOf(err error) string {
-	if p := problemOf(err); p != nil && p.GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
+	if refusal, refused := errors.AsType[*serve.RefusalError](err); refused {
+		return refusal.Error()
+	}
+	if p := serve.ProblemOf(err); p != nil && p.GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return p.GetDetail()
 	}
 	return errLate.Error()

@@ -90,23 +90,23 @@ func (c *conn) authenticate(user, password string) error {
 	}
 	s := c.server
 	c.work += workOfLogin
-	for began := s.clocks.Mono.Now(); ; {
+	retry := serve.Retry{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(patience), ReadOnly: true}
+	_, err := retry.Do(s.running, func(bool) (*lockstepv1.NodeFrame, error) {
 		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
-		if err == nil {
-			err = c.logIn(peer)
-			if err == nil {
-				return nil
-			}
+		if err != nil {
+			return nil, err
 		}
-		if problemOf(err).GetCode() != lockstepv1.Code_CODE_NO_LEADER || !c.pause(repeatAfter, began.Add(patience)) {
-			return c.notAdmitted("WRONGPASS", err)
-		}
+		return nil, c.logIn(peer)
+	})
+	if err != nil {
+		return c.notAdmitted("WRONGPASS", err)
 	}
+	return nil
 }
 
 // notAdmitted translates an error of Node. refused is the code for wrong credentials.
 func (c *conn) notAdmitted(refused string, err error) error {
-	p := problemOf(err)
+	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
 		c.refused++
@@ -165,14 +165,4 @@ func hostOf(address string) string {
 		return host
 	}
 	return address
-}
-
-// pause waits for d, unless that leaves no time for another attempt before the deadline.
-func (c *conn) pause(d time.Duration, deadline time.Time) bool {
-	clock := c.server.clocks.Mono
-	if clock.Until(deadline) < d+repeatAfter {
-		return false
-	}
-	clock.Sleep(d)
-	return true
 }

@@ -13,6 +13,29 @@ type ProblemError struct{ Problem *lockstepv1.Problem }
 // Error returns what happened and what to do.
 func (e *ProblemError) Error() string { return e.Problem.GetDetail() }
 
+// ProblemOf returns the problem in err, or nil if err is not a *ProblemError.
+func ProblemOf(err error) *lockstepv1.Problem {
+	if e, ok := errors.AsType[*ProblemError](err); ok {
+		return e.Problem
+	}
+	return nil
+}
+
+// RefusalError is returned by Retry.Do if the cluster refused a request. The request had no effect.
+type RefusalError struct{ Refusal *lockstepv1.Refusal }
+
+// Error returns why the request was refused, and what to do.
+func (e *RefusalError) Error() string { return e.Refusal.GetDetail() }
+
+// InDoubtError is returned by Retry.Do if a request may or may not have taken effect.
+type InDoubtError struct {
+	// Last is the error of the last attempt. It is deliberately not wrapped, because it says nothing about the earlier attempts.
+	Last error
+}
+
+// Error says that the outcome is unknown, and why the last attempt failed.
+func (e *InDoubtError) Error() string { return "the request may have taken effect: " + e.Last.Error() }
+
 // OldMemberError names a member whose program does not know a command. If the member is Silent, it may not know it.
 type OldMemberError struct {
 	Node   string

@@ -1,0 +1,89 @@
+package serve
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+)
+
+const (
+	// RetryTimeout is how long Retry.Do keeps trying after the first failure. An election usually takes less.
+	RetryTimeout = 2 * time.Second
+	// RetryInterval is the minimum pause between two attempts.
+	RetryInterval = 20 * time.Millisecond
+)
+
+// Retry repeats a gateway's request through a change of leader, and remembers whether its outcome is in doubt.
+type Retry struct {
+	Clock clockwork.Clock
+	// Deadline is the time after which the request is not repeated. It does not interrupt an attempt.
+	Deadline time.Time
+	// AlsoOn lists further problems to retry. A lost answer and CODE_NO_LEADER are always retried.
+	AlsoOn []lockstepv1.Code
+	// ReadOnly means that the request changes nothing, so its outcome is never in doubt.
+	ReadOnly bool
+}
+
+// Do calls attempt until it succeeds, fails permanently or runs out of time, or until ctx ends. attempt returns the results of Handle.
+// It must send the same request each time, and replace a Caller that has ended. inDoubt tells it that an earlier attempt
+// may have taken effect.
+//
+// Once an answer is lost, only a success resolves the doubt, and Do returns every failure as an *InDoubtError. That includes a
+// refusal: the first attempt may have succeeded just before the principal lost a right. Any other error means that the request
+// had no effect. It is a *RefusalError, or the error of the last attempt.
+func (r Retry) Do(ctx context.Context, attempt func(inDoubt bool) (*lockstepv1.NodeFrame, error)) (*lockstepv1.NodeFrame, error) {
+	inDoubt := false
+	for {
+		answer, err := attempt(inDoubt)
+		if refusal := answer.GetRefusal(); refusal != nil {
+			err = &RefusalError{refusal}
+		}
+		if err == nil {
+			return answer, nil
+		}
+		if answerLost(err) && !r.ReadOnly {
+			inDoubt = true
+		}
+		if limit := r.Clock.Now().Add(RetryTimeout); limit.Before(r.Deadline) { // only the first failure can move the deadline
+			r.Deadline = limit
+		}
+		if r.Retryable(err) && r.backOff(ctx, err) {
+			continue
+		}
+		if inDoubt {
+			return nil, &InDoubtError{Last: err}
+		}
+		return nil, err
+	}
+}
+
+// Retryable reports whether Do retries after err while there is time left.
+func (r Retry) Retryable(err error) bool {
+	code := ProblemOf(err).GetCode()
+	return answerLost(err) || code == lockstepv1.Code_CODE_NO_LEADER || slices.Contains(r.AlsoOn, code)
+}
+
+// answerLost reports whether a request may have taken effect although Handle returned err.
+func answerLost(err error) bool {
+	return errors.Is(err, ErrEnded) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) ||
+		ProblemOf(err).GetCode() == lockstepv1.Code_CODE_UNKNOWN_OUTCOME
+}
+
+// backOff waits before the next attempt. It returns false if ctx ends, or if the wait would leave no time for that attempt.
+func (r Retry) backOff(ctx context.Context, err error) bool {
+	wait := max(RetryInterval, time.Duration(ProblemOf(err).GetRetryAfterNs()))
+	if r.Clock.Until(r.Deadline) < wait+RetryInterval {
+		return false
+	}
+	select {
+	case <-r.Clock.After(wait):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
