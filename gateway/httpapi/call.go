@@ -109,11 +109,7 @@ func (c *call) count() error {
 		return nil
 	}
 	c.counted = true
-	_, err := serve.Handle(context.Background(), c.charged.Caller, new(lockstepv1.ClientFrame)) // also if the caller has left
-	if codeOf(err) != lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
-		return nil
-	}
-	return err
+	return c.charged.Charge()
 }
 
 // pause reports whether ctx has lasted for d.

@@ -21,10 +21,8 @@ type Caller struct {
 	out    outlet
 	// purpose is that of the caller's stream, and of its relay.
 	purpose transport.Purpose
-	// inbox is the outlet of a caller without a stream, and nil for the others. payload is the request that a stream passes to
-	// Handle, as it arrived: the node charges and relays these bytes.
-	inbox   *inbox
-	payload []byte
+	// inbox is the outlet of a caller from Admit. It is nil for a stream.
+	inbox *inbox
 	// Only the goroutine in submit touches these. relay leads to the leader, and is nil until needed. pause is how long
 	// submit rests, because the caller has sent more than it may. ignored counts the refusals since the last request
 	// that was not refused for this reason. unlead is nil until this node has served the caller as leader; see lead.

@@ -2,5 +2,12 @@
 // commands and reads, relays requests that need the leader, and sends each session its events. It never
 // decides what the log has to decide.
 //
-// table.go has one row for each request. Streams and gateways pass all requests to Handle, which follows that row.
+// table.go has one row for each kind of request, and Caller.submit follows that row. A stream of the native protocol calls submit
+// directly (ops.go). A gateway calls Handle, which submits the request and waits for its answer.
+//
+// A request can fail in two ways. A refusal is the cluster's decision, for example because the lock is held. A problem means that
+// the request was not decided, or that its outcome is unknown, for example because there is no leader.
+//
+// A principal, the authenticated identity of a client, is limited in two ways. Its quota is set by operators, and includes a rate of
+// requests. Its share is the fixed part of this node's memory and CPU time that it may use.
 package serve

@@ -13,6 +13,25 @@ import (
 // encodingByte is about how long a byte of JSON takes to write.
 const encodingByte = 20 * time.Nanosecond
 
+// Charge counts a request that never reaches Handle, such as a malformed one, towards the principal's request quota. If the quota is
+// used up, Charge pauses as Handle would, and returns a *ProblemError. It may do nothing once the caller has ended.
+func (c *Caller) Charge() error {
+	ctx := c.inbox.ctx
+	if !c.inbox.awaitTurn(ctx) {
+		return nil
+	}
+	defer func() { <-c.inbox.turn }()
+	c.countRequest(c.server.clocks.Mono.Now())
+	q := &request{Caller: c, ctx: ctx, row: unknown}
+	problem := q.hasty()
+	if problem == nil {
+		return nil
+	}
+	c.pause = pauseAfterRefusal
+	c.rest(ctx)
+	return &ProblemError{problem}
+}
+
 // Hold charges for more bytes of unfinished requests, or returns a *ProblemError. A negative number gives bytes back, also if the
 // caller has ended.
 func (c *Caller) Hold(bytes int) error {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/protobuf/proto"
+
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/peers"
 	"lockstep/nodes/share"
@@ -38,21 +40,17 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	return c, nil
 }
 
-// Handle returns the answer to a request, and is the only way in for one. It checks the request's fields and the caller's rights
-// and quotas, relays the request to the leader under the caller's principal, and records refusals in the audit log. For a caller
-// from Admit, Handle ignores the request's ID and keeps no reference to the request, and any number of goroutines may call it.
-// The answer must not be changed. For the caller of a stream, Handle returns nil twice, and the answer goes to the stream.
+// Handle executes a request for a Caller from Admit, and waits for the answer. The request takes the same path as one from a stream:
+// the node checks its fields and the caller's rights and quotas, relays it to the leader under the caller's principal, and
+// records refusals in the audit log. Handle is safe for concurrent use. It ignores the request's ID, and does not retain the
+// request. The answer must not be modified.
 //
-// SendHeartbeats keeps the caller's sessions alive. A refusal is an answer. So is Queued: the grant or the end of the wait follows
-// as an event, which Caller.Next returns.
-// The error is a *ProblemError, the cause of ctx, or wraps ErrEnded. With the last two and with CODE_UNKNOWN_OUTCOME, the request may
-// have taken effect. It takes effect once if it is repeated with the same header, by any caller that has bound its session.
+// A refusal is an answer, not an error. So is Queued: the grant, or the end of the wait, follows as an event from Caller.Next.
+//
+// The error is a *ProblemError, the cause of ctx, or wraps ErrEnded. In the last two cases, and with CODE_UNKNOWN_OUTCOME, the request
+// may have taken effect. It takes effect only once if a caller that has bound its session repeats it with the same header; see Retry.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.inbox
-	if in == nil { // a stream does not wait: it gets the answer in its place among the events
-		caller.submit(ctx, request, caller.payload)
-		return nil, nil
-	}
 	if ctx.Done() == nil { // the same, but cheaper
 		ctx = in.ctx
 	} else if ctx.Value(withinKey{}) != caller {
@@ -94,12 +92,12 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
-// hand submits a request when it is its turn. Until then, the request is bounded and charged like a frame that arrives on a
-// stream.
+// hand limits and charges a request like a frame from a stream, and submits it. It encodes the request once: the encoding validates
+// the strings and gives the size, and a follower relays it.
 func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := transport.AppendMessage(nil, f)
 	if err != nil {
-		return &ProblemError{invalid("this is no request: %v", err)}
+		return &ProblemError{invalid("invalid request: %v", err)}
 	}
 	payload = payload[transport.FrameHeader:]
 	if len(payload) > peers.MaxClientFrame {
@@ -110,20 +108,15 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 		return &ProblemError{exhausted(err)}
 	}
 	defer account.Add(share.Frames, -int64(len(payload)))
-	if len(payload) > transport.OrdinaryFrame {
-		c.server.sleep(ctx, account.Arrive(len(payload), c.server.clocks.Mono.Now()))
-	}
+	c.Decoding(ctx, len(payload))
 	if c.inbox.awaitTurn(ctx) {
 		defer func() { <-c.inbox.turn }()
 	}
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
 	}
-	if rowOf(f).fresh != inLog || len(payload) > transport.OrdinaryFrame { // submit keeps no command, and decoding bounds long lists
-		f = new(lockstepv1.ClientFrame)
-		if err := transport.DecodeMessage(payload, f); err != nil {
-			return &ProblemError{invalid("this is no request: %v", err)}
-		}
+	if rowOf(f).fresh != inLog {
+		f = proto.CloneOf(f) // submit retains it, possibly after Handle has returned
 	}
 	c.submit(ctx, f, payload)
 	return nil

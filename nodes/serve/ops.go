@@ -89,8 +89,6 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 		c.problem(0, invalid("invalid request: %v", err))
 		return err
 	}
-	c.payload = payload
-	_, _ = Handle(ctx, c, request) // the outcome goes to the stream
-	c.payload = nil
+	c.submit(ctx, request, payload)
 	return nil
 }

@@ -45,22 +45,27 @@ type request struct {
 	polls bool
 }
 
-// submit follows the row of f, for Handle. It keeps f unless f is a command, and never payload, which is the encoding of f. It returns
-// when the request is answered or has its place in the order of the caller's requests. The answer goes to the caller's outlet.
-// One goroutine at a time may call submit.
+// submit is the common entry for streams and for Handle: it processes f as its row prescribes. It returns once the request is
+// answered or has its place among the caller's requests, and the answer goes to the caller's outlet. payload is the encoding of f.
+// submit retains f unless it is a command, and never retains payload. Only one goroutine at a time may call submit.
 func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
 	now := c.server.clocks.Mono.Now()
 	if q.row.cost != beats {
-		c.conn.count(0, now)
-		if !c.conn.relay {
-			c.server.requests.Add(1)
-		}
+		c.countRequest(now)
 	}
 	if q.examine() && q.route(payload) && !q.endIfRevoked() && q.admit(now) {
 		q.start()
 	}
 	c.rest(ctx)
+}
+
+// countRequest adds a request to the statistics.
+func (c *Caller) countRequest(now time.Time) {
+	c.conn.count(0, now)
+	if !c.conn.relay {
+		c.server.requests.Add(1)
+	}
 }
 
 // examine refuses a request that exceeds the quota or is malformed. The node that gets it does this, and the leader again.
