@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/nodes/serve"
@@ -49,33 +50,47 @@ func (c *conn) transact(calls []call) (n int, err error) {
 	t := &c.txn
 	t.run(calls)
 	if !t.changes() && t.remembered() {
-		t.hopeful = true // the leader must be asked anyway, and the holder may have gone
+		t.phase = guessFree // the leader must be asked anyway, and the holder may be gone
 		t.run(calls)
-		t.hopeful = false
+		t.phase = guessCached
 	}
 	deadline := c.server.clocks.Mono.Now().Add(patience)
 	for round := 0; t.changes() || t.guessed(); round++ {
 		n = len(t.replies)
-		if round > 0 && (n > 1 && round >= roundsTogether || c.server.clocks.Mono.Until(deadline) < serve.RetryInterval) {
+		if n > 1 && round >= roundsTogether {
+			return n, errContended // pipeline splits the batch
+		}
+		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.RetryInterval {
 			return n, errContended
 		}
-		var answer *lockstepv1.NodeFrame
-		changes := t.changes() && (!t.timed || !t.guessed()) // no condition can say that a remaining time was guessed right
-		if changes && t.attempts() {
-			answer, err = c.attempt(t.request(changes), len(calls) == 1, deadline)
-		} else {
-			answer, err = c.ask(t.request(changes), changes, deadline)
-		}
-		if errors.Is(err, errNoRight) && t.remembered() { // a script may have made the path from a value that is gone or hidden now
-			t.hopeful = true
-		} else if err != nil {
+		answer, err := c.submit(len(calls) == 1, deadline)
+		switch {
+		case errors.Is(err, errNoRight) && t.remembered(): // a script may have built the path from a value that is now gone or hidden
+			t.phase = guessFree
+		case err != nil:
 			return n, err
-		} else if t.learn(answer.GetKeys()); answer.GetKeys().GetChanged() {
-			return n, t.fence(calls[:n], answer.GetKeys())
+		default:
+			t.learn(answer.GetKeys())
+			if answer.GetKeys().GetChanged() {
+				return n, t.fillInTokens(calls[:n], answer.GetKeys())
+			}
 		}
 		t.run(calls)
 	}
 	return len(t.replies), nil
+}
+
+// submit sends the last run to the leader, as a read or as a conditional change. alone means that no command waits behind it.
+func (c *conn) submit(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
+	t := &c.txn
+	changes := t.changes()
+	if t.readTTL && t.guessed() {
+		changes = false // no condition can verify a guessed TTL, so read first
+	}
+	if changes && t.isAcquire() {
+		return c.acquire(alone, deadline)
+	}
+	return c.ask(t.request(changes), changes, deadline)
 }
 
 // request returns the request for the last run, and sorts its keys alike.
@@ -114,12 +129,13 @@ func (t *txn) learn(answer *lockstepv1.Keys) {
 	}
 }
 
-// fence runs calls that have asked for the token of a new key once more, now that the cluster has drawn it.
-func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
-	if !t.fenced {
+// fillInTokens runs committed calls once more if they got placeholders, now that the cluster has assigned the tokens.
+func (t *txn) fillInTokens(calls []call, answer *lockstepv1.Keys) error {
+	if !t.usedPlaceholder {
 		return nil
 	}
 	done := slices.Clone(t.keys)
+	t.phase = replayTokens
 	t.tokens = map[string]uint64{}
 	for i, m := range answer.GetKeys() {
 		done[i].sure = true
@@ -128,7 +144,8 @@ func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
 		}
 	}
 	t.run(calls)
-	if t.sort(); t.fenced || len(t.replies) != len(calls) || !slices.Equal(t.keys, done) {
+	t.sort()
+	if t.usedPlaceholder || len(t.replies) != len(calls) || !slices.Equal(t.keys, done) {
 		return errTokenLost
 	}
 	return nil
@@ -137,8 +154,10 @@ func (t *txn) fence(calls []call, answer *lockstepv1.Keys) error {
 // reset prepares the next transaction. An idle connection keeps nothing large.
 func (t *txn) reset() {
 	*t = txn{
-		conn: t.conn, known: emptied(t.known), keys: emptied(t.keys), before: emptied(t.before), saved: emptied(t.saved),
-		replies: emptied(t.replies),
+		conn:         t.conn,
+		known:        emptied(t.known),
+		runState:     runState{keys: emptied(t.keys), replies: emptied(t.replies), saved: emptied(t.saved)},
+		commandState: commandState{before: emptied(t.before)},
 	}
 }
 

@@ -32,7 +32,7 @@ type conn struct {
 	words [8][]byte
 	calls []call
 	out   writer
-	ahead lookout
+	ahead readAhead
 	// leaving is set when the connection takes no further command.
 	leaving bool
 
@@ -60,7 +60,7 @@ type conn struct {
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
-	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, usualBytes), out: writer{to: socket}, ahead: lookout{from: socket}}
+	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, usualBytes), out: writer{to: socket}, ahead: readAhead{from: socket}}
 	c.txn.conn = c
 	c.setName("")
 	_, _ = rand.Read(c.secret[:]) // it never fails

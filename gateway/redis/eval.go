@@ -13,7 +13,7 @@ func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (r
 	return func(t *txn, args []string) (reply, error) {
 		keys, err := number(args[2])
 		switch {
-		case t.script != nil:
+		case t.script != noScript:
 			return null, errNotInScript
 		case err != nil:
 			return null, err
@@ -27,10 +27,10 @@ func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (r
 		if err == nil {
 			r, err = t.interpret(s, args[3:3+keys], args[3+keys:])
 		} else {
-			t.full = true // a later command could load the script for the next run
+			t.batching = max(t.batching, batchLast) // a later command could load the script for the next run
 		}
 		if errors.Is(err, errBusy) {
-			t.tooLarge = err
+			t.exceed(err)
 		}
 		return r, err
 	}
@@ -55,23 +55,29 @@ func (t *txn) runInTurn(s *lua.Script, keys, args []string) (r reply, err error)
 }
 
 func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (reply, error) {
-	db, fenced, mark := t.db, t.fenced, t.save()
-	t.script, t.sealed = s, false
+	db, usedPlaceholder := t.db, t.usedPlaceholder
+	mark := t.save()
+	t.script, t.noWrites = scriptRunning, s.NoWrites()
 	r, used, err := s.Run(t, class, keys, args)
-	t.script, t.db = nil, db
+	sealed := t.script == scriptSealed
+	t.script = noScript
+	t.db = db
 	t.spend(used.Steps)
 	t.conn.work += workOfByte * time.Duration(max(used.Bytes-2*usualBytes, 0)) // for new pages, and for the collector
-	if t.restore(mark, err); err != nil {
-		t.fenced = fenced
+	t.restore(mark, err)
+	if err != nil {
+		t.usedPlaceholder = usedPlaceholder
 		if errors.Is(err, lua.ErrHeavy) {
 			return null, err
-		} else if t.sealed {
-			err, t.early = errAfterToken, true // the script's own error may have the placeholder in it
+		}
+		if sealed {
+			err = errAfterToken // the script's own error may contain the placeholder
+			t.batching = batchAlone
 		}
 	}
 	t.bytes += used.Bytes // a short reply or value can be a part of a long string
 	if full := t.conn.borrow(t.bytes); full != nil {
-		t.tooLarge = full
+		t.exceed(full)
 	}
 	return r, err
 }
@@ -95,10 +101,10 @@ func (t *txn) fromScript(c call) reply {
 		return failure(errNotInScript)
 	case len(c.args) > 1+2*engine.MaxLocksAtOnce: // no bound on steps ends a command
 		return failure(errManyKeys)
-	case c.writes && t.script.NoWrites():
+	case c.writes && t.noWrites:
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))
-	case c.writes && t.sealed:
-		t.early = true
+	case c.writes && t.script == scriptSealed:
+		t.batching = batchAlone // it may succeed once the commands before it are committed
 		return failure(errAfterToken)
 	}
 	return t.nested(c)

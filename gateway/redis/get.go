@@ -72,10 +72,13 @@ func token(t *txn, args []string) (reply, error) {
 	case k.action != put:
 		return integer(int64(k.was.token)), nil
 	}
-	k.fenced, t.sealed = true, true
+	k.fenced = true
+	if t.script == scriptRunning {
+		t.script = scriptSealed
+	}
 	if drawn := t.tokens[k.path]; drawn != 0 {
 		return integer(int64(drawn)), nil
 	}
-	t.fenced = true // no client sees this reply: see txn.fence
+	t.usedPlaceholder = true // no client sees this reply: see txn.fillInTokens
 	return integer(placeholder), nil
 }

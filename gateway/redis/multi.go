@@ -96,8 +96,8 @@ func (m *multi) run(t *txn, _ []string) (reply, error) {
 			return null, errManySteps
 		}
 		replies[i] = t.nested(c)
-		if t.tooLarge != nil {
-			return null, t.tooLarge
+		if t.limitErr != nil {
+			return null, t.limitErr
 		}
 	}
 	return array(replies...), nil

@@ -5,74 +5,142 @@ import (
 	"time"
 
 	"lockstep/engine"
-	"lockstep/gateway/redis/lua"
 )
 
-// txn runs commands on states of keys, and collects their changes. It has no effect on the cluster: commit.go has that.
+// phase says how far a transaction has come, and what it assumes about keys that the leader has not reported.
+type phase uint8
+
+const (
+	// guessCached assumes that such keys are as this node last saw them. Every transaction starts here.
+	guessCached phase = iota
+	// guessFree assumes that such keys do not exist. It is used when the cached states lead to no change, or to a forbidden path.
+	guessFree
+	// replayTokens means that the changes are committed. One last run replaces placeholders with the real fencing tokens, and
+	// must arrive at exactly the same changes.
+	replayTokens
+)
+
+// scriptState says whether a script is running, and whether it may still write.
+type scriptState uint8
+
+const (
+	// noScript means that the current command comes from the client.
+	noScript scriptState = iota
+	// scriptRunning means that it comes from a script.
+	scriptRunning
+	// scriptSealed means that the running script has read the token of a key that is not committed yet. It must neither write
+	// nor fail from now on, because the placeholder could end up in a value or in an error message.
+	scriptSealed
+)
+
+// batching says whether the current command can share its transaction with other commands of a pipeline. It only rises
+// while a command runs.
+type batching uint8
+
+const (
+	// batchAnywhere means that other commands may precede and follow it.
+	batchAnywhere batching = iota
+	// batchLast means that no command may follow it.
+	batchLast
+	// batchAlone means that it has failed, possibly because of the commands before it. It gets a transaction of its own.
+	batchAlone
+)
+
+// txn is an optimistic transaction. It runs commands on assumed states of keys, and collects their changes and replies.
+// A run has no effect on the cluster, so it can be repeated. conn.transact has the assumptions checked, and commits.
 type txn struct {
-	conn *conn
-	// known holds the states in the leader's last answer, which were all true at the log time now.
+	conn  *conn
+	phase phase
+	// known holds the states in the leader's last answer. They were all true at the log time now.
 	known []key
 	now   int64
-	// hopeful makes it guess that all other keys are free.
-	hopeful bool
-	// wall is the time of day for all runs, or zero until a command needs it.
+	// wall is the wall-clock time that all runs see. It is zero until a command needs it.
 	wall time.Time
-	// tokens has the tokens of the new keys by path, once the cluster has made them.
+	// tokens maps the path of each created key to its fencing token. It is nil before the phase replayTokens.
 	tokens map[string]uint64
-	// last is the last key with its path. Most scripts use one key several times.
+	// last caches the path of the last key, because most scripts use one key several times.
 	last struct {
 		db         int
 		name, path string
 	}
 
-	// The other fields belong to one run. keys holds the keys that it has used, and before their states before the present command.
-	keys, before []key
-	replies      []reply
-	db, steps    int
-	// saved is a stack of earlier states, and bytes the memory that scripts have used.
-	saved []key
-	bytes int
-	// script is the one that runs, or nil. sealed is set once it has read the token of a new key.
-	script *lua.Script
-	sealed bool
-	// early is set if the present command has got errAfterToken. It may succeed once those before it have their grants.
-	early bool
-	// full is set if no further command shall join the transaction.
-	full bool
-	// tooLarge is set if the commands do not fit into one transaction.
-	tooLarge error
-	// timed is set if a command has read a remaining time, and fenced if one has read the token of a new key.
-	timed, fenced bool
+	runState
+	commandState
 }
 
-// run executes calls from the beginning. It stops before one that does not fit into a transaction with those before it.
+// runState is the part of a txn that each run starts afresh.
+type runState struct {
+	// keys holds every key that the run has read or written, at most engine.MaxLocksAtOnce.
+	//
+	// Invariant: the replies depend on no other key. Each of them becomes a condition of the request to the leader.
+	keys []key
+	// replies holds one reply for each command that is part of the transaction.
+	replies []reply
+	// saved is the stack of savepoints; see save. It is empty between commands.
+	saved []key
+	// db is the selected database. A script may change it until it returns.
+	db int
+	// steps is the work of the run in steps of the interpreter, and bytes the memory that its scripts have allocated.
+	steps, bytes int
+	// readTTL is set if a command has read the remaining time of a key. No condition can verify a guess of that.
+	readTTL bool
+	// usedPlaceholder is set if a command got a placeholder instead of a token. Such replies must never reach the client.
+	usedPlaceholder bool
+}
+
+// commandState is the part of a txn that each command of the client starts afresh.
+type commandState struct {
+	// before is a copy of keys from the start of the command. Commands only append to keys, so the indexes match.
+	before   []key
+	script   scriptState
+	batching batching
+	// noWrites is the no-writes flag of the running script.
+	noWrites bool
+	// limitErr is the limit that the command has exceeded, or nil. It replaces the command's result, so a script cannot catch it.
+	limitErr error
+}
+
+// run executes calls from the beginning, and stops before one that cannot share the transaction. It always executes the first.
 func (t *txn) run(calls []call) {
-	t.keys, t.replies, t.db, t.steps, t.timed, t.fenced = t.keys[:0], t.replies[:0], t.conn.db, 0, false, false
-	t.bytes, t.full = 0, false
+	t.runState = runState{keys: t.keys[:0], replies: t.replies[:0], saved: t.saved, db: t.conn.db}
 	for i, c := range calls {
-		fenced := t.fenced
-		t.before, t.tooLarge, t.early = append(t.before[:0], t.keys...), nil, false
+		t.commandState = commandState{before: append(t.before[:0], t.keys...)}
+		usedPlaceholder := t.usedPlaceholder
 		r, err := c.onKeys(t, c.args)
-		if i > 0 && (t.tooLarge != nil || t.early || t.undoesAGrant()) {
-			t.keys, t.fenced = append(t.keys[:0], t.before...), fenced
+		if i > 0 && (t.batching == batchAlone || t.undoesAGrant()) {
+			t.keys = append(t.keys[:0], t.before...)
+			t.usedPlaceholder = usedPlaceholder
 			return
 		}
-		if t.tooLarge != nil {
-			err = t.tooLarge
+		if t.limitErr != nil {
+			err = t.limitErr
 		}
 		if err != nil {
 			t.undo(t.before)
-			t.fenced = fenced
+			t.usedPlaceholder = usedPlaceholder
 		}
 		t.replies = append(t.replies, either(r, err))
 		for k := range t.keys {
 			t.keys[k].compared, t.keys[k].fenced = false, false
 		}
-		if t.tokens == nil && (t.full || t.steps > stepsOfKey*max(1, len(t.keys))) { // the request would not pay for more
+		if t.full() {
 			return
 		}
 	}
+}
+
+// full reports whether the transaction takes no further command.
+func (t *txn) full() bool {
+	if t.phase == replayTokens { // it must cover all committed commands
+		return false
+	}
+	return t.batching != batchAnywhere || t.steps > stepsOfKey*max(1, len(t.keys)) // one request pays for no more steps
+}
+
+// exceed makes the current command fail because it has reached a limit.
+func (t *txn) exceed(limit error) {
+	t.limitErr = limit
+	t.batching = batchAlone
 }
 
 // undoesAGrant reports whether the present command has ended a key that an earlier one has made. That key would never get its grant.
@@ -138,13 +206,13 @@ func (t *txn) keyAt(path string) *key {
 		return k
 	}
 	if len(t.keys) == engine.MaxLocksAtOnce {
-		t.tooLarge = errManyKeys
+		t.exceed(errManyKeys)
 		return new(key)
 	}
 	next := key{path: path}
 	if known := find(t.known, path); known != nil {
 		next = *known
-	} else if !t.hopeful {
+	} else if t.phase != guessFree {
 		next.was = t.conn.server.guesses.of(t.conn.principal(), path)
 	}
 	t.keys = append(t.keys, next)
@@ -176,7 +244,7 @@ func (t *txn) remaining(k *key) time.Duration {
 	if k.action != 0 || k.was.until == 0 {
 		return k.hold
 	}
-	t.timed = true
+	t.readTTL = true
 	return min(max(time.Duration(k.was.until-t.now), engine.MinHold), engine.MaxKeyHold)
 }
 
