@@ -261,7 +261,7 @@ func TestOpenFailsAtOnceWhereNothingHelps(t *testing.T) {
 		}
 		began := mono.Now()
 		require.ErrorIs(t, open("c1", simnet.AsClient("c1"), func(c *Config) { c.Cluster = "other" }), ReasonWrongCluster)
-		require.ErrorIs(t, open("c2", simnet.AsStranger("c2"), func(*Config) {}), ErrNotPermitted)
+		require.ErrorIs(t, open("c2", simnet.AsUntrusted("c2"), func(*Config) {}), ErrNotPermitted)
 		assert.Less(t, mono.Since(began), time.Second)
 		err := open("c3", simnet.AsClient("c3"), func(c *Config) { c.Endpoints = []string{"nowhere:1"} })
 		require.ErrorIs(t, err, ErrUnavailable)

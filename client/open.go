@@ -54,7 +54,7 @@ func Open(ctx context.Context, opts ...Option) (*Client, error) {
 		return nil, err
 	}
 	gate := secure.New(secure.Deps{Credentials: credentials.current, Logger: o.logger})
-	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Gate: gate})
+	network, err := choice.New(choice.DefaultConfig(transport.Name(found.Transport.Value)), choice.Deps{Auth: gate})
 	if err != nil {
 		return nil, &Error{Op: opOpen, Err: ErrUnavailable, Detail: "the network cannot be used", Cause: err}
 	}

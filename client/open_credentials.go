@@ -21,7 +21,7 @@ const certificateInterval = time.Minute
 // credentials holds the certificates of a client. If they come from files, it reads the files again for each
 // new connection, so that a client can run for longer than its certificate is valid.
 type credentials struct {
-	keeper *renewal.Keeper
+	keeper *renewal.Reloader
 	// fixed is set for given bytes, which never change.
 	fixed bool
 }

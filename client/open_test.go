@@ -53,7 +53,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 	require.NoError(t, err)
 
 	network, err := quic.New(quic.DefaultConfig(), quic.Deps{
-		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Gate: secure.Fixed(credentials),
+		Sockets: func(string) (net.PacketConn, error) { return packets, nil }, Auth: secure.Fixed(credentials),
 	})
 	require.NoError(t, err)
 	cfg := nodes.DefaultConfig()
@@ -75,7 +75,7 @@ func nodeAndAuthority(t *testing.T) (dataDir string, authority *certs.Authority)
 		assert.NoError(t, network.Close())
 	})
 	// The formation of a cluster and the first election take almost as long as a request may.
-	require.Eventually(t, func() bool { _, leading := n.Glance(); return leading }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { _, leading := n.RaftStatus(); return leading }, time.Minute, 10*time.Millisecond)
 
 	dataDir = t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dataDir, "client"), 0o700))

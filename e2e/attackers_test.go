@@ -159,7 +159,7 @@ func networkOf(dir, cert, key string) (transport.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	return choice.New(choice.DefaultConfig(attackersTransport()), choice.Deps{Gate: secure.Fixed(own)})
+	return choice.New(choice.DefaultConfig(attackersTransport()), choice.Deps{Auth: secure.Fixed(own)})
 }
 
 // attackersTransport returns the transport of the environment, or the one that clients prefer.

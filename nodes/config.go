@@ -93,8 +93,9 @@ func (c Config) Validate() error {
 		problems = append(problems, raftwire.CheckAddress(c.Members[node]))
 	}
 	refuse(c.Rounds.Linger < 0, "Rounds.Linger %v is negative", c.Rounds.Linger)
-	refuse(c.Rounds.Again <= 0, "Rounds.Again %v is not positive", c.Rounds.Again)
-	refuse(c.Rounds.Timeout < c.Rounds.Again, "Rounds.Timeout %v is below Rounds.Again %v", c.Rounds.Timeout, c.Rounds.Again)
+	refuse(c.Rounds.RetryInterval <= 0, "Rounds.RetryInterval %v is not positive", c.Rounds.RetryInterval)
+	refuse(c.Rounds.Timeout < c.Rounds.RetryInterval,
+		"Rounds.Timeout %v is below Rounds.RetryInterval %v", c.Rounds.Timeout, c.Rounds.RetryInterval)
 	refuse(c.Lengthening < 1 || c.Lengthening > expiry.MaxLengthening,
 		"Lengthening %d is not within 1 to %d", c.Lengthening, expiry.MaxLengthening)
 	return errors.Join(append(problems,
@@ -111,7 +112,7 @@ func (c Config) peers() peers.Config {
 // detector returns the timing of the failure detector. It considers a leader dead after about 0.4
 // HeartbeatTimeout.
 func (c Config) detector() detector.Config {
-	return detector.Config{Every: c.HeartbeatTimeout / 10, Misses: 4}
+	return detector.Config{Interval: c.HeartbeatTimeout / 10, Misses: 4}
 }
 
 func (c Config) engine() engine.Config { return engine.Config{Epoch: c.Epoch, Limits: c.Limits} }

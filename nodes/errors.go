@@ -7,9 +7,9 @@ import (
 )
 
 var (
-	// ErrAtOnce, as the cause that ends Run's context, stops the node as if it had been killed: it
+	// ErrAborted, as the cause that ends Run's context, stops the node as if it had been killed: it
 	// neither transfers leadership nor waits for anything.
-	ErrAtOnce = errors.New("nodes: stopped at once")
+	ErrAborted = errors.New("nodes: stopped at once")
 	// ErrNoLeader is returned by Ready while no leader is known.
 	ErrNoLeader = errors.New("nodes: no leader is known")
 	// ErrStopping is returned by Ready and Healthy when the node does not run yet, is stopping or
@@ -33,10 +33,10 @@ var (
 	ErrNoQuorum = errors.New("nodes: the cluster would lose its quorum")
 	// ErrChanging means that another change has to end first.
 	ErrChanging = errors.New("nodes: the members change one at a time")
-	// ErrTwice means that two processes of the node run.
-	ErrTwice = errors.New("nodes: this node runs twice")
-	// ErrSilent means that the node which is to lead does not answer.
-	ErrSilent = errors.New("nodes: this node does not answer")
-	// ErrStillLeads means that the leadership could not be transferred.
-	ErrStillLeads = errors.New("nodes: the leadership stays where it is")
+	// ErrDuplicateNode means that two processes of the node run.
+	ErrDuplicateNode = errors.New("nodes: this node runs twice")
+	// ErrUnresponsive means that the node which is to lead does not answer.
+	ErrUnresponsive = errors.New("nodes: this node does not answer")
+	// ErrTransferFailed means that the leadership could not be transferred.
+	ErrTransferFailed = errors.New("nodes: the leadership stays where it is")
 )

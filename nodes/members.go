@@ -153,7 +153,7 @@ func (n *Node) SetAddress(ctx context.Context, node, address string, force bool)
 		}
 		if n.answers(node) && n.peers.RunsAt(ctx, node, address) {
 			return fmt.Errorf("%w: at %s and at %s; stop the process whose data directory is the copy, and delete that directory",
-				ErrTwice, m.Address, address)
+				ErrDuplicateNode, m.Address, address)
 		}
 		if !force {
 			if err := n.found(ctx, r, m, address); err != nil {
@@ -201,7 +201,7 @@ func (n *Node) HandOver(ctx context.Context, from, to string) error {
 			case !m.Voter:
 				return fmt.Errorf("%w: %s, so it cannot lead; run `lockstep members promote %s` first", ErrNoVote, to, to)
 			case !n.answers(to):
-				return fmt.Errorf("%w: %s; start it, or choose another node", ErrSilent, to)
+				return fmt.Errorf("%w: %s; start it, or choose another node", ErrUnresponsive, to)
 			}
 		}
 		return n.handOver(ctx, r, to)

@@ -166,7 +166,7 @@ func (n *Node) build() error {
 // Healthy returns nil if the node runs and takes part in Raft.
 func (n *Node) Healthy() error {
 	raft := n.raft.Load()
-	if raft == nil || !n.running.Load() || raft.Glance().State == raftwire.Stopped {
+	if raft == nil || !n.running.Load() || raft.Status().State == raftwire.Stopped {
 		return ErrStopping
 	}
 	return nil

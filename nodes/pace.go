@@ -35,10 +35,10 @@ type pace struct {
 
 // wait returns when the next look is due, or false when ctx ends.
 func (p *pace) wait(ctx context.Context) bool {
-	if p.news == p.raft.News() && p.node.calm(p.raft) {
+	if p.news == p.raft.Changed() && p.node.calm(p.raft) {
 		p.sleep(ctx, rememberEvery-p.spent, p.news)
 	} else {
-		p.news = p.raft.News()
+		p.news = p.raft.Changed()
 		p.sleep(ctx, p.every, nil /* news */)
 	}
 	return ctx.Err() == nil

@@ -19,7 +19,7 @@ func (n *Node) Snapshot(ctx context.Context) error {
 }
 
 // Members returns the members in the latest configuration that this node knows, committed or not.
-// It returns nil before Run has opened Raft. Like Glance, it never blocks.
+// It returns nil before Run has opened Raft. Like RaftStatus, it never blocks.
 func (n *Node) Members() []raftwire.Server {
 	if r := n.raft.Load(); r != nil {
 		return r.Members()
@@ -35,12 +35,12 @@ func (n *Node) withRaft(f func(*raftwire.Raft) error) error {
 	return f(r)
 }
 
-// Glance returns the node's Raft state and whether this node currently serves as leader. Both are
+// RaftStatus returns the node's Raft state and whether this node currently serves as leader. Both are
 // zero before Run has opened Raft. It takes no lock and never blocks.
-func (n *Node) Glance() (raft raftwire.Glance, leading bool) {
+func (n *Node) RaftStatus() (raft raftwire.Status, leading bool) {
 	r := n.raft.Load()
 	if r == nil {
-		return raftwire.Glance{}, false
+		return raftwire.Status{}, false
 	}
-	return r.Glance(), n.tracker.Current() != nil
+	return r.Status(), n.tracker.Current() != nil
 }

@@ -150,12 +150,12 @@ func (n *Node) handOver(ctx context.Context, r *raftwire.Raft, to string) error 
 		}
 	}
 	if to == "" {
-		return fmt.Errorf("%w: no other voter; start one, or add a node", ErrSilent)
+		return fmt.Errorf("%w: no other voter; start one, or add a node", ErrUnresponsive)
 	}
 	err := r.Transfer(ctx, to)
 	if err != nil && !errors.Is(err, raftwire.ErrNotLeader) &&
 		!errors.Is(err, raftwire.ErrUnknownOutcome) && !errors.Is(err, raftwire.ErrStopped) {
-		return fmt.Errorf("%w: %s did not take it over in time; try again, or choose another node", ErrStillLeads, to)
+		return fmt.Errorf("%w: %s did not take it over in time; try again, or choose another node", ErrTransferFailed, to)
 	}
 	if err != nil {
 		return err

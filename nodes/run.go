@@ -24,7 +24,7 @@ import (
 const lookAtMembers = 500 * time.Millisecond
 
 // Run opens Raft, serves until ctx ends, and stops cleanly: it transfers leadership, and requests
-// in progress either finish or get an unknown outcome. If the cause of ctx is ErrAtOnce, it stops
+// in progress either finish or get an unknown outcome. If the cause of ctx is ErrAborted, it stops
 // without these steps. It returns nil after a requested stop, or the reason why the node could not
 // start or continue. Run may be called only once.
 func (n *Node) Run(ctx context.Context) error {
@@ -114,7 +114,7 @@ func (n *Node) identify(raft *raftwire.Raft) error {
 func (n *Node) stop(ctx context.Context, raft *raftwire.Raft) error {
 	stopping, cancel := n.timeout(n.cfg.StopTimeout)
 	defer cancel()
-	atOnce := errors.Is(context.Cause(ctx), ErrAtOnce)
+	atOnce := errors.Is(context.Cause(ctx), ErrAborted)
 	if !atOnce && raft.Leading() && len(raft.Voters()) > 1 {
 		handing, cancel := n.timeout(n.cfg.StopTimeout / 2)
 		if err := raft.Transfer(handing, "" /* whoever is best */); err != nil {

@@ -45,7 +45,7 @@ func (k *key) says(conn transport.Conn, to string, purpose transport.Purpose, he
 	ctx, cancel := context.WithTimeout(k.t.Context(), 10*time.Second)
 	defer cancel()
 	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, nodestest.Name, 1, k.node, to
-	welcome, err := peers.Say(ctx, conn, purpose, hello)
+	welcome, err := peers.SayHello(ctx, conn, purpose, hello)
 	if err != nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 // MaxFrame.
 func AppendFrame(dst, payload []byte) []byte {
 	for len(payload) > MaxFrame {
-		dst = binary.BigEndian.AppendUint32(dst, MaxFrame|goesOn)
+		dst = binary.BigEndian.AppendUint32(dst, MaxFrame|continuationBit)
 		dst = append(dst, payload[:MaxFrame]...)
 		payload = payload[MaxFrame:]
 	}

@@ -103,7 +103,7 @@ func (f *FrameReader) length() (length uint32, more bool) {
 	if f.max < MaxFrame {
 		return length, false
 	}
-	return length &^ goesOn, length&goesOn != 0
+	return length &^ continuationBit, length&continuationBit != 0
 }
 
 // frame returns the payload of the next frame, and whether its message continues in another frame.
@@ -146,7 +146,7 @@ func (f *FrameReader) fill(n int) error {
 		if f.pending != nil {
 			return f.takePending()
 		}
-		if err := f.makeRoom(); err != nil {
+		if err := f.ensureSpace(); err != nil {
 			return err
 		}
 		space := f.buf[f.end:]
@@ -180,9 +180,9 @@ func (f *FrameReader) takePending() error {
 	return err
 }
 
-// makeRoom ensures that at least one byte after end is free. It at most doubles a full buffer, so
+// ensureSpace ensures that at least one byte after end is free. It at most doubles a full buffer, so
 // the buffer is never larger than twice the data that arrived.
-func (f *FrameReader) makeRoom() error {
+func (f *FrameReader) ensureSpace() error {
 	switch {
 	case f.buf == nil:
 		f.buf = make([]byte, firstReadBuffer)

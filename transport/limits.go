@@ -7,8 +7,8 @@ const (
 	// FrameHeader is the size of a frame's header, which contains the payload's length in four
 	// bytes, big endian.
 	FrameHeader = 4
-	// goesOn is set in the length of a frame whose message continues in the next frame.
-	goesOn = 1 << 31
+	// continuationBit is set in the length of a frame whose message continues in the next frame.
+	continuationBit = 1 << 31
 	// MaxCloseReason is the maximum number of bytes of a close reason that reach the peer. The
 	// reason is truncated so that it fits into one packet.
 	MaxCloseReason = 256

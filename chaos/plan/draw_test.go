@@ -73,7 +73,7 @@ func TestDrawnSettingsAreAcceptedByEverybody(t *testing.T) {
 		}
 		cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
 		cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
-		cfg.Rounds.Linger, cfg.Rounds.Again, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+		cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
 		cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
 		cfg.Shares[share.Connections] = int64(s.MaxConnections)
 		require.NoError(t, cfg.Validate(), "seed %d", seed)
@@ -99,7 +99,7 @@ func TestUsualSettingsAreProductions(t *testing.T) {
 	assert.Equal(t, []any{
 		n.HeartbeatTimeout, n.ElectionTimeout, n.LeaderLease, n.CommitTimeout, n.SnapshotThreshold, n.SnapshotInterval, n.TrailingLogs,
 		n.WriteDeadline, n.Batches.Queue, n.Batches.BatchCommands, n.Batches.BatchBytes, n.Batches.Linger,
-		n.Rounds.Linger, n.Rounds.Again, n.Rounds.Timeout,
+		n.Rounds.Linger, n.Rounds.RetryInterval, n.Rounds.Timeout,
 		n.Watches.Events, n.Watches.Bytes, n.Watches.Watches, int(n.Shares[share.Connections]), n.StopTimeout,
 	}, []any{
 		s.HeartbeatTimeout, s.ElectionTimeout(), s.LeaseTimeout(), s.CommitTimeout,

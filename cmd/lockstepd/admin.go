@@ -25,7 +25,7 @@ const maxProfile = 60
 
 // adminConfig converts the settings to the configuration of the admin HTTP server, after reading its files. A node whose
 // monitoring cannot log in is better than none: without a usable token, the server refuses those who need one.
-func adminConfig(s *settings.Settings, identity *renewal.Keeper, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
+func adminConfig(s *settings.Settings, identity *renewal.Reloader, logger *slog.Logger) (adminserver.Config, *adminserver.Pair, error) {
 	cfg := adminserver.Config{
 		Open:   []string{"/healthz", "/readyz"},
 		Access: adminserver.Access{Token: s.Admin.Token, Principals: s.Admin.Principals, Hosts: s.Admin.Hosts},
@@ -74,7 +74,7 @@ type adminDeps struct {
 	recorder  *tracing.Recorder
 	measured  *metrics.Metrics
 	directory *disk.Directory
-	identity  *renewal.Keeper
+	identity  *renewal.Reloader
 	own       *adminserver.Pair
 }
 

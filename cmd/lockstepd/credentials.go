@@ -45,7 +45,7 @@ func readCredentials(s *settings.Settings) (files renewal.Files, err error) {
 // can read.
 func loadCredentials(s *settings.Settings, files renewal.Files) (*certs.Credentials, error) {
 	c, err := s.TLS.Load(files)
-	if errors.Is(err, certs.ErrStranger) {
+	if errors.Is(err, certs.ErrUnknownAuthority) {
 		return nil, coded(exits.Config, "certificates: %w; if the authority is being replaced, tls.ca needs the new ca.pem first", err)
 	}
 	if err != nil {
@@ -88,7 +88,7 @@ func checkKeyPermissions(path string) error {
 }
 
 // newIdentity returns the keeper of the node's certificates. It follows their files, so that they can be replaced without a restart.
-func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Keeper, error) {
+func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Reloader, error) {
 	files, err := readCredentials(s)
 	if err != nil {
 		return nil, err
@@ -102,7 +102,7 @@ func newIdentity(s *settings.Settings, logger *slog.Logger) (*renewal.Keeper, er
 }
 
 // certificateReport returns what the node's status says about its certificates.
-func certificateReport(own *certs.Credentials, gate *secure.Gate) *lockstepv1.Certificates {
+func certificateReport(own *certs.Credentials, gate *secure.Authenticator) *lockstepv1.Certificates {
 	clients := gate.Clients()
 	report := &lockstepv1.Certificates{Serial: own.Serial, IssuedS: own.Issued.Unix(), NotAfterS: own.NotAfter.Unix(), Issuer: own.Issuer}
 	for _, a := range own.Authorities() {

@@ -71,7 +71,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	}
 	clocks := system.Clocks()
 	gate := secure.New(secure.Deps{Credentials: identity.Current, Logger: logger, Refused: refused})
-	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Gate: gate, UDP: ports.sockets, TCP: ports}
+	transports, with := choice.DefaultConfig(s.Transport), choice.Deps{Auth: gate, UDP: ports.sockets, TCP: ports}
 	transports.TCP.MaxSockets, with.Full = spareDescriptors(transports.TCP.MaxSockets, ports.redis != nil, logger)
 	network, err := choice.New(transports, with)
 	if err != nil {
@@ -113,7 +113,7 @@ func runNode(ctx context.Context, s *settings.Settings, logger *slog.Logger, std
 	tuneGC()
 	api := httpapi.New(httpapi.Config{Origins: s.HTTP.Origins}, node, clocks.Mono, logger)
 	defer api.Close()
-	gate.SetHost(func(v *secure.Visitor) { api.Serve(v) })
+	gate.SetGateway(func(v *secure.GatewayConn) { api.Serve(v) })
 	if ports.admin != nil {
 		adminConfig.Access.Revoked = node.Revoked
 		server := adminserver.New(adminConfig, adminHandler(s, adminDeps{

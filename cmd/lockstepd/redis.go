@@ -21,7 +21,7 @@ import (
 type redisPort struct {
 	settings.Redis
 	listener net.Listener
-	gate     *secure.Gate
+	gate     *secure.Authenticator
 	// limits and full are those of the node's other TCP port.
 	limits tcp.Config
 	full   func()
@@ -34,7 +34,7 @@ func (p redisPort) run(ctx context.Context, node *nodes.Node, logger *slog.Logge
 	go tcp.ServePort(p.listener, tcp.PortConfig{
 		Plain: p.Plain, Anonymous: p.Anonymous != "", From: p.From, MaxSockets: p.limits.MaxSockets, HandshakeTimeout: p.limits.HandshakeTimeout,
 	}, tcp.PortDeps{
-		Gate: p.gate, Clock: clocks.Mono, Host: func(v *secure.Visitor) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
+		Auth: p.gate, Clock: clocks.Mono, Serve: func(v *secure.GatewayConn) { server.Serve(v) }, Refusal: redisRefusal, Full: p.full,
 	})
 	logger.Info("the Redis port is open", "address", p.listener.Addr().String(), "plain", p.Plain, "anonymous", p.Anonymous)
 	if warning := p.Warning(); warning != "" {

@@ -83,8 +83,8 @@ func (p pipe) Certified() (transport.Peer, error) {
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) Vouch()       {}
-func (pipe) Report(error) {}
+func (pipe) MarkAuthenticated() {}
+func (pipe) Report(error)       {}
 
 func dial(s *Server, principal string) net.Conn {
 	near, far := net.Pipe()

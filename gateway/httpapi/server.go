@@ -47,11 +47,11 @@ type Node interface {
 	Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error
 }
 
-// Conn is a connection after its TLS handshake. *secure.Visitor implements it.
+// Conn is a connection after its TLS handshake. *secure.GatewayConn implements it.
 type Conn interface {
 	net.Conn
 	Certified() (transport.Peer, error)
-	Vouch()
+	MarkAuthenticated()
 	Report(why error)
 }
 

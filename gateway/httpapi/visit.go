@@ -131,7 +131,7 @@ func (v *visit) caller(peer transport.Peer) (*caller, error) {
 		return nil, err
 	}
 	admitted.IgnoreEvents()
-	v.Vouch()
+	v.MarkAuthenticated()
 	if v.callers == nil {
 		v.callers = map[transport.Peer]*caller{}
 	}

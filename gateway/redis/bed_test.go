@@ -119,8 +119,8 @@ func (p pipe) Certified() (transport.Peer, error) {
 	return transport.Peer{Principal: p.principal, Address: "door:1"}, nil
 }
 
-func (pipe) Vouch()       {}
-func (pipe) Report(error) {}
+func (pipe) MarkAuthenticated() {}
+func (pipe) Report(error)       {}
 
 func (b *bed) dial(principal, node string) *client {
 	near, far := net.Pipe()

@@ -144,7 +144,7 @@ func (c *conn) logIn(peer transport.Peer) error {
 	next.road.link = c.server.links.join(peer)
 	c.logOut()
 	c.login = next
-	c.socket.Vouch()
+	c.socket.MarkAuthenticated()
 	return nil
 }
 

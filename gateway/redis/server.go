@@ -26,12 +26,12 @@ type Node interface {
 	Admit(peer transport.Peer) (*serve.Caller, error)
 }
 
-// Conn is a connection after its TLS handshake, if it has one. It bounds the time of a write, and the time until Vouch.
-// *secure.Visitor implements it.
+// Conn is a connection after its TLS handshake, if it has one. It bounds the time of a write, and the time until MarkAuthenticated.
+// *secure.GatewayConn implements it.
 type Conn interface {
 	net.Conn
 	Certified() (transport.Peer, error)
-	Vouch()
+	MarkAuthenticated()
 	Report(why error)
 }
 
@@ -52,7 +52,7 @@ type Server struct {
 	scripts *share.Cache[*lua.Script]
 	guesses guesses
 	// unpaid is for the light scripts of connections without a credit.
-	unpaid *share.Turns
+	unpaid *share.FairSemaphore
 	links  links
 	// running ends when connections shall take no further commands, and lasting when they are closed.
 	running, lasting context.Context //nolint:containedctx // they are no request's
@@ -68,7 +68,7 @@ func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Serv
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
 	s.guesses.seed, s.links.of = maphash.MakeSeed(), map[transport.Peer]*link{}
-	s.unpaid = share.NewTurns(1)
+	s.unpaid = share.NewFairSemaphore(1)
 	s.lasting, s.cut = context.WithCancel(context.Background())
 	s.running, s.stop = context.WithCancel(s.lasting)
 	return s

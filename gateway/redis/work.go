@@ -77,8 +77,8 @@ func (c *conn) borrow(bytes int) (err error) {
 // lightly runs what may take a few hundred microseconds. Thousands of new connections that did so at once would delay Raft's heartbeats.
 func (c *conn) lightly(light func()) {
 	if c.work > 0 {
-		c.server.unpaid.Begin(c.principal())
-		defer c.server.unpaid.End()
+		c.server.unpaid.Acquire(c.principal())
+		defer c.server.unpaid.Release()
 	}
 	light()
 }

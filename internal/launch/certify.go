@@ -82,7 +82,7 @@ func (l Layout) Network(from string, via transport.Name) (*choice.Network, error
 	}
 	cfg := choice.DefaultConfig(via)
 	cfg.QUIC.DialFrom = from
-	return choice.New(cfg, choice.Deps{Gate: secure.Fixed(own)})
+	return choice.New(cfg, choice.Deps{Auth: secure.Fixed(own)})
 }
 
 // renew renews the certificate in a file if it expires soon.

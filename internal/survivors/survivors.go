@@ -42,7 +42,7 @@ func Find(
 	if err != nil {
 		return nil, err
 	}
-	network, err := choice.New(choice.DefaultConfig(transport.Auto), choice.Deps{Gate: secure.Fixed(own)})
+	network, err := choice.New(choice.DefaultConfig(transport.Auto), choice.Deps{Auth: secure.Fixed(own)})
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func call(ctx context.Context, network transport.Network, from *lockstepv1.Hello
 	if conn.Peer().Node != node {
 		return Node{}, false
 	}
-	welcome, err := peers.Say(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
+	welcome, err := peers.SayHello(ctx, conn, transport.PurposeHeartbeat, &lockstepv1.Hello{
 		Kind: lockstepv1.Hello_KIND_PEER, Version: peers.Version, Cluster: from.GetCluster(), Agent: from.GetAgent(),
 		FromNode: from.GetFromNode(), ToNode: node, Introduction: new(lockstepv1.Introduction),
 	})

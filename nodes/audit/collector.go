@@ -44,9 +44,9 @@ type Collector struct {
 	// local is the position of the last record that only this node has.
 	local Position
 	// acl is the access control list after the last entry.
-	acl    rights.List
-	clocks replica.Clocks
-	room   room
+	acl       rights.List
+	clocks    replica.Clocks
+	admission admission
 }
 
 var _ replica.Sink = (*Collector)(nil)
@@ -75,7 +75,7 @@ type item struct {
 // data. wall returns the time of day.
 func NewCollector(node string, epoch uint64, last, through Position, wall func() time.Time) *Collector {
 	c := &Collector{node: node, wall: wall, wake: make(chan struct{}, 1), written: last, applied: through, local: last}
-	c.room = room{shares: map[Account]int64{}, refused: map[Account]time.Time{}, gaps: map[Account]*Record{}}
+	c.admission = admission{shares: map[Account]int64{}, refused: map[Account]time.Time{}, gaps: map[Account]*Record{}}
 	c.enter(epoch)
 	return c
 }
@@ -260,13 +260,13 @@ func (c *Collector) Note(r Record) {
 	account := r.Account()
 	if r.Action == Refused || r.Action == ConnectionRefused {
 		now := c.wall()
-		if !c.room.mayRefuse(account, now) {
-			c.room.leaveOut(account, before(c.epoch, c.through), now)
+		if !c.admission.mayRefuse(account, now) {
+			c.admission.leaveOut(account, before(c.epoch, c.through), now)
 			return
 		}
-		if gap := c.room.gaps[account]; gap != nil {
+		if gap := c.admission.gaps[account]; gap != nil {
 			r.Lost = gap.Lost
-			delete(c.room.gaps, account)
+			delete(c.admission.gaps, account)
 		}
 	}
 	r.Path, r.Client, r.Reason = clip(r.Path), clip(r.Client), clip(r.Reason)
@@ -318,8 +318,8 @@ func before(epoch, index uint64) Position {
 
 // admit reports whether another record has room, and wakes who writes them. Otherwise it counts the record.
 func (c *Collector) admit(a Account, index uint64) bool {
-	if !c.room.fits(a, c.count) {
-		c.room.leaveOut(a, before(c.epoch, index), c.wall())
+	if !c.admission.fits(a, c.count) {
+		c.admission.leaveOut(a, before(c.epoch, index), c.wall())
 		return false
 	}
 	if c.count == 0 {
@@ -331,11 +331,11 @@ func (c *Collector) admit(a Account, index uint64) bool {
 	return true
 }
 
-// LeftOut returns how many records had no room since the process began.
-func (c *Collector) LeftOut() uint64 {
+// Dropped returns how many records had no room since the process began.
+func (c *Collector) Dropped() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.room.lost
+	return c.admission.lost
 }
 
 // Wake returns a channel that receives a value when there is something to take.
@@ -361,7 +361,7 @@ func (c *Collector) Take(done Batch, last bool) Batch {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, gap := range c.room.leftOut(c.wall(), last) {
+	for _, gap := range c.admission.leftOut(c.wall(), last) {
 		c.put(gap)
 	}
 	for _, chunk := range done.chunks {

@@ -6,19 +6,19 @@ import (
 )
 
 // AppendLine appends the record as one line of JSON. The line has no character that could control a terminal.
-func AppendLine(dst []byte, r *Record) []byte { return new(Speller).AppendLine(dst, r) }
+func AppendLine(dst []byte, r *Record) []byte { return new(Encoder).AppendLine(dst, r) }
 
-// Speller writes one line after the other, and spells only once what they repeat. The zero Speller is ready for use.
-type Speller struct {
+// Encoder writes one line after the other, and spells only once what they repeat. The zero Encoder is ready for use.
+type Encoder struct {
 	// when is the spelling of at, and who that of principal, host and client.
 	at                      time.Time
 	principal, host, client string
-	when, who               spelling
+	when, who               lineBuffer
 }
 
 // AppendLine is like the function of this name. Every node writes two lines for each lock, so it spells them out. It writes the
 // same bytes as encode.
-func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
+func (s *Encoder) AppendLine(dst []byte, r *Record) []byte {
 	if r.Lost != 0 || r.Of != "" || r.After != nil || !r.Since.IsZero() {
 		return encode(dst, r)
 	}
@@ -29,7 +29,7 @@ func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
 		s.principal, s.host, s.client = r.Principal, r.Host, r.Client
 		s.who = s.who[:0].anyText(`,"principal":`, r.Principal).anyText(`,"host":`, r.Host).anyText(`,"client":`, r.Client)
 	}
-	l := spelling(append(dst, s.when...)).text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path)
+	l := lineBuffer(append(dst, s.when...)).text(`","action":`, string(r.Action)).anyText(`,"path":`, r.Path)
 	l = append(l, s.who...)
 	if r.Session != 0 {
 		l = l.number(`,"session":`, r.Session)
@@ -46,21 +46,21 @@ func (s *Speller) AppendLine(dst []byte, r *Record) []byte {
 	return append(l, "}\n"...)
 }
 
-// spelling is a line that grows field by field. The methods that begin with "any" leave an empty field out.
-type spelling []byte
+// lineBuffer is a line that grows field by field. The methods that begin with "any" leave an empty field out.
+type lineBuffer []byte
 
-func (l spelling) number(key string, n uint64) spelling {
+func (l lineBuffer) number(key string, n uint64) lineBuffer {
 	return strconv.AppendUint(append(l, key...), n, 10)
 }
 
-func (l spelling) anyToken(key string, token uint64) spelling {
+func (l lineBuffer) anyToken(key string, token uint64) lineBuffer {
 	if token == 0 {
 		return l
 	}
 	return append(l.number(key, token), '"')
 }
 
-func (l spelling) text(key, text string) spelling {
+func (l lineBuffer) text(key, text string) lineBuffer {
 	l = append(l, key...)
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' || c == '"' || c == '\\' {
@@ -71,7 +71,7 @@ func (l spelling) text(key, text string) spelling {
 	return append(append(append(l, '"'), text...), '"')
 }
 
-func (l spelling) anyText(key, text string) spelling {
+func (l lineBuffer) anyText(key, text string) lineBuffer {
 	if text == "" {
 		return l
 	}

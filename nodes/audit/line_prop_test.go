@@ -37,17 +37,17 @@ func anyRecord(t *rapid.T) *Record {
 
 func TestProp_LinesAreWrittenAndSkimmedAsByThePlainWay(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var s Skim
-		var speller Speller
+		var s Scanner
+		var speller Encoder
 		keys := map[string]bool{}
 		for range 10 {
 			r := anyRecord(t)
 			require.Equal(t, string(encode([]byte("before"), r)), string(speller.AppendLine([]byte("before"), r)))
 			whole := AppendLine(nil, r)
 			for _, line := range [][]byte{whole[:rapid.IntRange(0, len(whole)).Draw(t, "torn")], whole} {
-				var first Skim
-				first.Read(line)
-				s.Read(line)
+				var first Scanner
+				first.Scan(line)
+				s.Scan(line)
 				s.Keys(func(key []byte) { keys[string(key)] = true })
 				first.Keys(func(key []byte) { require.True(t, keys[string(key)], "%q", key) })
 				for key, got := range map[string][]byte{"action": s.action, "path": s.path, "principal": s.principal, "by": s.by} {

@@ -14,7 +14,7 @@ var everyday = Record{
 
 func BenchmarkAppendLine(b *testing.B) {
 	var line []byte
-	var s Speller
+	var s Encoder
 	for b.Loop() {
 		line = s.AppendLine(line[:0], &everyday)
 	}
@@ -24,8 +24,8 @@ func BenchmarkAppendLine(b *testing.B) {
 func BenchmarkIndexLine(b *testing.B) {
 	line := AppendLine(nil, &everyday)
 	for b.Loop() {
-		var s Skim
-		s.Read(line)
+		var s Scanner
+		s.Scan(line)
 		s.Keys(func([]byte) {})
 	}
 }

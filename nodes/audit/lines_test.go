@@ -311,7 +311,7 @@ func TestEventsThatFindNoRoomAreCounted(t *testing.T) {
 	assert.Equal(t, audit.Gap, last.Action)
 	assert.Equal(t, "mallory", last.Principal)
 	assert.EqualValues(t, more, last.Lost)
-	assert.EqualValues(t, more, s.collector.LeftOut())
+	assert.EqualValues(t, more, s.collector.Dropped())
 	s.collector.Note(audit.Record{Action: audit.Granted, Principal: "mallory"})
 	assert.Len(t, splitLines(s.lines()), 1, "there is room again")
 }

@@ -33,8 +33,8 @@ type Query struct {
 	Before Position
 	// Limit is the number of records wanted, 1 to MaxPage.
 	Limit int
-	// Patience is how long one page may take; 0: the log decides.
-	Patience time.Duration
+	// Timeout is how long one page may take; 0: the log decides.
+	Timeout time.Duration
 }
 
 // Start returns where the search begins: nothing after it counts.
@@ -77,7 +77,7 @@ func (q *Query) Concerns(of Action, principal string) bool {
 	return of != Use || principal == "" || q.Principal == "" || q.Principal == principal
 }
 
-// Keys returns texts that every selected line is found by, as Skim.Keys yields them.
+// Keys returns texts that every selected line is found by, as Scanner.Keys yields them.
 func (q *Query) Keys() (keys [][]byte) {
 	for _, text := range []string{q.Prefix, q.Principal} {
 		if text != "" && text != "/" {

@@ -17,7 +17,7 @@ const maxActions = 64
 func FromRequest(m *lockstepv1.ListHistory) (Query, error) {
 	q := Query{
 		Prefix: m.GetPrefix(), Exact: m.GetExact(), Principal: m.GetPrincipal(), Before: fromPosition(m.GetBefore()), Limit: int(m.GetLimit()),
-		Since: fromUnix(m.GetSinceNs()), Patience: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
+		Since: fromUnix(m.GetSinceNs()), Timeout: time.Duration(m.GetWaitNs()) / 2, // the answer takes time, too
 	}
 	q.Limit = min(cmp.Or(q.Limit, DefaultPage), MaxPage)
 	if q.Prefix != "/" {

@@ -18,7 +18,7 @@ import (
 
 // disk is a node's disk. The tests write its Raft state themselves.
 type disk struct {
-	raftwire.Glance
+	raftwire.Status
 	lastTerm, lastIndex uint64
 	undecided           bool
 	leaderless          bool
@@ -29,7 +29,7 @@ type disk struct {
 
 var _ Raft = (*disk)(nil)
 
-func (d *disk) Term() uint64               { return d.Glance.Term }
+func (d *disk) Term() uint64               { return d.Status.Term }
 func (d *disk) LastIndex() uint64          { return d.lastIndex }
 func (d *disk) LastTerm() uint64           { return d.lastTerm }
 func (d *disk) Agreed() bool               { return !d.undecided }
@@ -57,7 +57,7 @@ func (d *disk) Bootstrap(servers []raftwire.Server) error {
 
 // append writes a configuration to the log.
 func (d *disk) append(term uint64, members ...raftwire.Server) {
-	d.Glance.Term, d.lastTerm, d.before, d.members = max(d.Glance.Term, term), term, d.members, members
+	d.Status.Term, d.lastTerm, d.before, d.members = max(d.Status.Term, term), term, d.members, members
 	d.lastIndex++
 }
 
@@ -272,7 +272,7 @@ func TestNodeWaitsForAllVotersButNotForEver(t *testing.T) {
 	returned := start(t, "n1", n1.disk)
 	meet(returned, n2)
 	assert.Contains(t, returned.Waits(), "waits for the other members to answer: n3")
-	n3.disk.Glance.Term = 8
+	n3.disk.Status.Term = 8
 	meet(returned, n3)
 	assert.Empty(t, returned.Waits())
 	assert.Equal(t, raftwire.Past{}.With(8, 5, 2), returned.disk.past)
@@ -326,8 +326,8 @@ func TestWitnessesMayDisagreeAboutOthers(t *testing.T) {
 	back.clock.Advance(patience)
 	refused := back.hear("n4", n4.Introduce("n3"), n1)
 	assert.NotContains(t, refused.GetDetail(), "does not know")
-	assert.False(t, back.Stranger("n4"))
-	assert.True(t, back.Stranger("n5"))
+	assert.False(t, back.NonMember("n4"))
+	assert.True(t, back.NonMember("n5"))
 }
 
 // n2 has no vote, and was away while n3 took the place of n1, the only voter.
@@ -356,5 +356,5 @@ func TestOnlyVoterTrustsNoStranger(t *testing.T) {
 	n9.disk.append(3, only, raftwire.Server{Node: "n9", Address: "n9:1", Disk: n9.record.Disk, Voter: true})
 	back := start(t, "n1", n1.disk)
 	assert.NotNil(t, back.hear("n9", n9.Introduce("n1")))
-	assert.True(t, back.Stranger("n9"))
+	assert.True(t, back.NonMember("n9"))
 }

@@ -41,8 +41,8 @@ func (k *Keeper) roster() []*lockstepv1.DiskMember {
 	return members
 }
 
-// Stranger reports whether a node is known to be no member of this node's cluster.
-func (k *Keeper) Stranger(node string) bool {
+// NonMember reports whether a node is known to be no member of this node's cluster.
+func (k *Keeper) NonMember(node string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.belongs() && find(k.roster(), node) == nil

@@ -37,8 +37,8 @@ type record struct {
 	// Quorum is how many voters a renewed cluster needs before it serves for the first time, or 0 if
 	// that has happened.
 	Quorum int `json:"quorum,omitempty"`
-	// Alone is set if the cluster was recovered from this disk alone.
-	Alone *Alone `json:"alone,omitempty"`
+	// Recovery is set if the cluster was recovered from this disk alone.
+	Alone *Recovery `json:"alone,omitempty"`
 	// Outdated is the reason why no process may use this disk any more, or "".
 	Outdated string `json:"outdated,omitempty"`
 }

@@ -282,7 +282,7 @@ func logger() *slog.Logger {
 func (c *Cluster) Crash(name string) {
 	c.t.Helper()
 	c.net.Crash(name)
-	c.end(name, nodes.ErrAtOnce)
+	c.end(name, nodes.ErrAborted)
 }
 
 // Shutdown stops a node cleanly.

@@ -47,7 +47,7 @@ func (m *Manager) serveStream(ctx context.Context, in *Inbound) {
 			m.identity.Overhear(in.Peer.Node, said)
 		}
 		why := m.revoked(in.Peer)
-		if in.Peer.Node != "" && (why != "" || m.identity.Stranger(in.Peer.Node)) {
+		if in.Peer.Node != "" && (why != "" || m.identity.NonMember(in.Peer.Node)) {
 			m.outsider(in.Peer, refused)
 		}
 		m.last(in, refused, nil /* introduction */)
@@ -147,7 +147,7 @@ func (m *Manager) handshake(in *Inbound) (Handler, *lockstepv1.Problem, error) {
 	}
 	switch kind := in.Hello.GetKind(); {
 	case kind == lockstepv1.Hello_KIND_CLIENT:
-	case !m.introduced(in.Conn) || m.identity.Stranger(in.Peer.Node):
+	case !m.introduced(in.Conn) || m.identity.NonMember(in.Peer.Node):
 		return nil, problem(lockstepv1.Code_CODE_NO_MEMBER, "node %s has not introduced itself on this connection", in.Peer.Node), nil
 	case kind == lockstepv1.Hello_KIND_RELAY && !m.identity.Relays(in.Peer.Node):
 		return nil, problem(lockstepv1.Code_CODE_NO_LEADER, "%s does not know yet whether %s has become a member", m.cfg.Node, in.Peer.Node), nil

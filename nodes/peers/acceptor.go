@@ -115,7 +115,7 @@ func (a *acceptor) finish(stream transport.Stream) {
 // dropOutsider closes a connection with the key of a node that is revoked or no member. Transports trust the keys of nodes, and give
 // them much memory. So such a connection gets just enough streams and time to learn why it is refused.
 func (m *Manager) dropOutsider(conn transport.Conn) {
-	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.Stranger(peer.Node)) {
+	if peer := conn.Peer(); peer.Node != "" && !m.introduced(conn) && (m.revoked(peer) != "" || m.identity.NonMember(peer.Node)) {
 		conn.Close("node " + peer.Node + " is no member")
 	}
 }

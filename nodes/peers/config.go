@@ -86,8 +86,8 @@ type Identity interface {
 	// ClusterID returns the ID of the cluster that this node belongs to, or "".
 	ClusterID() string
 	Introduce(node string) *lockstepv1.Introduction
-	// Stranger reports whether a node is known to be no member of the cluster.
-	Stranger(node string) bool
+	// NonMember reports whether a node is known to be no member of the cluster.
+	NonMember(node string) bool
 	// Relays reports whether a node may relay the requests of clients to this one.
 	Relays(node string) bool
 	// Witnesses returns the nodes, with their addresses, that have to be asked before this node can judge an

@@ -11,8 +11,8 @@ import (
 	"lockstep/transport"
 )
 
-// Say opens a stream that only carries a Hello, and returns the answer. That may be a refusal.
-func Say(ctx context.Context, conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
+// SayHello opens a stream that only carries a Hello, and returns the answer. That may be a refusal.
+func SayHello(ctx context.Context, conn transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello) (*lockstepv1.Welcome, error) {
 	stream, err := conn.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err

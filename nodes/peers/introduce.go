@@ -53,7 +53,8 @@ func (m *Manager) exchange(
 ) (*lockstepv1.Welcome, error) {
 	ctx, cancel := m.within(ctx, helloTimeout)
 	defer cancel()
-	welcome, err := Say(ctx, conn, introductions, m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Introduction: introduction}))
+	hello := m.hello(node, lockstepv1.Hello_KIND_PEER, &lockstepv1.Hello{Introduction: introduction})
+	welcome, err := SayHello(ctx, conn, introductions, hello)
 	if err != nil {
 		return nil, fmt.Errorf("peers: %s did not introduce itself: %w", node, err)
 	}
@@ -75,7 +76,7 @@ func (m *Manager) serveIntroduction(ctx context.Context, in *Inbound) {
 	refused, own := m.receive(ctx, in, said)
 	m.last(in, refused, own)
 	if refused != nil {
-		if m.identity.Stranger(node) {
+		if m.identity.NonMember(node) {
 			m.outsider(in.Peer, refused)
 		}
 		in.Conn.Close(refused.GetDetail()) // the other node has read the reason
@@ -88,7 +89,7 @@ func (m *Manager) receive(
 	ctx context.Context, in *Inbound, said *lockstepv1.Introduction,
 ) (refused *lockstepv1.Problem, own *lockstepv1.Introduction) {
 	node := in.Peer.Node
-	if m.identity.Stranger(node) {
+	if m.identity.NonMember(node) {
 		return m.identity.Admit(node, said), m.identity.Introduce(node)
 	}
 	l, open := m.linkTo(node)

@@ -195,7 +195,7 @@ func (m *Manager) SetMembers(members map[string]string) {
 	for node, l := range links {
 		const why = "no member any more"
 		_, listed := members[node]
-		stranger, conn := m.identity.Stranger(node), l.current()
+		stranger, conn := m.identity.NonMember(node), l.current()
 		switch {
 		case !listed && (l.member() || stranger):
 			m.mu.Lock()

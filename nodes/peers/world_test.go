@@ -103,7 +103,7 @@ type identity struct {
 
 func (i *identity) ClusterID() string { return i.cluster }
 
-func (*identity) Stranger(node string) bool { return node == "former" }
+func (*identity) NonMember(node string) bool { return node == "former" }
 
 func (i *identity) Introduce(string) *lockstepv1.Introduction {
 	return &lockstepv1.Introduction{Disk: "disk of " + i.node, ClusterId: i.cluster, Process: i.process}

@@ -80,7 +80,7 @@ func (q *request) inTurn(counted time.Duration) {
 	defer q.answering.Unlock()
 	operator := q.operator()
 	q.takeTurn(operator)
-	defer s.making.End()
+	defer s.making.Release()
 	if !operator {
 		defer func(began time.Time) {
 			now := s.clocks.Mono.Now()
@@ -103,7 +103,7 @@ func (q *request) inTurn(counted time.Duration) {
 func (q *request) takeTurn(operator bool) {
 	s := q.server
 	for {
-		s.making.Begin(q.Principal())
+		s.making.Acquire(q.Principal())
 		if operator {
 			return
 		}
@@ -111,7 +111,7 @@ func (q *request) takeTurn(operator bool) {
 		if behind <= 0 || q.ctx.Err() != nil {
 			return
 		}
-		s.making.End()
+		s.making.Release()
 		s.sleep(q.ctx, behind)
 	}
 }

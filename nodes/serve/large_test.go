@@ -103,7 +103,7 @@ func TestFullLockIsToldWhole(t *testing.T) {
 // a principal until its clients have read the earlier ones. Others still get theirs.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	r, path, _ := fullLock(t)
-	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, making: share.NewTurns(largeAtOnce())}
+	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, making: share.NewFairSemaphore(largeAtOnce())}
 	shares := share.New(share.DefaultLimits(), nobody)
 	ask := func(principal string) *lockstepv1.Problem {
 		account := shares.Enter(principal)

@@ -31,7 +31,7 @@ func (noOperator) Operator(string) bool { return false }
 // paced returns a function that makes requests of one principal, each on a stream of its own.
 func paced(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
-	s := &Server{operators: noOperator{}, making: share.NewTurns(1), clocks: clocks.Steady()}
+	s := &Server{operators: noOperator{}, making: share.NewFairSemaphore(1), clocks: clocks.Steady()}
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
 	return func(ctx context.Context) *request {
 		o := &request{ctx: ctx, Caller: s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(io.Discard, answerBytes)})}

@@ -141,7 +141,7 @@ type Server struct {
 	// failedValidations counts the grants that a client wanted to validate and that had ended.
 	failedValidations atomic.Uint64
 	// making lets principals take turns with large replies.
-	making *share.Turns
+	making *share.FairSemaphore
 	proofs proofs
 	// saving holds an element while the node writes a backup.
 	saving chan struct{}
@@ -169,7 +169,7 @@ func New(deps Deps) *Server {
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
-		making: share.NewTurns(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
+		making: share.NewFairSemaphore(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}

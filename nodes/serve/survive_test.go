@@ -16,7 +16,9 @@ import (
 // A bug that panics while a request is examined or answered costs the client this answer, and nobody anything else.
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
-	server := &Server{id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), making: share.NewTurns(1), operators: everybody{}}
+	server := &Server{
+		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), making: share.NewFairSemaphore(1), operators: everybody{},
+	}
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
 	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, answerBytes)})
 	defer c.out.end(io.ErrClosedPipe)

@@ -14,26 +14,26 @@ const (
 	arrivingPerSecond = 1 << 20
 	// workShare is the part of a processor with which a node prepares large answers for a principal, as its inverse.
 	workShare = 20
-	// workAtOnce is how long a node works for a principal without a pause after it has not done so for a while.
-	workAtOnce = 200 * time.Millisecond
-	// smallWork is how long a node may work for an answer that counts nothing. longestWork is what one counts at most, because
+	// workBurst is how long a node works for a principal without a pause after it has not done so for a while.
+	workBurst = 200 * time.Millisecond
+	// smallWork is how long a node may work for an answer that counts nothing. maxChargedWork is what one counts at most, because
 	// the process may have been stopped meanwhile.
-	smallWork   = 100 * time.Microsecond
-	longestWork = 100 * time.Millisecond
-	// mostExpected is what an answer counts at most before it is made. A page of a listing takes less. A search of the history
+	smallWork      = 100 * time.Microsecond
+	maxChargedWork = 100 * time.Millisecond
+	// maxEstimate is what an answer counts at most before it is made. A page of a listing takes less. A search of the history
 	// can take much longer, but says nothing about the next reads.
-	mostExpected = 2 * time.Millisecond
+	maxEstimate = 2 * time.Millisecond
 )
 
 var (
 	// arrivalLimit counts bytes.
 	arrivalLimit = ratelimit.Limit{PerSecond: arrivingPerSecond, Burst: arrivingPerSecond}
 	// workLimit counts seconds of CPU time.
-	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workAtOnce.Seconds()}
+	workLimit = ratelimit.Limit{PerSecond: 1.0 / workShare, Burst: workBurst.Seconds()}
 )
 
-// manySpent is the number of principals at which the node forgets what those without connections have spent.
-const manySpent = 1024
+// pruneThreshold is the number of principals at which the node forgets what those without connections have spent.
+const pruneThreshold = 1024
 
 // spent holds the token buckets of a principal. They outlive its connections.
 type spent struct {
@@ -46,7 +46,7 @@ type spent struct {
 
 // spentBy is called with t.mu held.
 func (t *Table) spentBy(principal string) *spent {
-	if len(t.spent) >= manySpent {
+	if len(t.spent) >= pruneThreshold {
 		maps.DeleteFunc(t.spent, func(principal string, _ *spent) bool { return t.of[principal] == nil })
 	}
 	s := t.spent[principal]
@@ -77,9 +77,9 @@ func (a *Account) Worked(took, counted time.Duration, now time.Time) {
 	if took <= smallWork {
 		took = 0
 	}
-	took = min(took, longestWork)
+	took = min(took, maxChargedWork)
 	usual := a.usual.Load()
-	a.usual.Store(max(int64(min(took, mostExpected)), usual-usual/8))
+	a.usual.Store(max(int64(min(took, maxEstimate)), usual-usual/8))
 	a.worked.Take(workLimit, (took - counted).Seconds(), now)
 	a.done.Take(workLimit, took.Seconds(), now)
 }

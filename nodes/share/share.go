@@ -98,13 +98,13 @@ type FullError struct {
 	Principal string
 	Kind      Kind
 	// Own is what the principal uses, and Most what it could use if nobody else used any.
-	Own, Most int64
+	Own, Max int64
 }
 
 // Error returns what the principal uses, and what to do.
 func (e *FullError) Error() string {
 	return fmt.Sprintf("you have as many %s as you may at this node now: %d, and never more than %d; %s (your principal is %q)",
-		e.Kind, e.Own, e.Most, texts[e.Kind].advice, e.Principal)
+		e.Kind, e.Own, e.Max, texts[e.Kind].advice, e.Principal)
 }
 
 // Table counts what the clients of a node use. All methods may be called from any goroutine.
@@ -175,14 +175,14 @@ func (a *Account) Take(k Kind, n int64) error {
 func (a *Account) Check(k Kind) error { return a.fits(k, 1) }
 
 func (a *Account) fits(k Kind, n int64) error {
-	if a.hasRoom(k, n) {
+	if a.hasCapacity(k, n) {
 		return nil
 	}
 	a.table.refused[k].Add(1)
-	return &FullError{Principal: a.principal, Kind: k, Own: a.own[k].Load(), Most: a.table.limits[k]}
+	return &FullError{Principal: a.principal, Kind: k, Own: a.own[k].Load(), Max: a.table.limits[k]}
 }
 
-func (a *Account) hasRoom(k Kind, n int64) bool {
+func (a *Account) hasCapacity(k Kind, n int64) bool {
 	return FitsOperator(a.own[k].Load(), n, a.table.used[k].Load(), a.table.limits[k], func() bool { return a.table.operator(a.principal) })
 }
 
@@ -198,7 +198,7 @@ func (a *Account) Pause(change int64) int64 { return a.pausing.Add(change) }
 
 // Full reports whether the principal uses at least as much of a kind as it may.
 func (a *Account) Full(k Kind) bool {
-	return !a.hasRoom(k, 1)
+	return !a.hasCapacity(k, 1)
 }
 
 // Usage is what all principals use together, and how often one was refused more.

@@ -79,20 +79,20 @@ func TestProp_AllTogetherNeverUseMoreThanThereIs(t *testing.T) {
 }
 
 func TestPrincipalsTakeTurns(t *testing.T) {
-	turns := share.NewTurns(1)
-	turns.Begin("first")
+	turns := share.NewFairSemaphore(1)
+	turns.Acquire("first")
 	var order []string
 	var all sync.WaitGroup
 	synctest.Test(t, func(t *testing.T) {
 		for _, who := range []string{"a", "a", "a", "b", "a", "b", "c"} {
 			all.Go(func() {
-				turns.Begin(who)
+				turns.Acquire(who)
 				order = append(order, who)
-				turns.End()
+				turns.Release()
 			})
 			synctest.Wait()
 		}
-		turns.End()
+		turns.Release()
 		all.Wait()
 	})
 	assert.Equal(t, []string{"a", "b", "c", "a", "b", "a", "a"}, order)

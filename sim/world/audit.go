@@ -61,4 +61,4 @@ func (l *auditLog) Applied(e *engine.Engine, a *replica.Applied) {
 func (*auditLog) Search(context.Context, audit.Query) (audit.Found, error) { return audit.Found{}, nil }
 
 // Lost implements audit.Log.
-func (l *auditLog) Lost() uint64 { return l.LeftOut() }
+func (l *auditLog) Lost() uint64 { return l.Dropped() }

@@ -44,7 +44,7 @@ func (l *leaderLog) eventOf(e *raft.Log) fault.Event {
 	if process == nil {
 		return 0
 	}
-	if glance, _ := process.Glance(); glance.State != raftwire.Leader {
+	if glance, _ := process.RaftStatus(); glance.State != raftwire.Leader {
 		return 0
 	}
 	if e.Type == raft.LogNoop {

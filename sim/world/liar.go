@@ -85,7 +85,7 @@ func (l *liar) says(ctx context.Context, target string, purpose transport.Purpos
 		l.conn = conn
 	}
 	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, clusterName, firstEpoch, l.id, target
-	welcome, err := peers.Say(ctx, l.conn, purpose, hello)
+	welcome, err := peers.SayHello(ctx, l.conn, purpose, hello)
 	if err != nil || welcome.GetProblem() != nil {
 		l.leave()
 		return nil

@@ -38,7 +38,7 @@ func (n *network) build(p plan.Plan) (err error) {
 		return simnet.Deps{Mono: clockwork.NewRealClock(), Rand: random.New(p.Seed, random.ForNetwork, number)}
 	}
 	udp := datagrams.DefaultConfig()
-	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.LeastMTU)
+	udp.Latency, udp.MTU = s.Latency, max(s.MTU, datagrams.MinMTU)
 	n.udp = datagrams.New(deps(0), udp)
 	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
 	n.chance = random.New(p.Seed, random.ForNetwork, 2)
@@ -68,15 +68,15 @@ func (w *World) join(name string, who simnet.Identity, clocks *clock.Process) er
 }
 
 // Cut implements fault.Network.
-func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, simnet.Ways.Cut) }
+func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, simnet.Links.Cut) }
 
 // Join implements fault.Network.
-func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, simnet.Ways.Join) }
+func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, simnet.Links.Join) }
 
 // way is one direction of a link.
 type way struct{ from, to string }
 
-func (w *World) setCut(one way, cut bool, apply func(of simnet.Ways, from, to string)) error {
+func (w *World) setCut(one way, cut bool, apply func(of simnet.Links, from, to string)) error {
 	if err := w.know(one.from, one.to); err != nil {
 		return err
 	}

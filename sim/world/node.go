@@ -118,7 +118,7 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 	err = process.Run(n.serveRedis(ctx, g, process, logger))
 	g.Pass()
 	switch cause := context.Cause(ctx); {
-	case errors.Is(cause, nodes.ErrAtOnce):
+	case errors.Is(cause, nodes.ErrAborted):
 	case err != nil && cause == nil:
 		halt("the node ended: " + err.Error())
 	default:
@@ -183,5 +183,5 @@ func (n *node) end(unsynced disk.Crash) {
 	n.process, n.life, n.stop = nil, nil, nil
 	n.last.Running, n.last.Paused = false, false
 	// This ends goroutines that wait only for a context, not for anything outside the process.
-	go stop(nodes.ErrAtOnce)
+	go stop(nodes.ErrAborted)
 }

@@ -44,7 +44,7 @@ func (n *node) serveRedis(ctx context.Context, g *gate.Gate, process *nodes.Node
 	later, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	context.AfterFunc(ctx, func() {
 		defer stop(context.Cause(ctx))
-		if !errors.Is(context.Cause(ctx), nodes.ErrAtOnce) {
+		if !errors.Is(context.Cause(ctx), nodes.ErrAborted) {
 			server.Close()
 		}
 	})
@@ -80,8 +80,8 @@ func (v *visitor) Certified() (transport.Peer, error) {
 	return transport.Peer{Principal: c.principal, Address: host, Transport: transport.TCP}, nil
 }
 
-func (*visitor) Vouch()       {}
-func (*visitor) Report(error) {}
+func (*visitor) MarkAuthenticated() {}
+func (*visitor) Report(error)       {}
 
 func (v *visitor) Read(p []byte) (int, error) {
 	v.reading.Store(true)

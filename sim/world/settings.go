@@ -72,7 +72,7 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.Limits = limits(s)
 	cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
 	cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
-	cfg.Rounds.Linger, cfg.Rounds.Again, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
+	cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
 	cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
 	cfg.Shares[share.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	return cfg

@@ -76,7 +76,7 @@ func (h *host) transport() transport.Network {
 	}
 	net, err := choice.New(
 		choice.Config{Dial: transport.Name(s.Transport.String()), QUIC: quicConfig(s), TCP: tcpConfig(s)},
-		choice.Deps{Gate: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
+		choice.Deps{Auth: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
 	)
 	if err != nil {
 		panic("world: the settings make no transport: " + err.Error()) // the bounds of the settings prevent this

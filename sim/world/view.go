@@ -15,7 +15,7 @@ func (w *World) Leader() string {
 		if n.process == nil || n.gate == nil || n.gate.Paused() {
 			continue
 		}
-		if raft, leading := n.process.Glance(); leading && raft.Term > term {
+		if raft, leading := n.process.RaftStatus(); leading && raft.Term > term {
 			leader, term = n.name, raft.Term
 		}
 	}
@@ -59,7 +59,7 @@ func (n *node) look() {
 	if n.process == nil || n.last.Paused || n.stranger {
 		return
 	}
-	raft, leading := n.process.Glance()
+	raft, leading := n.process.RaftStatus()
 	if raft.Term > 0 { // Raft has started
 		n.world.deps.Inside.InTerm(n.name, raft.Term)
 	}

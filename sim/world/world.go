@@ -54,7 +54,7 @@ type World struct {
 
 	// mu guards the fields below and the machines. It may be acquired while a replica's lock is
 	// held, but not the other way round. With or without mu, the world never waits for a lock that
-	// a paused process may hold. It reads a process's state without locks (nodes.Node.Glance), gets
+	// a paused process may hold. It reads a process's state without locks (nodes.Node.RaftStatus), gets
 	// it from the applied entries, or asks on a goroutine that may never return (World.ask).
 	mu    sync.Mutex
 	nodes []*node

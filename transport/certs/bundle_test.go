@@ -146,7 +146,7 @@ func TestHandshake_TwoAuthorities(t *testing.T) {
 				require.NoError(t, err)
 				return
 			}
-			require.ErrorIs(t, err, certs.ErrStranger)
+			require.ErrorIs(t, err, certs.ErrUnknownAuthority)
 			require.ErrorContains(t, err, c.refuses)
 			require.ErrorContains(t, err, certs.AuthorityID(old.authority.Certificate()))
 			require.ErrorContains(t, err, certs.AuthorityID(fresh.authority.Certificate()))
@@ -204,7 +204,7 @@ func TestLoadNamesTheFileAtFault(t *testing.T) {
 		},
 		{
 			"another authority", "ca.pem has only \"test authority\"",
-			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrStranger,
+			home.ca.Cert, func(p *certs.Pair) { *p = issue(elsewhere) }, certs.ErrUnknownAuthority,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -107,9 +107,9 @@ func TestHandshake(t *testing.T) {
 	}{
 		{name: "client at a node", server: n1, client: alice},
 		{name: "node at a node", server: n1, client: n2},
-		{name: "stranger at a node", server: n1, client: mallory, clientErr: certs.ErrStranger},
-		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrStranger},
-		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrStranger},
+		{name: "stranger at a node", server: n1, client: mallory, clientErr: certs.ErrUnknownAuthority},
+		{name: "strange node at a node", server: n1, client: malloryNode, clientErr: certs.ErrUnknownAuthority},
+		{name: "client at a strange node", server: malloryNode, client: alice, clientErr: certs.ErrUnknownAuthority},
 		{name: "client at a client", server: alice, client: n1, clientErr: certs.ErrKind},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -134,8 +134,8 @@ func TestHandshake_ServerRefusesStranger(t *testing.T) {
 
 	var refused error
 	serverErr, _ := handshake(t, home.node(t, "n1").ServerTLS(protocol, func(err error) { refused = err }), mallory)
-	require.ErrorIs(t, serverErr, certs.ErrStranger)
-	require.ErrorIs(t, refused, certs.ErrStranger)
+	require.ErrorIs(t, serverErr, certs.ErrUnknownAuthority)
+	require.ErrorIs(t, refused, certs.ErrUnknownAuthority)
 	require.ErrorContains(t, refused, "mallory")
 }
 
@@ -225,7 +225,7 @@ func TestLoad(t *testing.T) {
 		{"garbage in the block", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: []byte("x")}), alice, certs.ErrPEM},
 		{"no pair", home.ca.Cert, certs.Pair{}, certs.ErrPEM},
 		{"key of another", home.ca.Cert, certs.Pair{Cert: alice.Cert, Key: other.Key}, certs.ErrKey},
-		{"pair of another cluster", home.ca.Cert, other, certs.ErrStranger},
+		{"pair of another cluster", home.ca.Cert, other, certs.ErrUnknownAuthority},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := certs.Load(c.ca, c.pair, wall)

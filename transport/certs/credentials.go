@@ -73,7 +73,7 @@ func Load(bundle []byte, own Pair, wall func() time.Time) (*Credentials, error) 
 	}
 	issuer := c.issuerOf(leaf)
 	if issuer == nil {
-		return nil, fmt.Errorf("%w: %s; %s has only %s", ErrStranger, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
+		return nil, fmt.Errorf("%w: %s; %s has only %s", ErrUnknownAuthority, c, cmp.Or(own.CAFile, "the bundle"), c.trusted())
 	}
 	c.Issuer = AuthorityID(issuer)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)

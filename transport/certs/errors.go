@@ -3,9 +3,9 @@ package certs
 import "errors"
 
 var (
-	// ErrStranger is returned for a certificate that none of the trusted authorities issued. It belongs to
+	// ErrUnknownAuthority is returned for a certificate that none of the trusted authorities issued. It belongs to
 	// another cluster, or one side lacks an authority of this cluster.
-	ErrStranger = errors.New("certificate of a stranger: no trusted authority issued it; " +
+	ErrUnknownAuthority = errors.New("certificate of a stranger: no trusted authority issued it; " +
 		"both sides need certificates and the current ca.pem of one cluster")
 	// ErrExpired is returned for a certificate that has expired or is not valid yet. A wrong wall
 	// clock has the same effect.

@@ -71,7 +71,7 @@ func (c *Credentials) verify(shown []*x509.Certificate, usage x509.ExtKeyUsage, 
 func (c *Credentials) explain(leaf *x509.Certificate, err error) error {
 	issuer := c.issuerOf(leaf)
 	if issuer == nil {
-		return fmt.Errorf("%w: %s; %s trusts only %s", ErrStranger, describe(leaf), c.here(), c.trusted())
+		return fmt.Errorf("%w: %s; %s trusts only %s", ErrUnknownAuthority, describe(leaf), c.here(), c.trusted())
 	}
 	if err := c.expired("" /* file */, leaf, issuer); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (c *Credentials) explain(leaf *x509.Certificate, err error) error {
 	if errors.As(err, &host) {
 		return fmt.Errorf("%w: %s is not a node's", ErrKind, describe(leaf))
 	}
-	return fmt.Errorf("%w: %s: %w", ErrStranger, describe(leaf), err)
+	return fmt.Errorf("%w: %s: %w", ErrUnknownAuthority, describe(leaf), err)
 }
 
 // expired returns an ErrExpired that names the certificate, or its authority, that is not valid now. file is

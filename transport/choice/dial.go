@@ -25,11 +25,11 @@ const (
 	// connectedStart takes its place once a TCP socket is connected. A slow handshake then means a busy node, to which a second
 	// handshake would add work. But it may also mean a proxy that accepts everything.
 	connectedStart = 1200 * time.Millisecond
-	// refusalPatience is how long a refusal waits for the other transport. A firewall that inspects TLS shows a foreign
+	// refusalTimeout is how long a refusal waits for the other transport. A firewall that inspects TLS shows a foreign
 	// certificate, and may still let QUIC pass.
-	refusalPatience = 500 * time.Millisecond
-	// leastRetry is the least time that the preferred transport gets for its second chance.
-	leastRetry = 50 * time.Millisecond
+	refusalTimeout = 500 * time.Millisecond
+	// minRetryTimeout is the least time that the preferred transport gets for its second chance.
+	minRetryTimeout = 50 * time.Millisecond
 	// rememberFor is how long the fallback goes first at an address where only the fallback has worked.
 	rememberFor = 5 * time.Minute
 )
@@ -85,7 +85,7 @@ func (d *dialer) Dial(ctx context.Context, address string) (transport.Conn, erro
 		return won.conn, won.err
 	}
 	// The node may have started between the two attempts. That must not decide the transport for the life of the connection.
-	again, cancel := context.WithTimeout(ctx, leastRetry+min(2*won.took, headStart))
+	again, cancel := context.WithTimeout(ctx, minRetryTimeout+min(2*won.took, headStart))
 	defer cancel()
 	if conn, err := d.networks[d.preferred].Dial(again, address); err == nil {
 		_ = won.conn.Close("the other transport works, too")
@@ -162,7 +162,7 @@ func (d *dialer) race(ctx context.Context, address string, first, second transpo
 	if !errors.Is(one.err, transport.ErrRefused) {
 		return decide(one, <-results)
 	}
-	if other, ended := d.within(refusalPatience, results); ended && other.final() {
+	if other, ended := d.within(refusalTimeout, results); ended && other.final() {
 		return other
 	}
 	return one
@@ -196,9 +196,9 @@ func decide(earlier, later attempt) attempt {
 // connectedKey is the key of an *atomic.Bool in the context of a race. telling sets it when a socket is connected.
 type connectedKey struct{}
 
-type telling struct{ tcp.Sockets }
+type notifyingSockets struct{ tcp.Sockets }
 
-func (t telling) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (t notifyingSockets) Dial(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := t.Sockets.Dial(ctx, address)
 	if connected, racing := ctx.Value(connectedKey{}).(*atomic.Bool); racing && err == nil {
 		connected.Store(true)

@@ -67,8 +67,8 @@ func (c lineConn) Close(string) error {
 }
 
 func TestDial(t *testing.T) {
-	const retry = leastRetry + 2*quick
-	foreign, declined := secure.Rejected(certs.ErrStranger), secure.Declined(nil, secure.CodeRefused, "no")
+	const retry = minRetryTimeout + 2*quick
+	foreign, declined := secure.Rejected(certs.ErrUnknownAuthority), secure.Declined(nil, secure.CodeRefused, "no")
 	for _, c := range []struct {
 		name      string
 		asked     transport.Name
@@ -88,9 +88,9 @@ func TestDial(t *testing.T) {
 		{name: "a slow handshake", tcp: &line{takes: time.Second, connects: true}, want: transport.TCP, after: time.Second, dials: 1},
 		{name: "a mute proxy", tcp: &line{lost: 2, connects: true}, want: transport.QUIC, after: connectedStart + quick + retry, dials: 3},
 		{name: "a firewall inspects TLS", tcp: &line{err: foreign}, want: transport.QUIC, after: quick, dials: 3},
-		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrStranger, after: refusalPatience, dials: 2},
+		{name: "a foreign cluster", tcp: &line{err: foreign}, quic: blocked(), err: certs.ErrUnknownAuthority, after: refusalTimeout, dials: 2},
 		{name: "the node refuses", tcp: &line{err: declined}, err: transport.ErrRefused, dials: 1},
-		{name: "the node is busy", tcp: &line{err: secure.ErrCrowded}, err: transport.ErrBusy, dials: 1},
+		{name: "the node is busy", tcp: &line{err: secure.ErrOverloaded}, err: transport.ErrBusy, dials: 1},
 		{name: "nothing answers", tcp: blocked(), quic: blocked(), err: transport.ErrUnreachable, after: headStart + never, dials: 2},
 		{name: "only QUIC", asked: transport.QUIC, quic: blocked(), err: transport.ErrUnreachable, after: never, dials: 1},
 	} {

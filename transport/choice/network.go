@@ -29,7 +29,7 @@ func DefaultConfig(via transport.Name) Config {
 
 // Deps are the dependencies of a Network. It runs on the machine's clock, because quic-go can use no other.
 type Deps struct {
-	Gate *secure.Gate
+	Auth *secure.Authenticator
 	// If UDP, TCP or Resolver is nil, the machine's own is used. TCP then dials from the host of Config.QUIC.DialFrom.
 	UDP      quic.Sockets
 	TCP      tcp.Sockets
@@ -41,7 +41,7 @@ type Deps struct {
 // Network implements transport.Network. The caller must close it.
 type Network struct {
 	*dialer
-	*secure.Gate
+	*secure.Authenticator
 	quic *quic.Network
 	tcp  *tcp.Network
 }
@@ -61,15 +61,15 @@ func New(cfg Config, deps Deps) (*Network, error) {
 		deps.Resolver = net.DefaultResolver
 	}
 	clock := clockwork.NewRealClock()
-	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Gate: deps.Gate, Resolver: deps.Resolver})
+	overUDP, udpErr := quic.New(cfg.QUIC, quic.Deps{Sockets: deps.UDP, Auth: deps.Auth, Resolver: deps.Resolver})
 	overTCP, tcpErr := tcp.New(cfg.TCP, tcp.Deps{
-		Sockets: telling{deps.TCP}, Security: tcp.TLS(deps.Gate), Clock: clock, Resolver: deps.Resolver, Full: deps.Full,
+		Sockets: notifyingSockets{deps.TCP}, Security: tcp.TLS(deps.Auth), Clock: clock, Resolver: deps.Resolver, Full: deps.Full,
 	})
 	if err := errors.Join(cfg.Dial.Validate(), udpErr, tcpErr); err != nil {
 		return nil, err
 	}
-	d := newDialer(cfg.Dial, deps.Gate.Credentials().Node != "", overUDP, overTCP)
-	return &Network{dialer: d, Gate: deps.Gate, quic: overUDP, tcp: overTCP}, nil
+	d := newDialer(cfg.Dial, deps.Auth.Credentials().Node != "", overUDP, overTCP)
+	return &Network{dialer: d, Authenticator: deps.Auth, quic: overUDP, tcp: overTCP}, nil
 }
 
 // Close closes every connection and every socket. It notifies the peers.

@@ -57,7 +57,7 @@ func TestDial_StrangerSaysWhy(t *testing.T) {
 		client := newParty(t, via, certstest.New(t).Client(t, "alice"))
 		_, err := client.Dial(limited(t), listener.Addr())
 		require.ErrorIs(t, err, transport.ErrRefused)
-		require.ErrorIs(t, err, certs.ErrStranger)
+		require.ErrorIs(t, err, certs.ErrUnknownAuthority)
 	})
 }
 

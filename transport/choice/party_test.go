@@ -43,7 +43,7 @@ func eachTransport(t *testing.T, test func(*testing.T, transport.Name)) {
 // party is a process whose certificates may change.
 type party struct {
 	*choice.Network
-	*secure.Gate
+	*secure.Authenticator
 	now     atomic.Pointer[certs.Credentials]
 	clock   *clockwork.FakeClock
 	log     lockedBuffer
@@ -54,11 +54,11 @@ func newParty(t *testing.T, via transport.Name, own *certs.Credentials, changes 
 	t.Helper()
 	p := &party{clock: clockwork.NewFakeClock(), refused: make(chan error, 16)}
 	p.now.Store(own)
-	p.Gate = secure.New(secure.Deps{
+	p.Authenticator = secure.New(secure.Deps{
 		Credentials: p.now.Load, Logger: slog.New(slog.NewTextHandler(&p.log, nil)), Clock: stopped{p.clock, p.clock.Now()},
 		Refused: func(remote string, why error) { p.refused <- fmt.Errorf("%s: %w", remote, why) },
 	})
-	cfg, deps := choice.DefaultConfig(via), choice.Deps{Gate: p.Gate}
+	cfg, deps := choice.DefaultConfig(via), choice.Deps{Auth: p.Authenticator}
 	for _, change := range changes {
 		change(&cfg, &deps)
 	}
@@ -83,7 +83,7 @@ func (p *party) room(t *testing.T) (n int) {
 	never := make(chan struct{})
 	close(never)
 	for ; ; n++ {
-		a, err := p.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, false /* verified */, secure.WeightTCP)
+		a, err := p.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}, false /* verified */, secure.WeightTCP)
 		require.NoError(t, err)
 		if a.Proceed(never) != nil {
 			return n

@@ -35,8 +35,8 @@ func TestDial_WhileAnAuthorityIsReplaced(t *testing.T) {
 				listener := listen(t, newParty(t, via, c.node), "127.0.0.1:0")
 				_, err := newParty(t, via, c.client).Dial(limited(t), listener.Addr())
 				require.ErrorIs(t, err, transport.ErrRefused)
-				require.ErrorIs(t, err, certs.ErrStranger)
-				require.ErrorContains(t, err, "refused: "+listener.Addr()+": "+certs.ErrStranger.Error()+": ", "it says nothing of TLS")
+				require.ErrorIs(t, err, certs.ErrUnknownAuthority)
+				require.ErrorContains(t, err, "refused: "+listener.Addr()+": "+certs.ErrUnknownAuthority.Error()+": ", "it says nothing of TLS")
 				require.ErrorContains(t, err, c.says)
 				require.ErrorContains(t, err, certs.AuthorityID(old.Certificate()))
 				require.ErrorContains(t, err, certs.AuthorityID(fresh.Certificate()))
@@ -86,14 +86,14 @@ func TestConnectionsOfFormerCredentials(t *testing.T) {
 	})
 }
 
-func TestVisitorsEndWithTheirAuthority(t *testing.T) {
+func TestGatewayConnsEndWithTheirAuthority(t *testing.T) {
 	old := certstest.New(t)
-	node, visitors := newParty(t, transport.TCP, old.Node(t, "n1")), make(chan *secure.Visitor, 1)
-	node.SetHost(func(v *secure.Visitor) { visitors <- v })
+	node, visitors := newParty(t, transport.TCP, old.Node(t, "n1")), make(chan *secure.GatewayConn, 1)
+	node.SetGateway(func(v *secure.GatewayConn) { visitors <- v })
 	conn, err := tls.Dial("tcp", listen(t, node, "127.0.0.1:0").Addr(), old.Client(t, "alice").ClientTLS("h2"))
 	require.NoError(t, err)
 	context.AfterFunc(limited(t), func() { _ = conn.Close() })
-	(<-visitors).Vouch()
+	(<-visitors).MarkAuthenticated()
 	require.Equal(t, map[string]int{certs.AuthorityID(old.Certificate()): 1}, node.Clients())
 
 	node.now.Store(certstest.New(t).Node(t, "n1"))

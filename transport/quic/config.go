@@ -57,8 +57,8 @@ func DefaultConfig() Config {
 	}
 }
 
-// leastIdleTimeout keeps scheduling delays from ending connections.
-const leastIdleTimeout = 100 * time.Millisecond
+// minIdleTimeout keeps scheduling delays from ending connections.
+const minIdleTimeout = 100 * time.Millisecond
 
 // Validate returns an error that names the first field that is out of range.
 func (c Config) Validate() error {
@@ -67,12 +67,12 @@ func (c Config) Validate() error {
 		value, from int64
 	}{
 		{"KeepAlive", int64(c.KeepAlive), 1},
-		{"IdleTimeout", int64(c.IdleTimeout), int64(leastIdleTimeout)},
+		{"IdleTimeout", int64(c.IdleTimeout), int64(minIdleTimeout)},
 		{"HandshakeTimeout", int64(c.HandshakeTimeout), 1},
 		{"StreamWindow", int64(c.StreamWindow), 1},
 		{"MaxStreamWindow", int64(c.MaxStreamWindow), int64(c.StreamWindow)},
 		{"ConnectionWindow", int64(c.ConnectionWindow), int64(c.MaxStreamWindow)},
-		{"AcceptedWindow", int64(c.AcceptedWindow), leastWindow},
+		{"AcceptedWindow", int64(c.AcceptedWindow), minWindow},
 		{"MaxStreams", int64(c.MaxStreams), 1},
 		{"Backlog", int64(c.Backlog), 1},
 	} {

@@ -41,7 +41,7 @@ func (n *Network) newConn(quicConn *quicgo.Conn, peer *secure.Verified) (*conn, 
 		c.cancel(connError(context.Cause(quicConn.Context())))
 		n.untrack(c)
 	})
-	n.deps.Gate.Track(c, peer)
+	n.deps.Auth.Track(c, peer)
 	go c.accept()
 	return c, nil
 }

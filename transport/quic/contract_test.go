@@ -104,7 +104,7 @@ func newNetwork(tb testing.TB, cfg quic.Config, sockets quic.Sockets, credential
 	tb.Helper()
 	n, err := quic.New(cfg, quic.Deps{
 		Sockets: sockets,
-		Gate:    secure.Fixed(credentials),
+		Auth:    secure.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

@@ -31,7 +31,7 @@ func (n *Network) dialOne(ctx context.Context, to netip.AddrPort, label string) 
 	if err != nil {
 		return nil, err
 	}
-	own := n.deps.Gate.Credentials()
+	own := n.deps.Auth.Credentials()
 	c, err := n.handshake(ctx, from, to, own)
 	switch {
 	case err == nil:

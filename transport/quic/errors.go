@@ -69,7 +69,7 @@ func dialError(own *certs.Credentials, err error) error {
 	if refused, is := errors.AsType[*quicgo.TransportError](err); is {
 		switch {
 		case refused.ErrorCode == quicgo.ConnectionRefused, refused.ErrorCode == codeWaited && refused.Remote:
-			return secure.ErrCrowded
+			return secure.ErrOverloaded
 		case refused.ErrorCode.IsCryptoError() && refused.Remote:
 			return secure.Alerted(own, refused.ErrorCode.Message())
 		case refused.ErrorCode.IsCryptoError():

@@ -77,7 +77,7 @@ func (l *listener) run() {
 // the peer.
 func (l *listener) admit(quicConn *quicgo.Conn) {
 	shown := quicConn.ConnectionState().TLS.PeerCertificates
-	peer, err := l.network.deps.Gate.Admit(arrivalOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
+	peer, err := l.network.deps.Auth.Admit(incomingOf(quicConn.Context()), quicConn.RemoteAddr(), shown)
 	if err != nil {
 		code, reason := secure.Refusal(err)
 		_ = quicConn.CloseWithError(quicgo.ApplicationErrorCode(code), reason)

@@ -28,7 +28,7 @@ type Sockets func(address string) (net.PacketConn, error)
 // Deps are the dependencies of a Network.
 type Deps struct {
 	Sockets Sockets
-	Gate    *secure.Gate
+	Auth    *secure.Authenticator
 	// Resolver finds the addresses of names. If nil, the machine's own resolver does. Every Dial asks it.
 	Resolver race.Resolver
 }
@@ -169,12 +169,12 @@ func (n *Network) open(address string) (*socket, error) {
 	case err != nil:
 		return nil, fmt.Errorf("transport: open socket at %s: %w", address, err)
 	}
-	resetKey := quicgo.StatelessResetKey(n.deps.Gate.Credentials().ResetKey())
+	resetKey := quicgo.StatelessResetKey(n.deps.Auth.Credentials().ResetKey())
 	return &socket{
 		packets: packets,
 		quic: &quicgo.Transport{
 			Conn: packets, StatelessResetKey: &resetKey,
-			ConnContext: n.incoming, VerifySourceAddress: func(net.Addr) bool { return n.deps.Gate.Crowded() },
+			ConnContext: n.incoming, VerifySourceAddress: func(net.Addr) bool { return n.deps.Auth.Overloaded() },
 		},
 	}, nil
 }
@@ -186,12 +186,12 @@ func (n *Network) serverTLS(closed <-chan struct{}) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			if err := arrivalOf(hello.Context()).Proceed(closed); err != nil { // the listener's Close waits for all handshakes
+			if err := incomingOf(hello.Context()).Proceed(closed); err != nil { // the listener's Close waits for all handshakes
 				return nil, err
 			}
-			own := n.deps.Gate.Credentials()
-			if n.deps.Gate.Crowded() {
-				return own.ServerTLS(Protocol, func(why error) { n.deps.Gate.Report(hello.Conn.RemoteAddr(), why) }), nil
+			own := n.deps.Auth.Credentials()
+			if n.deps.Auth.Overloaded() {
+				return own.ServerTLS(Protocol, func(why error) { n.deps.Auth.Report(hello.Conn.RemoteAddr(), why) }), nil
 			}
 			return own.UnverifiedServerTLS(Protocol), nil
 		},
@@ -207,7 +207,7 @@ func (n *Network) serverConfig() *quicgo.Config {
 	cfg.GetConfigForClient = func(*quicgo.ClientInfo) (*quicgo.Config, error) {
 		own, window := cfg.Clone(), n.windows.first(n.cfg.AcceptedWindow)
 		own.InitialConnectionReceiveWindow = uint64(window)
-		own.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, max(window/streamsInWindow, leastWindow/2)))
+		own.InitialStreamReceiveWindow = uint64(min(n.cfg.StreamWindow, max(window/streamsInWindow, minWindow/2)))
 		return own, nil
 	}
 	return cfg
@@ -215,17 +215,19 @@ func (n *Network) serverConfig() *quicgo.Config {
 
 // incoming is called with the context of each new connection before its handshake.
 func (n *Network) incoming(ctx context.Context, info *quicgo.ClientInfo) (context.Context, error) {
-	arrival, err := n.deps.Gate.Arrive(ctx, info.RemoteAddr, info.AddrVerified, secure.WeightQUIC)
+	arrival, err := n.deps.Auth.BeginHandshake(ctx, info.RemoteAddr, info.AddrVerified, secure.WeightQUIC)
 	if err != nil {
 		return nil, err
 	}
-	return n.windows.begin(context.WithValue(ctx, arrivalKey{}, arrival)), nil
+	return n.windows.begin(context.WithValue(ctx, incomingKey{}, arrival)), nil
 }
 
-// arrivalKey is the key of the arrival in the context of an incoming connection.
-type arrivalKey struct{}
+// incomingKey is the key of the arrival in the context of an incoming connection.
+type incomingKey struct{}
 
-func arrivalOf(ctx context.Context) *secure.Arrival { return ctx.Value(arrivalKey{}).(*secure.Arrival) }
+func incomingOf(ctx context.Context) *secure.Incoming {
+	return ctx.Value(incomingKey{}).(*secure.Incoming)
+}
 
 // track registers a connection until it ends. It returns false if the network is closed.
 func (n *Network) track(c *conn) bool {

@@ -106,12 +106,12 @@ func TestCertificatesAreRefusedEarlyWhenThereAreManyHandshakes(t *testing.T) {
 			refused <- why
 		},
 	})
-	server, err := quic.New(quic.DefaultConfig(), quic.Deps{Sockets: quic.UDP, Gate: gate})
+	server, err := quic.New(quic.DefaultConfig(), quic.Deps{Sockets: quic.UDP, Auth: gate})
 	require.NoError(t, err)
 	t.Cleanup(func() { server.Close() })
 	listener := listen(t, server, "127.0.0.1:0")
-	for !gate.Crowded() {
-		_, err := gate.Arrive(t.Context(), &net.UDPAddr{}, false /* verified */, secure.WeightQUIC)
+	for !gate.Overloaded() {
+		_, err := gate.BeginHandshake(t.Context(), &net.UDPAddr{}, false /* verified */, secure.WeightQUIC)
 		require.NoError(t, err)
 	}
 	short, err := home.IssueClient("alice", certstest.For(time.Minute))

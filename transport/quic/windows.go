@@ -12,8 +12,8 @@ const (
 	// firstWindows is what the windows of accepted connections have in common at first. The more connections there
 	// are, the smaller is the window of the next one.
 	firstWindows = 16 << 20
-	// leastWindow is the smallest of these windows.
-	leastWindow = 16 << 10
+	// minWindow is the smallest of these windows.
+	minWindow = 16 << 10
 	// streamsInWindow is how many new streams that nobody reads use up the window of an accepted connection. A small window
 	// has room for fewer, because a request should not need several round trips.
 	streamsInWindow = 16
@@ -47,7 +47,7 @@ type windowKey struct{}
 func (s *windows) first(most int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(leastWindow, min(most, firstWindows/(s.open+1)))
+	return max(minWindow, min(most, firstWindows/(s.open+1)))
 }
 
 // begin returns the context of a new connection with a window that does not grow yet.

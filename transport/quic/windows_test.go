@@ -47,6 +47,6 @@ func TestManyConnectionsHaveSmallWindows(t *testing.T) {
 		all += s.first(1 << 20)
 		s.begin(t.Context())
 	}
-	assert.Equal(t, leastWindow, s.first(1<<20))
+	assert.Equal(t, minWindow, s.first(1<<20))
 	assert.Less(t, all, 1<<30)
 }

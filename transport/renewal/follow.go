@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// Parting bounds how long it takes to close the connections to peers that are no longer trusted. Each peer
+	// DrainTimeout bounds how long it takes to close the connections to peers that are no longer trusted. Each peer
 	// connects again, so they must not all do it at the same time.
-	Parting = time.Minute
-	// partingPause is the longest pause between two of these connections.
-	partingPause = 100 * time.Millisecond
-	// Early is how long before a certificate expires the log begins to warn.
-	Early = 30 * 24 * time.Hour
+	DrainTimeout = time.Minute
+	// drainPause is the longest pause between two of these connections.
+	drainPause = 100 * time.Millisecond
+	// ExpiryWarning is how long before a certificate expires the log begins to warn.
+	ExpiryWarning = 30 * 24 * time.Hour
 	// reminderPause is how long the log does not repeat a warning.
 	reminderPause = 24 * time.Hour
 )
@@ -31,7 +31,7 @@ type Connections interface {
 
 // follower is the state of Follow.
 type follower struct {
-	*Keeper
+	*Reloader
 	conns Connections
 	// checked are the credentials with which the connections were last checked, and again tells to check
 	// them once more: a handshake may have begun with the old credentials.
@@ -45,21 +45,21 @@ type follower struct {
 }
 
 // Follow looks at the files at the given interval until ctx ends. Changed files are in use after at most
-// two intervals. Within Parting after that, all connections are closed whose peers are no longer trusted.
+// two intervals. Within DrainTimeout after that, all connections are closed whose peers are no longer trusted.
 // If another authority has issued the new certificate, this process also replaces the connections that it
 // dialed with the old one.
-func (k *Keeper) Follow(ctx context.Context, interval time.Duration, conns Connections) {
-	f := &follower{Keeper: k, conns: conns, checked: k.Current()}
-	ticker := k.deps.Clock.NewTicker(interval)
+func (r *Reloader) Follow(ctx context.Context, interval time.Duration, conns Connections) {
+	f := &follower{Reloader: r, conns: conns, checked: r.Current()}
+	ticker := r.deps.Clock.NewTicker(interval)
 	defer ticker.Stop()
 	for {
 		f.remind()
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.wake:
+		case <-r.wake:
 		case <-ticker.Chan():
-			k.poll()
+			r.poll()
 		}
 		f.check(ctx)
 	}
@@ -73,7 +73,7 @@ func (f *follower) check(ctx context.Context) {
 	}
 	f.again = own != f.checked
 	f.checked = own
-	f.part(ctx)
+	f.closeDistrusted(ctx)
 	f.reconnect(ctx)
 }
 
@@ -101,8 +101,8 @@ func (f *follower) reconnect(ctx context.Context) {
 	}
 }
 
-// part closes the connections to peers that are no longer trusted.
-func (f *follower) part(ctx context.Context) {
+// closeDistrusted closes the connections to peers that are no longer trusted.
+func (f *follower) closeDistrusted(ctx context.Context) {
 	distrusted := f.conns.Distrusted()
 	for i, c := range distrusted {
 		if i > 0 && !f.pause(ctx, len(distrusted)) {
@@ -119,7 +119,7 @@ func (f *follower) pause(ctx context.Context, of int) bool {
 	select {
 	case <-ctx.Done():
 		return false
-	case <-f.deps.Clock.After(min(partingPause, Parting/time.Duration(of))):
+	case <-f.deps.Clock.After(min(drainPause, DrainTimeout/time.Duration(of))):
 		return true
 	}
 }
@@ -127,7 +127,7 @@ func (f *follower) pause(ctx context.Context, of int) bool {
 // remind logs which certificates have expired or will do so soon: at once, and then once a day.
 func (f *follower) remind() {
 	said := ""
-	warnings := f.Current().Warnings(Early)
+	warnings := f.Current().Warnings(ExpiryWarning)
 	for _, w := range warnings {
 		said += w.Text + "\n"
 	}

@@ -26,7 +26,7 @@ type machine struct {
 	t         *testing.T
 	clock     *clockwork.FakeClock
 	authority *certs.Authority
-	keeper    *renewal.Keeper
+	keeper    *renewal.Reloader
 
 	mu       sync.Mutex
 	files    renewal.Files
@@ -54,7 +54,7 @@ func newMachine(t *testing.T) *machine {
 	m := &machine{t: t, clock: clockwork.NewFakeClock()}
 	m.authority, m.files.CA = newAuthority(t, m.clock.Now())
 	m.files.Cert, m.files.Key = m.pair(5000 * time.Hour)
-	k, err := renewal.New(m.files, renewal.Deps{
+	r, err := renewal.New(m.files, renewal.Deps{
 		Read: func() (renewal.Files, error) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
@@ -68,7 +68,7 @@ func newMachine(t *testing.T) *machine {
 		Logger: slog.New(slog.NewTextHandler(m, nil)),
 	})
 	require.NoError(t, err)
-	m.keeper = k
+	m.keeper = r
 	return m
 }
 

@@ -2,5 +2,5 @@
 // each host, verifies certificates, words and reports refusals, and knows which certificate each open connection began with.
 // It moves no bytes.
 //
-// A process has one Gate, which transport/quic and transport/tcp share. So a stranger gains nothing by changing the transport.
+// A process has one Authenticator, which transport/quic and transport/tcp share. So a stranger gains nothing by changing the transport.
 package secure

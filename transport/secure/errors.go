@@ -24,7 +24,7 @@ const (
 // certificateErrors are the reasons for refusing a certificate, in the order of their codes. Add new ones
 // at the end.
 var certificateErrors = []error{
-	certs.ErrStranger, certs.ErrExpired, certs.ErrKind, certs.ErrNoIdentity, certs.ErrNoCertificate,
+	certs.ErrUnknownAuthority, certs.ErrExpired, certs.ErrKind, certs.ErrNoIdentity, certs.ErrNoCertificate,
 }
 
 // ErrDeclined is the transport.ErrRefused of a node that has proven who it is. Another transport would get the same answer.
@@ -71,8 +71,8 @@ func At(address string, err error) error {
 var (
 	// ErrNoAnswer is the cause when a handshake takes too long.
 	ErrNoAnswer = errors.New("no answer within the handshake timeout")
-	// ErrCrowded is the error of a handshake for which a node has no room.
-	ErrCrowded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("it accepts too many connections at once, or is closing")}
+	// ErrOverloaded is the error of a handshake for which a node has no room.
+	ErrOverloaded error = &DialError{Kind: transport.ErrBusy, Why: errors.New("it accepts too many connections at once, or is closing")}
 )
 
 // Declined is the inverse of Refusal. own is the certificate that this process showed.
@@ -104,8 +104,8 @@ func Rejected(err error) error {
 	return &DialError{Kind: transport.ErrRefused, Why: err}
 }
 
-// OfCertificate reports whether err refuses a certificate.
-func OfCertificate(err error) bool {
+// IsCertificateError reports whether err refuses a certificate.
+func IsCertificateError(err error) bool {
 	code, _ := Refusal(err)
 	return code >= codeCertificate
 }

@@ -22,20 +22,20 @@ const (
 	// maxSuspect is the same for a host whose handshakes have failed, plus one for every four clients that are connected from there.
 	// Many clients may share an address with one that has a wrong certificate. Other hosts always find room.
 	maxSuspect = 16
-	// maxOfNode is how many connections a node may begin within countedFor before its host is a suspect, too. A member needs
+	// maxPerNode is how many connections a node may begin within handshakeWindow before its host is a suspect, too. A member needs
 	// one, and pauses between its attempts. Somebody who has the key of a former member does not.
-	maxOfNode = 12
-	// countedFor is how long a handshake counts, so that the number also bounds the rate. It does not count while the client
+	maxPerNode = 12
+	// handshakeWindow is how long a handshake counts, so that the number also bounds the rate. It does not count while the client
 	// is connected: after a change of the leader, all clients connect at once.
-	countedFor = time.Second
-	// waitFor is how long a handshake waits at least if there are too many, and at most twice as long, so that those that begin
+	handshakeWindow = time.Second
+	// minHandshakeWait is how long a handshake waits at least if there are too many, and at most twice as long, so that those that begin
 	// together do not end together. Somebody who is refused and connects again at once costs more than one who waits.
 	// The wait ends earlier if other handshakes of the host succeed.
-	waitFor = time.Second
+	minHandshakeWait = time.Second
 	// maxWaiting is the Weight of the handshakes of one host that may wait.
 	maxWaiting = maxHandshakes * int64(WeightQUIC)
-	// doubtful is the number of handshakes from which on a host has to show first that its address is its own.
-	doubtful = 16
+	// overloadThreshold is the number of handshakes from which on a host has to show first that its address is its own.
+	overloadThreshold = 16
 )
 
 var errManyHandshakes = errors.New("too many handshakes")
@@ -50,7 +50,7 @@ type handshakes struct {
 	fair.Tally[netip.Prefix]
 	open, waiting fair.Tally[netip.Prefix]
 	// queues has the waiting handshakes of each host, the oldest first.
-	queues map[netip.Prefix][]*Arrival
+	queues map[netip.Prefix][]*Incoming
 	// begun has the handshakes that count, and some that have succeeded, in the order in which they began.
 	begun []*handshake
 	// suspects has the hosts where a certificate was refused, unfinished those where a handshake has failed otherwise, and proven
@@ -69,7 +69,7 @@ type handshake struct {
 
 // begin counts a handshake. It returns nil if the host has too many.
 func (h *handshakes) begin(host netip.Prefix) *handshake {
-	if !h.room(host) {
+	if !h.mayBegin(host) {
 		return nil
 	}
 	began := &handshake{host: host, at: h.clock.Now()}
@@ -78,8 +78,8 @@ func (h *handshakes) begin(host netip.Prefix) *handshake {
 	return began
 }
 
-// room reports whether a host may begin another handshake.
-func (h *handshakes) room(host netip.Prefix) bool {
+// mayBegin reports whether a host may begin another handshake.
+func (h *handshakes) mayBegin(host netip.Prefix) bool {
 	h.forget()
 	// Good clients give handshakes up, too, when the node is busy. If that slowed their host down, they would give up even more.
 	if now := h.clock.Now(); h.suspects.has(host, now) || h.unfinished.has(host, now) && !h.proven.has(host, now) {
@@ -95,7 +95,7 @@ func (h *handshakes) succeed(s *handshake, node string) {
 	h.open.Add(s.host, 1)
 	h.proven.add(s.host, h.clock.Now())
 	s.node = node
-	if node != "" && h.begunBy(node) > maxOfNode {
+	if node != "" && h.begunBy(node) > maxPerNode {
 		h.suspects.add(s.host, h.clock.Now())
 	}
 }
@@ -110,7 +110,7 @@ func nodeOf(shown *x509.Certificate) string {
 	return node + " " + shown.SerialNumber.String()
 }
 
-// begunBy returns how many connections a node has begun within countedFor.
+// begunBy returns how many connections a node has begun within handshakeWindow.
 func (h *handshakes) begunBy(node string) (n int) {
 	for _, s := range h.begun {
 		if s.node == node {
@@ -142,7 +142,7 @@ func (h *handshakes) drop(s *handshake) {
 
 func (h *handshakes) forget() {
 	now, old := h.clock.Now(), 0
-	for ; old < len(h.begun) && now.Sub(h.begun[old].at) >= countedFor; old++ {
+	for ; old < len(h.begun) && now.Sub(h.begun[old].at) >= handshakeWindow; old++ {
 		h.begun[old].old = true
 		h.drop(h.begun[old])
 	}

@@ -20,7 +20,7 @@ import (
 // flood begins handshakes from addresses, as clients and strangers do.
 type flood struct {
 	*handshakes
-	gate  *Gate
+	auth  *Authenticator
 	t     *testing.T
 	clock *clockwork.FakeClock
 }
@@ -28,17 +28,17 @@ type flood struct {
 func newFlood(t *testing.T) flood {
 	t.Helper()
 	clock := clockwork.NewFakeClock()
-	gate := New(Deps{Clock: clock})
-	return flood{&gate.handshakes, gate, t, clock}
+	auth := New(Deps{Clock: clock})
+	return flood{&auth.handshakes, auth, t, clock}
 }
 
 // begin begins a handshake. end ends the connection, or lets the handshake fail.
-func (f flood) begin(address string) (a *Arrival, end func(), err error) {
+func (f flood) begin(address string) (a *Incoming, end func(), err error) {
 	f.t.Helper()
 	at, err := net.ResolveUDPAddr("udp", address)
 	require.NoError(f.t, err)
 	ctx, end := context.WithCancel(f.t.Context())
-	a, err = f.gate.Arrive(ctx, at, true /* verified */, WeightQUIC)
+	a, err = f.auth.BeginHandshake(ctx, at, true /* verified */, WeightQUIC)
 	if err == nil && a.began == nil {
 		err = errManyHandshakes // it would have to wait
 	}
@@ -90,7 +90,7 @@ func TestHandshakesOfOneHostLeaveRoomForOthers(t *testing.T) {
 		fail()
 		began, _ = f.fill("[2001:db8::1]:1")
 		assert.Zero(t, began, "the rate is bounded, too")
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail = f.fill("[2001:db8::1]:1")
 		assert.Equal(t, maxSuspect, began, "the host is suspect")
 		fail()
@@ -111,7 +111,7 @@ func TestStrangersFromManyHosts(t *testing.T) {
 			fail()
 		}
 		synctest.Wait()
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		all := 0
 		for n := range 250 {
 			began, _ := f.fill(host(n))
@@ -132,10 +132,10 @@ func TestClientsVouchForTheirHost(t *testing.T) {
 		}
 		_, fail, err := f.begin("192.0.2.1:1")
 		require.NoError(t, err)
-		f.gate.Report(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
+		f.auth.Report(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, assert.AnError)
 		fail()
 		synctest.Wait()
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, fail := f.fill("192.0.2.1:1")
 		assert.Equal(t, maxSuspect+25, began)
 		fail()
@@ -153,7 +153,7 @@ func TestImpatientClientsMakeNoSuspect(t *testing.T) {
 		f := newFlood(t)
 		_, giveUp := f.fill("192.0.2.1:1")
 		giveUp()
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		f.connect("192.0.2.1:1")
 		left, _, err := f.begin("192.0.2.1:1")
 		require.NoError(t, err)
@@ -161,7 +161,7 @@ func TestImpatientClientsMakeNoSuspect(t *testing.T) {
 		assert.Equal(t, maxHandshakes-1, began)
 
 		synctest.Wait()
-		next, err := f.gate.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+		next, err := f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
 		require.NoError(t, err)
 		require.Nil(t, next.began)
 		left.Withdraw()
@@ -179,9 +179,9 @@ func TestShortConnectionsCount(t *testing.T) {
 		}
 		_, _, err := f.begin("192.0.2.1:1")
 		require.Error(t, err)
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		end := f.connect("192.0.2.1:1")
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		end()
 		synctest.Wait()
 		assert.Zero(t, f.All)
@@ -190,12 +190,12 @@ func TestShortConnectionsCount(t *testing.T) {
 
 func TestAddressesAreVerifiedInAFlood(t *testing.T) {
 	f := newFlood(t)
-	for range doubtful {
-		assert.False(t, f.gate.Crowded())
+	for range overloadThreshold {
+		assert.False(t, f.auth.Overloaded())
 		_, _, err := f.begin("192.0.2.9:1")
 		require.NoError(t, err)
 	}
-	assert.True(t, f.gate.Crowded())
+	assert.True(t, f.auth.Overloaded())
 }
 
 // A handshake for which there is no room waits, so that who connects again and again does not keep the node busy.
@@ -204,10 +204,10 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		f, closed := newFlood(t), make(chan struct{})
 		_, fail := f.fill("192.0.2.1:1")
 		fail()
-		waits := func(address string) (a *Arrival, proceeded chan error) {
+		waits := func(address string) (a *Incoming, proceeded chan error) {
 			at, err := net.ResolveUDPAddr("udp", address)
 			require.NoError(t, err)
-			a, err = f.gate.Arrive(t.Context(), at, true /* verified */, WeightQUIC)
+			a, err = f.auth.BeginHandshake(t.Context(), at, true /* verified */, WeightQUIC)
 			if err != nil {
 				return nil, nil
 			}
@@ -227,7 +227,7 @@ func TestHandshakesWaitForRoom(t *testing.T) {
 		assert.Len(t, all, maxHandshakes, "a host leaves room for the next one")
 		_, other := waits("192.0.2.2:1")
 		require.NoError(t, <-other, "another host need not wait")
-		f.clock.Advance(2 * waitFor)
+		f.clock.Advance(2 * minHandshakeWait)
 		refused := 0
 		for _, proceeded := range all {
 			if err := <-proceeded; err != nil {
@@ -249,14 +249,14 @@ func TestSuspects(t *testing.T) {
 	at, host := time.Unix(1000, 0), func(n int) netip.Prefix {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}), 32)
 	}
-	for n := range 3 * manySuspects {
+	for n := range 3 * maxRecentHosts {
 		s.add(host(n), at)
 	}
-	assert.LessOrEqual(t, len(s.now)+len(s.before), 2*manySuspects)
-	assert.True(t, s.has(host(3*manySuspects-1), at.Add(suspectFor-1)))
-	assert.False(t, s.has(host(3*manySuspects-1), at.Add(2*suspectFor)))
+	assert.LessOrEqual(t, len(s.now)+len(s.before), 2*maxRecentHosts)
+	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor-1)))
+	assert.False(t, s.has(host(3*maxRecentHosts-1), at.Add(2*suspectFor)))
 	s.add(host(1), at.Add(suspectFor))
-	assert.True(t, s.has(host(3*manySuspects-1), at.Add(suspectFor)))
+	assert.True(t, s.has(host(3*maxRecentHosts-1), at.Add(suspectFor)))
 }
 
 // The key of a former member passes the handshake, and is refused only afterwards.
@@ -271,13 +271,13 @@ func TestNodeThatConnectsAgainAndAgainIsSuspect(t *testing.T) {
 				end()
 			}
 			synctest.Wait()
-			f.clock.Advance(countedFor + time.Millisecond)
+			f.clock.Advance(handshakeWindow + time.Millisecond)
 			began, _ := f.fill(address)
-			f.clock.Advance(countedFor + time.Millisecond)
+			f.clock.Advance(handshakeWindow + time.Millisecond)
 			return began
 		}
-		assert.Equal(t, maxHandshakes, roomAfter("192.0.2.1:1", maxOfNode))
-		assert.Equal(t, maxSuspect, roomAfter("192.0.2.2:1", maxOfNode+1))
+		assert.Equal(t, maxHandshakes, roomAfter("192.0.2.1:1", maxPerNode))
+		assert.Equal(t, maxSuspect, roomAfter("192.0.2.2:1", maxPerNode+1))
 	})
 }
 
@@ -299,12 +299,12 @@ func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
 			a.accept(nodeOf(nodeCertificate("n2", serial)))
 			end()
 		}
-		for range maxOfNode + 1 {
+		for range maxPerNode + 1 {
 			connect(thief, 1)
 		}
 		connect(member, 2)
 		synctest.Wait()
-		f.clock.Advance(countedFor + time.Millisecond)
+		f.clock.Advance(handshakeWindow + time.Millisecond)
 		began, _ := f.fill(member)
 		assert.Equal(t, maxHandshakes, began)
 	})
@@ -314,10 +314,10 @@ func TestThiefOfAKeyMakesNoSuspectOfTheMember(t *testing.T) {
 func TestSuccessMakesRoomAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlood(t)
-		arrivals := make([]*Arrival, 1000)
+		arrivals := make([]*Incoming, 1000)
 		for i := range arrivals {
 			var err error
-			arrivals[i], err = f.gate.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
+			arrivals[i], err = f.auth.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}, true /* verified */, WeightTCP)
 			require.NoError(t, err)
 		}
 		for _, a := range arrivals {

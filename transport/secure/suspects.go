@@ -8,8 +8,8 @@ import (
 const (
 	// suspectFor is for how long at least a host is suspect after a handshake has failed, and for at most twice as long.
 	suspectFor = 30 * time.Second
-	// manySuspects is how many hosts are noted before the oldest are forgotten earlier.
-	manySuspects = 32 << 10
+	// maxRecentHosts is how many hosts are noted before the oldest are forgotten earlier.
+	maxRecentHosts = 32 << 10
 )
 
 // recentHosts has the hosts that were noted lately.
@@ -20,7 +20,7 @@ type recentHosts struct {
 }
 
 func (s *recentHosts) add(host netip.Prefix, at time.Time) {
-	if age := at.Sub(s.since); s.now == nil || age >= suspectFor || len(s.now) >= manySuspects {
+	if age := at.Sub(s.since); s.now == nil || age >= suspectFor || len(s.now) >= maxRecentHosts {
 		s.before = s.now
 		if age >= 2*suspectFor {
 			s.before = nil

@@ -12,35 +12,35 @@ import (
 )
 
 // Distrusted returns the connections to peers whose certificates no trusted authority has issued, because the
-// credentials have changed since the connections began. The caller closes them. Distrusted closes such Visitors itself.
-func (g *Gate) Distrusted() []transport.Conn {
-	own := g.deps.Credentials()
+// credentials have changed since the connections began. The caller closes them. Distrusted closes such GatewayConns itself.
+func (auth *Authenticator) Distrusted() []transport.Conn {
+	own := auth.deps.Credentials()
 	distrusted := func(c *Verified) bool {
 		cert, err := x509.ParseCertificate(c.shown)
 		return err != nil || !own.Trusts(cert)
 	}
-	g.mu.Lock()
-	for v := range g.visitors {
+	auth.mu.Lock()
+	for v := range auth.gatewayConns {
 		if distrusted(v.certified) {
 			go v.Close() // TLS may wait for the peer
 		}
 	}
-	g.mu.Unlock()
-	return g.which(distrusted)
+	auth.mu.Unlock()
+	return auth.which(distrusted)
 }
 
 // Outdated returns the connections that this process has dialed with a certificate of another authority
 // than the one that it has now.
-func (g *Gate) Outdated() []transport.Conn {
-	own := g.deps.Credentials()
-	return g.which(func(c *Verified) bool { return c.dialed && c.issuer != own.Issuer })
+func (auth *Authenticator) Outdated() []transport.Conn {
+	own := auth.deps.Credentials()
+	return auth.which(func(c *Verified) bool { return c.dialed && c.issuer != own.Issuer })
 }
 
-func (g *Gate) which(wanted func(*Verified) bool) []transport.Conn {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (auth *Authenticator) which(wanted func(*Verified) bool) []transport.Conn {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
 	var found []transport.Conn
-	for conn, c := range g.conns {
+	for conn, c := range auth.conns {
 		if conn.Context().Err() == nil && wanted(c) { // Track forgets a connection a moment after its end
 			found = append(found, conn)
 		}
@@ -49,16 +49,16 @@ func (g *Gate) which(wanted func(*Verified) bool) []transport.Conn {
 }
 
 // Clients returns how many clients are connected, by the ID of the authority that issued their certificates.
-func (g *Gate) Clients() map[string]int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (auth *Authenticator) Clients() map[string]int {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
 	count := map[string]int{}
-	for _, c := range g.conns {
+	for _, c := range auth.conns {
 		if !c.dialed && c.Node == "" {
 			count[c.issuer]++
 		}
 	}
-	for v := range g.visitors {
+	for v := range auth.gatewayConns {
 		count[v.certified.issuer]++
 	}
 	return count

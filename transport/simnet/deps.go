@@ -16,5 +16,5 @@ type Deps struct {
 	Rand *rand.Rand
 	// Trace, if not nil, is called for every event, in order. The network's lock is held during the
 	// call, so Trace must not call the network.
-	Trace func(Happening)
+	Trace func(Event)
 }

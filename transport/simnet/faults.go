@@ -4,21 +4,21 @@ package simnet
 // datagrams (package datagrams) both implement it. Hosts have the names with which they were added.
 // All methods may be called from any goroutine, and take effect immediately.
 type Faults interface {
-	Ways
+	Links
 	Machines
 	// Tally returns how often each kind of event has happened so far.
 	Tally() Tally
 }
 
-// Ways controls the ways between hosts. A way leads in one direction. It may be configured before
+// Links controls the links between hosts. A link leads in one direction. It may be configured before
 // its hosts are added.
-type Ways interface {
-	// Cut blocks the way from one host to another until Join. Data in transit does not arrive.
+type Links interface {
+	// Cut blocks the link from one host to another until Join. Data in transit does not arrive.
 	Cut(from, to string)
 	// Join ends a Cut. Connections then continue where they were, unless they were lost in
 	// the meantime.
 	Join(from, to string)
-	// SetLink sets the quality of a way from now on. It panics if the quality is invalid, or if it
+	// SetLink sets the quality of a link from now on. It panics if the quality is invalid, or if it
 	// needs chance and Deps.Rand is nil.
 	SetLink(from, to string, q Quality)
 	// ResetConnections breaks every connection between two hosts, no matter which host dialed it.

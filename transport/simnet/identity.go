@@ -18,9 +18,9 @@ type Identity struct {
 	Principal string
 	// Node is the node ID, or "" if the host is not a cluster node.
 	Node string
-	// Stranger means that another authority issued the certificate. Other hosts and the stranger
+	// Untrusted means that another authority issued the certificate. Other hosts and the stranger
 	// refuse each other.
-	Stranger bool
+	Untrusted bool
 	// Serial and Issued are those of the certificate. They may be zero.
 	Serial string
 	Issued time.Time
@@ -32,8 +32,8 @@ func AsNode(id string) Identity { return Identity{Principal: "node/" + id, Node:
 // AsClient returns the identity of a client.
 func AsClient(principal string) Identity { return Identity{Principal: principal} }
 
-// AsStranger returns an identity whose certificate another authority issued.
-func AsStranger(principal string) Identity { return Identity{Principal: principal, Stranger: true} }
+// AsUntrusted returns an identity whose certificate another authority issued.
+func AsUntrusted(principal string) Identity { return Identity{Principal: principal, Untrusted: true} }
 
 // endpoint is the address of a socket. It also says who the host was when the socket was opened.
 type endpoint struct {
@@ -57,7 +57,7 @@ func (t trusting) Client(ctx context.Context, socket net.Conn) (tcp.Secured, err
 func (trusting) Server(_ context.Context, socket net.Conn) (tcp.Secured, error) {
 	here, there := socket.LocalAddr().(endpoint), socket.RemoteAddr().(endpoint)
 	for _, who := range []Identity{here.who, there.who} {
-		if who.Stranger {
+		if who.Untrusted {
 			return tcp.Secured{}, secure.Rejected(fmt.Errorf("%s has the certificate of a stranger", who.Principal))
 		}
 	}

@@ -20,8 +20,8 @@ type Net struct {
 	mu        sync.Mutex
 	hosts     map[string]*Host // its order is random
 	byAddress map[string]*Host // likewise
-	ways      map[ends]*way    // likewise; allWays returns them in order
-	allWays   []*way
+	links     map[ends]*link   // likewise; allLinks returns them in order
+	allLinks  []*link
 	sockets   []*socket // those that have not ended, the oldest first
 	lastConn  uint64
 	agenda    *agenda.Agenda[*segment]
@@ -29,7 +29,7 @@ type Net struct {
 	tally     Tally
 }
 
-// ends are the two hosts of a way.
+// ends are the two hosts of a link.
 type ends struct{ from, to string }
 
 // New returns a network without hosts and without random events. It uses only the clock Mono. It
@@ -41,7 +41,7 @@ func NewWith(deps Deps, cfg Config) *Net {
 	if err := cfg.Validate(); err != nil {
 		panic(err)
 	}
-	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, byAddress: map[string]*Host{}, ways: map[ends]*way{}}
+	n := &Net{deps: deps, cfg: cfg, hosts: map[string]*Host{}, byAddress: map[string]*Host{}, links: map[ends]*link{}}
 	n.agenda = agenda.New(deps.Mono, &n.mu, n.begin)
 	return n
 }
@@ -64,24 +64,24 @@ func (n *Net) host(name string) *Host {
 	return h
 }
 
-// way returns the way from one host to another. The hosts need not exist yet.
-func (n *Net) way(from, to string) *way {
+// link returns the link from one host to another. The hosts need not exist yet.
+func (n *Net) link(from, to string) *link {
 	between := ends{from, to}
-	w, known := n.ways[between]
+	w, known := n.links[between]
 	if !known {
-		w = &way{net: n, ends: between}
+		w = &link{net: n, ends: between}
 		w.set(Quality{Latency: n.cfg.Latency})
-		n.ways[between] = w
-		n.allWays = append(n.allWays, w)
+		n.links[between] = w
+		n.allLinks = append(n.allLinks, w)
 	}
 	return w
 }
 
 // note counts and traces an event of a segment.
-func (n *Net) note(what What, p *segment) {
+func (n *Net) note(what EventKind, p *segment) {
 	n.tally[what]++
 	if n.deps.Trace != nil {
 		between := p.from.out.ends
-		n.deps.Trace(Happening{At: n.agenda.Now(), What: what, From: between.from, To: between.to, Flow: p.from.conn.number, Bytes: p.bytes()})
+		n.deps.Trace(Event{At: n.agenda.Now(), Kind: what, From: between.from, To: between.to, Flow: p.from.conn.number, Bytes: p.bytes()})
 	}
 }

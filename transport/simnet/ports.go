@@ -84,8 +84,8 @@ func (p ports) Dial(ctx context.Context, address string) (net.Conn, error) {
 func (n *Net) connect(from, to endpoint) *socket {
 	n.lastConn++
 	c := &conn{number: n.lastConn, lastUsed: n.agenda.Now()}
-	here := &socket{net: n, conn: c, local: from, out: n.way(from.host.name, to.host.name), dialed: true}
-	there := &socket{net: n, conn: c, local: to, out: n.way(to.host.name, from.host.name), remote: here}
+	here := &socket{net: n, conn: c, local: from, out: n.link(from.host.name, to.host.name), dialed: true}
+	there := &socket{net: n, conn: c, local: to, out: n.link(to.host.name, from.host.name), remote: here}
 	here.remote, here.changed.L, there.changed.L = there, &n.mu, &n.mu
 	n.sockets = append(n.sockets, here)
 	here.send(segmentSyn, nil)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Quality describes how the way from one host to another treats data. It applies to networks of
+// Quality describes how the link from one host to another treats data. It applies to networks of
 // TCP sockets and of datagrams. A packet is a datagram of package datagrams, or a piece of PacketSize
 // bytes of a write to a socket. Chances are per packet, from 0 (never) to 1 (always).
 type Quality struct {
@@ -19,7 +19,7 @@ type Quality struct {
 	// Loss is the chance that a packet is lost. TCP loses no data. The whole connection stalls until the packet was sent again.
 	Loss float64
 	// Stall is how long it takes until a lost packet is sent again. It doubles with each further
-	// loss of the packet. Zero means three round trips, but at least LeastStall. It applies only to
+	// loss of the packet. Zero means three round trips, but at least MinStall. It applies only to
 	// TCP. For datagrams, QUIC decides.
 	Stall time.Duration
 	// Reorder is the chance that a packet is delayed so long that later ones overtake it. TCP
@@ -29,7 +29,7 @@ type Quality struct {
 	Duplicate float64
 	// Reset is the chance that a packet breaks its connection. Both sides then lose the connection.
 	Reset float64
-	// Bandwidth is the number of bytes per second that the way carries. Zero means no limit.
+	// Bandwidth is the number of bytes per second that the link carries. Zero means no limit.
 	Bandwidth int64
 }
 
@@ -65,7 +65,7 @@ func (q Quality) Validate() error {
 	return nil
 }
 
-// NeedsChance reports whether the way needs random decisions.
-func (q Quality) NeedsChance() bool {
+// NeedsRand reports whether the link needs random decisions.
+func (q Quality) NeedsRand() bool {
 	return q.Jitter > 0 || q.Loss > 0 || q.Reorder > 0 || q.Duplicate > 0 || q.Reset > 0
 }

@@ -38,11 +38,11 @@ func TestQuality_Validate(t *testing.T) {
 
 func TestQuality_NeedsChance(t *testing.T) {
 	w := simnet.New(clocks.Steady(), simnet.DefaultConfig())
-	require.False(t, simnet.Quality{Latency: 1, Bandwidth: 1, Stall: 1}.NeedsChance())
+	require.False(t, simnet.Quality{Latency: 1, Bandwidth: 1, Stall: 1}.NeedsRand())
 	for _, q := range []simnet.Quality{
 		{Jitter: 1}, {Loss: 0.5}, {Reorder: 0.5}, {Duplicate: 0.5}, {Reset: 0.5},
 	} {
-		require.True(t, q.NeedsChance())
+		require.True(t, q.NeedsRand())
 		require.Panics(t, func() { w.SetLink("a", "b", q) }, "none was handed in")
 	}
 }

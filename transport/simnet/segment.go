@@ -13,14 +13,14 @@ const (
 	maxSpare = 256
 )
 
-// segment is the unit that travels over ways and that faults affect.
+// segment is the unit that travels over links and that faults affect.
 type segment struct {
 	kind segmentKind
 	data []byte
 	from *socket
 	// next is the socket's next segment.
 	next *segment
-	// passing means that it takes the way's bandwidth, and arrived that it waits for an earlier segment.
+	// passing means that it takes the link's bandwidth, and arrived that it waits for an earlier segment.
 	passing, arrived bool
 	// resent means that the sender has to send it again. It arrives only if the sender lives until then.
 	resent bool
@@ -41,7 +41,7 @@ const (
 	segmentReset
 )
 
-// bytes returns the size that counts against a way's bandwidth.
+// bytes returns the size that counts against a link's bandwidth.
 func (p *segment) bytes() int { return len(p.data) + p.packets()*overhead }
 
 // packets returns the number of packets that the segment would take.
@@ -76,7 +76,7 @@ func (s *socket) send(kind segmentKind, data []byte) {
 	}
 }
 
-// arrive handles a segment at the end of its way.
+// arrive handles a segment at the end of its link.
 func (n *Net) arrive(p *segment) {
 	s, w := p.from, p.from.out
 	switch {

@@ -13,7 +13,7 @@ import (
 	"lockstep/internal/probe"
 )
 
-// maxUnsent is how many bytes a socket takes that wait for a way with limited bandwidth. It is what transport/tcp asks of Linux.
+// maxUnsent is how many bytes a socket takes that wait for a link with limited bandwidth. It is what transport/tcp asks of Linux.
 const maxUnsent = 32 << 10
 
 // conn is what a middlebox knows about a connection.
@@ -29,7 +29,7 @@ type socket struct {
 	conn   *conn
 	local  endpoint
 	remote *socket
-	out    *way
+	out    *link
 
 	changed             sync.Cond
 	dialed, established bool
@@ -40,7 +40,7 @@ type socket struct {
 	vanished bool
 
 	unread bytes.Buffer
-	// first and last are the ends of the list of segments that are under way. From waiting on, they wait for bandwidth.
+	// first and last are the ends of the list of segments that are under link. From waiting on, they wait for bandwidth.
 	first, waiting, last *segment
 	// owed counts the bytes that the peer has not read, and unsent those that wait for bandwidth. full says that Write waits.
 	owed, unsent int
@@ -56,7 +56,7 @@ func (s *socket) Read(p []byte) (int, error) {
 		case s.unread.Len() > 0:
 			n, _ := s.unread.Read(p)
 			s.remote.owed -= n
-			s.remote.madeRoom()
+			s.remote.wakeWriter()
 			return n, nil
 		case s.err != nil:
 			return 0, s.err
@@ -111,7 +111,7 @@ func (s *socket) write(p []byte) (written int, err error) {
 
 func (s *socket) sends() bool { return s.err == nil && !s.ended }
 
-func (s *socket) madeRoom() {
+func (s *socket) wakeWriter() {
 	if s.full {
 		s.full = false
 		s.changed.Broadcast()

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// What is a kind of event. It happens to a datagram, or to a segment, which is the data of one write to a TCP socket.
-type What uint8
+// EventKind is a kind of event. It happens to a datagram, or to a segment, which is the data of one write to a TCP socket.
+type EventKind uint8
 
 const (
 	// Sent means that a host sent it.
-	Sent What = iota
+	Sent EventKind = iota
 	// Arrived means that the process at the other end received it.
 	Arrived
 	// Lost means that it was lost by chance. TCP then sends it again.
@@ -30,21 +30,21 @@ const (
 	// Broke means that it broke its connection.
 	Broke
 
-	whats
+	eventKinds
 )
 
-var whatNames = [whats]string{
+var eventNames = [eventKinds]string{
 	"sent", "arrived", "lost", "reordered", "duplicated", "stopped", "waited", "dropped", "broke",
 }
 
 // String returns one or two words.
-func (w What) String() string { return whatNames[w] }
+func (w EventKind) String() string { return eventNames[w] }
 
-// Happening is one event in a network's trace.
-type Happening struct {
+// Event is one event in a network's trace.
+type Event struct {
 	// At is the time since the network was created.
 	At   time.Duration
-	What What
+	Kind EventKind
 	// From and To are the names of hosts.
 	From, To string
 	// Flow identifies the connection. It is zero for datagrams.
@@ -54,19 +54,19 @@ type Happening struct {
 }
 
 // String returns the event as one line.
-func (h Happening) String() string {
-	return fmt.Sprintf("%v %s>%s #%d %v %d", h.At, h.From, h.To, h.Flow, h.What, h.Bytes)
+func (h Event) String() string {
+	return fmt.Sprintf("%v %s>%s #%d %v %d", h.At, h.From, h.To, h.Flow, h.Kind, h.Bytes)
 }
 
 // Tally counts the events of each kind.
-type Tally [whats]uint64
+type Tally [eventKinds]uint64
 
 // String lists the kinds of events that have happened, with their counts.
 func (t Tally) String() string {
 	var words []string
 	for what, times := range t {
 		if times > 0 {
-			words = append(words, fmt.Sprintf("%v %d", What(what), times))
+			words = append(words, fmt.Sprintf("%v %d", EventKind(what), times))
 		}
 	}
 	return strings.Join(words, ", ")

@@ -40,8 +40,8 @@ func traced(t *testing.T, seed uint64) []string {
 }
 
 func TestTrace_Lines(t *testing.T) {
-	require.Equal(t, "1.5s n1>n2 #3 stopped 100", simnet.Happening{
-		At: 1500 * time.Millisecond, What: simnet.Stopped, From: "n1", To: "n2", Flow: 3, Bytes: 100,
+	require.Equal(t, "1.5s n1>n2 #3 stopped 100", simnet.Event{
+		At: 1500 * time.Millisecond, Kind: simnet.Stopped, From: "n1", To: "n2", Flow: 3, Bytes: 100,
 	}.String())
 	var tally simnet.Tally
 	require.Empty(t, tally.String())

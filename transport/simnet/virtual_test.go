@@ -40,7 +40,7 @@ func newPair(t *testing.T, seed uint64) *pairOf {
 	w := &pairOf{t: t, clock: clockwork.NewRealClock()}
 	w.Net = simnet.NewWith(simnet.Deps{
 		Mono: w.clock, Rand: chance(seed),
-		Trace: func(h simnet.Happening) { w.trace = append(w.trace, h.String()) },
+		Trace: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
 	}, simnet.DefaultConfig())
 	w.a, w.b = w.Host("a", simnet.AsNode("a")), w.Host("b", simnet.AsNode("b"))
 	t.Cleanup(w.Close)

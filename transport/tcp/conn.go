@@ -46,8 +46,8 @@ type conn struct {
 
 	// peerWindow is from the peer's kindHello, and zero before it.
 	peerWindow int
-	// places is how many more streams this side may open.
-	places credit
+	// streamCredit is how many more streams this side may open.
+	streamCredit credit
 	// offered is how many more streams the peer may open, and wanted says that it waits for more. theirs counts its
 	// streams that are not over, and announced has those that wait to be accepted.
 	offered, theirs int
@@ -56,8 +56,8 @@ type conn struct {
 
 	// noted has frames that travel with the next write.
 	noted []byte
-	// turns has the streams that wait for the socket, the next one first.
-	turns []*stream
+	// sendQueue has the streams that wait for the socket, the next one first.
+	sendQueue []*stream
 }
 
 var _ transport.Conn = (*conn)(nil)
@@ -73,7 +73,7 @@ func (n *Network) newConn(l *listener, s *socket, secured Secured) *conn {
 		c.lastID = 1
 	}
 	limit := nodeBacklog
-	if c.ofClient() {
+	if c.isClient() {
 		limit = clientBacklog
 	}
 	s.attach(limit, c.drained)
@@ -83,8 +83,8 @@ func (n *Network) newConn(l *listener, s *socket, secured Secured) *conn {
 	return c
 }
 
-// ofClient reports whether the peer is a client, and therefore gets little memory.
-func (c *conn) ofClient() bool { return c.peer.Node == "" }
+// isClient reports whether the peer is a client, and therefore gets little memory.
+func (c *conn) isClient() bool { return c.peer.Node == "" }
 
 // greet tells the peer what it may send.
 func (c *conn) greet() {
@@ -98,10 +98,10 @@ func (c *conn) greet() {
 func (c *conn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.await(ctx, func() bool { return c.has(&c.places, wholeConn) }); err != nil {
+	if err := c.await(ctx, func() bool { return c.has(&c.streamCredit, wholeConn) }); err != nil {
 		return nil, err
 	}
-	c.places.left--
+	c.streamCredit.left--
 	c.lastID += 2
 	for c.lastID == wholeConn || c.streams[c.lastID] != nil { // the numbers have wrapped around
 		c.lastID += 2

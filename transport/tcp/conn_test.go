@@ -176,7 +176,7 @@ func TestStalledSocketDelaysNoDeadline(t *testing.T) {
 		_, err := s.Write([]byte("!"))
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
 		require.Equal(t, deadline, w.network.deps.Clock.Now())
-		require.Len(t, w.turns, 1)
+		require.Len(t, w.sendQueue, 1)
 	})
 }
 
@@ -189,7 +189,7 @@ func TestClientThatAsksAndNeverReadsIsGivenUp(t *testing.T) {
 				s.Reset()
 			}
 		}
-		require.ErrorIs(t, context.Cause(w.ctx), errDeaf)
+		require.ErrorIs(t, context.Cause(w.ctx), errNotReading)
 	})
 }
 

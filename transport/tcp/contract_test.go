@@ -21,7 +21,7 @@ import (
 func TestContract(t *testing.T) {
 	home := certstest.New(t)
 	node, client := home.Node(t, transporttest.ServerNode), home.Client(t, transporttest.ClientPrincipal)
-	stranger := certstest.New(t).Node(t, "mallory")
+	limited := certstest.New(t).Node(t, "mallory")
 
 	transporttest.Run(t, func(t *testing.T, settings transporttest.Settings) transporttest.Fixture {
 		cfg := tcp.DefaultConfig()
@@ -39,7 +39,7 @@ func TestContract(t *testing.T) {
 		return transporttest.Fixture{
 			Server:          newNetwork(t, cfg, tcp.System{}, node),
 			Client:          newNetwork(t, cfg, dialing, client),
-			Stranger:        newNetwork(t, cfg, tcp.System{}, stranger),
+			Stranger:        newNetwork(t, cfg, tcp.System{}, limited),
 			ServerAddress:   "127.0.0.1:0",
 			StrangerAddress: "127.0.0.1:0",
 			Nowhere:         "127.0.0.1:1",

@@ -35,7 +35,7 @@ func (c *conn) has(credit *credit, stream uint32) bool {
 // offerStreams lets the peer open more streams if there is room, and if the peer will need them soon.
 func (c *conn) offerStreams() {
 	room := c.network.cfg.MaxStreams - max(c.theirs, len(c.announced)) // a stream may be over before it is accepted
-	if c.ofClient() {
+	if c.isClient() {
 		room = min(room, maxAnnounced-len(c.announced))
 	}
 	if more := room - c.offered; more > 0 && (c.wanted || more >= c.offered) {
@@ -46,7 +46,7 @@ func (c *conn) offerStreams() {
 
 // firstWindow returns how many bytes the peer may send on a new stream.
 func (c *conn) firstWindow() int {
-	if c.ofClient() {
+	if c.isClient() {
 		return min(clientWindow, c.network.cfg.StreamWindow)
 	}
 	return c.network.cfg.StreamWindow
@@ -73,11 +73,11 @@ func (s *stream) offerBytes() {
 // grow enlarges the window if it may, and returns by how many bytes.
 func (s *stream) grow() int {
 	c, most := s.conn, s.conn.network.cfg.MaxStreamWindow
-	if c.ofClient() {
+	if c.isClient() {
 		most = c.network.cfg.StreamWindow
 	}
 	more := int(min(growthFactor*int64(s.window), int64(most))) - s.window
-	if c.ofClient() && !c.network.growth.change(c.peer.Principal, more) {
+	if c.isClient() && !c.network.growth.change(c.peer.Principal, more) {
 		return 0
 	}
 	s.window += more

@@ -10,10 +10,10 @@ import (
 
 // Why a connection is lost.
 var (
-	errSilent = errors.New("the peer fell silent")
-	errGone   = errors.New("the peer has ended, or has given the connection up")
-	errDeaf   = errors.New("the peer does not read")
-	errFlood  = errors.New("the peer sends too many frames without use")
+	errSilent     = errors.New("the peer fell silent")
+	errGone       = errors.New("the peer has ended, or has given the connection up")
+	errNotReading = errors.New("the peer does not read")
+	errFlood      = errors.New("the peer sends too many frames without use")
 )
 
 // Errors of streams and networks.

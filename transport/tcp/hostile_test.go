@@ -102,7 +102,7 @@ func TestTLSMayNotHoardAfterTheHandshake(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		go far.Write(make([]byte, 1<<20))
-		below := &probation{Conn: near, left: maxHandshake}
+		below := &limitedConn{Conn: near, left: maxHandshake}
 		for ; times > 0 && err == nil; times-- {
 			_, err = renewing{hoarder{below, recordOverhead + own}, below}.Read(make([]byte, data))
 		}

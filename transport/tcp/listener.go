@@ -126,8 +126,8 @@ func (l *listener) admit(s *socket) {
 		return
 	}
 	keep()
-	if secured.Visit != nil {
-		secured.Visit()
+	if secured.ServeGateway != nil {
+		secured.ServeGateway()
 		return
 	}
 	c := n.newConn(l, s, secured)

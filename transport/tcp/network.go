@@ -41,8 +41,8 @@ type Secured struct {
 	Peer transport.Peer
 	// Established, if not nil, is called once with the connection.
 	Established func(transport.Conn)
-	// Visit is the only field that is set if the peer speaks another protocol. It takes the socket over.
-	Visit func()
+	// ServeGateway is the only field that is set if the peer speaks another protocol. It takes the socket over.
+	ServeGateway func()
 }
 
 // Deps are the dependencies of a Network.

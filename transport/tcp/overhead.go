@@ -51,9 +51,9 @@ func (n *Network) pruneOverhead() {
 	maps.DeleteFunc(n.overhead.of, func(_ string, b *ratelimit.TokenBucket) bool { return b.Full(n.cfg.overheadLimit(), now) })
 }
 
-// affords counts the overhead of a frame, and returns false if the peer has caused too much. The caller holds mu.
-func (c *conn) affords(h header) bool {
-	if !c.ofClient() {
+// chargeOverhead counts the overhead of a frame, and returns false if the peer has caused too much. The caller holds mu.
+func (c *conn) chargeOverhead(h header) bool {
+	if !c.isClient() {
 		return true
 	}
 	n := c.overheadOf(h)

@@ -43,10 +43,10 @@ type PortConfig struct {
 
 // PortDeps are the dependencies of such a port.
 type PortDeps struct {
-	Gate  *secure.Gate
+	Auth  *secure.Authenticator
 	Clock clockwork.Clock
-	// Host takes each connection over, and must close it.
-	Host func(*secure.Visitor)
+	// Serve takes each connection over, and must close it.
+	Serve func(*secure.GatewayConn)
 	// Refusal returns what the port sends to a peer without TLS that it refuses.
 	Refusal func(why error) string
 	// Full is as in Deps.
@@ -72,7 +72,7 @@ func ServePort(listener net.Listener, cfg PortConfig, deps PortDeps) {
 
 func (p *port) admit(ctx context.Context, s *socket) {
 	conn := &peeked{blocking: blocking{s}}
-	v := p.Gate.Plain(conn)
+	v := p.Auth.AcceptPlain(conn)
 	if v == nil {
 		return
 	}
@@ -80,7 +80,7 @@ func (p *port) admit(ctx context.Context, s *socket) {
 	keepAlive(s)
 	inside := p.inside(s.RemoteAddr())
 	if inside && p.Plain && p.Anonymous {
-		v.Vouch()
+		v.MarkAuthenticated()
 	}
 	switch first, err := conn.peek(); {
 	case err != nil:
@@ -88,12 +88,12 @@ func (p *port) admit(ctx context.Context, s *socket) {
 	case !inside:
 		p.refuse(v, s, ErrOutside)
 	case first == beginsTLS:
-		v.Vouch() // it counts as a handshake from here on
+		v.MarkAuthenticated() // it counts as a handshake from here on
 		if p.handshake(ctx, conn) != nil {
 			_ = v.Close()
 		}
 	case p.Plain:
-		p.Host(v)
+		p.Serve(v)
 	default:
 		p.refuse(v, s, ErrPlain)
 	}
@@ -107,8 +107,8 @@ func (p *port) inside(remote net.Addr) bool {
 	return slices.ContainsFunc(p.From, func(network netip.Prefix) bool { return network.Contains(at.Addr().WithZone("")) })
 }
 
-// refuse reads on until the peer closes, or the Visitor's time is up. Unread bytes would cause a reset, which discards the answer.
-func (p *port) refuse(v *secure.Visitor, s *socket, why error) {
+// refuse reads on until the peer closes, or the GatewayConn's time is up. Unread bytes would cause a reset, which discards the answer.
+func (p *port) refuse(v *secure.GatewayConn, s *socket, why error) {
 	defer v.Close()
 	v.Report(why)
 	_, _ = io.WriteString(v, p.Refusal(why))
@@ -120,18 +120,18 @@ func (p *port) refuse(v *secure.Visitor, s *socket, why error) {
 func (p *port) handshake(ctx context.Context, socket net.Conn) error {
 	ctx, cancel := clocks.WithTimeout(ctx, p.Clock, p.HandshakeTimeout, secure.ErrNoAnswer)
 	defer cancel()
-	arrival, err := arrive(ctx, p.Gate, socket)
+	incoming, err := arrive(ctx, p.Auth, socket)
 	if err != nil {
 		return err
 	}
-	stranger := &probation{Conn: socket, left: maxHandshake}
-	conn := tls.Server(stranger, forVisitors(fullRecords(p.Gate.Credentials().UnverifiedServerTLS(""))))
+	limited := &limitedConn{Conn: socket, left: maxHandshake}
+	conn := tls.Server(limited, gatewayConfig(fullRecords(p.Auth.Credentials().UnverifiedServerTLS(""))))
 	if err := conn.HandshakeContext(ctx); err != nil {
-		arrival.End()
+		incoming.End()
 		return err
 	}
-	if v := p.Gate.Receive(arrival, visitor(conn, stranger), conn.ConnectionState().PeerCertificates); v != nil {
-		p.Host(v)
+	if v := p.Auth.AcceptTLS(incoming, gatewayConn(conn, limited), conn.ConnectionState().PeerCertificates); v != nil {
+		p.Serve(v)
 	}
 	return nil
 }

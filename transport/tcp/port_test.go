@@ -46,8 +46,8 @@ func echoPort(t *testing.T, cfg tcp.PortConfig) (pipes, *tls.Config) {
 	t.Cleanup(func() { listener.Close() })
 	cfg.MaxSockets, cfg.HandshakeTimeout = 2, time.Second
 	go tcp.ServePort(listener, cfg, tcp.PortDeps{
-		Gate: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
-		Host: func(v *secure.Visitor) {
+		Auth: secure.Fixed(home.Node(t, "n1")), Clock: clockwork.NewRealClock(), Refusal: error.Error,
+		Serve: func(v *secure.GatewayConn) {
 			defer v.Close()
 			peer, _ := v.Certified()
 			first, _ := io.ReadAll(io.LimitReader(v, 1))

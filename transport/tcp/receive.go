@@ -35,7 +35,7 @@ func (c *conn) receive() error {
 	case h.kind == kindClose:
 		c.end(&transport.CloseError{Reason: string(payload), Remote: true})
 		return c.err
-	case !c.affords(h):
+	case !c.chargeOverhead(h):
 		return errFlood
 	case c.err != nil:
 		return nil
@@ -62,7 +62,7 @@ func (c *conn) receiveOwn(h header) error {
 		}
 	case kindCredit:
 		c.changed.Broadcast()
-		return c.places.add(h)
+		return c.streamCredit.add(h)
 	case kindBlocked:
 		c.wanted = true
 		c.offerStreams()

@@ -32,26 +32,26 @@ func (c *conn) flush(payload []byte) {
 	}
 }
 
-// hasTurn reports whether a stream may send a frame of data now. If not, the stream is in the queue until passTurn.
-func (c *conn) hasTurn(s *stream) bool {
+// maySend reports whether a stream may send a frame of data now. If not, the stream is in the queue until leaveSendQueue.
+func (c *conn) maySend(s *stream) bool {
 	backlog := c.socket.backlog()
 	if s.purpose == transport.PurposeHeartbeat && backlog < urgentBacklog {
 		return true
 	}
-	if backlog < record && (len(c.turns) == 0 || c.turns[0] == s) {
+	if backlog < record && (len(c.sendQueue) == 0 || c.sendQueue[0] == s) {
 		return true
 	}
 	if !s.queued {
-		s.queued, c.turns = true, append(c.turns, s)
+		s.queued, c.sendQueue = true, append(c.sendQueue, s)
 	}
 	return false
 }
 
-// passTurn takes a stream out of the queue.
-func (c *conn) passTurn(s *stream) {
+// leaveSendQueue takes a stream out of the queue.
+func (c *conn) leaveSendQueue(s *stream) {
 	if s.queued {
-		i := slices.Index(c.turns, s)
-		s.queued, c.turns = false, slices.Delete(c.turns, i, i+1)
+		i := slices.Index(c.sendQueue, s)
+		s.queued, c.sendQueue = false, slices.Delete(c.sendQueue, i, i+1)
 		c.wakeNext()
 	}
 }
@@ -64,7 +64,7 @@ func (c *conn) drained() {
 }
 
 func (c *conn) wakeNext() {
-	if len(c.turns) > 0 {
-		c.turns[0].writer.Signal()
+	if len(c.sendQueue) > 0 {
+		c.sendQueue[0].writer.Signal()
 	}
 }

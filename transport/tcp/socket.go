@@ -48,7 +48,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	case len(rest) == 0:
 		return len(p), nil
 	case s.unwritten+len(rest) > s.limit:
-		return 0, errDeaf
+		return 0, errNotReading
 	case s.unwritten == 0:
 		go s.drain()
 	}

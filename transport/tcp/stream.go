@@ -97,7 +97,7 @@ func (s *stream) TryWrite(p []byte) bool {
 	c := s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.over || s.ended || s.reset != nil || len(p) > min(s.credit.left, maxPayload) || len(c.turns) > 0 || c.socket.backlog() > 0 {
+	if s.over || s.ended || s.reset != nil || len(p) > min(s.credit.left, maxPayload) || len(c.sendQueue) > 0 || c.socket.backlog() > 0 {
 		return false
 	}
 	s.credit.left -= len(p)
@@ -110,7 +110,7 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 	c, clock := s.conn, s.conn.network.deps.Clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.passTurn(s)
+	defer c.leaveSendQueue(s)
 	for {
 		switch {
 		case s.reset != nil:
@@ -123,7 +123,7 @@ func (s *stream) writeFrame(p []byte) (int, error) {
 			return 0, errWriteDeadline
 		case len(p) == 0:
 			return 0, nil
-		case c.has(&s.credit, s.id) && c.hasTurn(s):
+		case c.has(&s.credit, s.id) && c.maySend(s):
 			n := min(len(p), s.credit.left, maxPayload)
 			s.credit.left -= n
 			s.send(kindData, p[:n])
@@ -166,7 +166,7 @@ func (s *stream) Reset() {
 	switch {
 	case s.over || s.reset != nil:
 	case s.unannounced:
-		c.places.left++
+		c.streamCredit.left++
 		c.changed.Broadcast()
 	default:
 		s.send(kindReset, nil)
@@ -195,7 +195,7 @@ func (s *stream) forget() {
 	delete(c.streams, s.id)
 	s.wakeReader()
 	s.writer.Signal()
-	if grown := s.window - c.firstWindow(); grown > 0 && c.ofClient() {
+	if grown := s.window - c.firstWindow(); grown > 0 && c.isClient() {
 		c.network.growth.change(c.peer.Principal, -grown)
 	}
 	if !c.opens(s.id) {

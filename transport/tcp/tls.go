@@ -20,25 +20,25 @@ const Protocol = "lockstep-tcp/1"
 const (
 	// admitted is the verdict on a dialer that is accepted. Any other verdict is a secure.Code, followed by the reason.
 	admitted = 0
-	// alertCrowded ends a handshake for which there is no room. It is TLS's internal_error, as with QUIC.
-	alertCrowded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
+	// alertOverloaded ends a handshake for which there is no room. It is TLS's internal_error, as with QUIC.
+	alertOverloaded tls.AlertError = 80 //nolint:errname // it is a number of the protocol
 	// maxHandshake is how many bytes a dialer may send before it is verified. crypto/tls would keep 256 KiB of certificates.
 	maxHandshake = 32 << 10
 	// recordOverhead is what TLS 1.3 adds to the data of a record: a header, a type and a tag.
 	recordOverhead = 5 + 1 + 16
 )
 
-// crowded is the TLS record of that alert (RFC 8446, sections 5.1 and 6).
-var crowded = []byte{21, 3, 3, 0, 2, 2, byte(alertCrowded)}
+// overloadedRecord is the TLS record of that alert (RFC 8446, sections 5.1 and 6).
+var overloadedRecord = []byte{21, 3, 3, 0, 2, 2, byte(alertOverloaded)}
 
 // TLS returns the Security of mutual TLS 1.3.
 //
 // A client completes such a handshake before the server has checked the client's certificate. So the server follows the
 // handshake with its verdict, and the client waits for it. Otherwise a refusal would look like a lost connection.
-func TLS(gate *secure.Gate) Security { return mutualTLS{gate, new(atomic.Pointer[serving])} }
+func TLS(auth *secure.Authenticator) Security { return mutualTLS{auth, new(atomic.Pointer[serving])} }
 
 type mutualTLS struct {
-	gate *secure.Gate
+	auth *secure.Authenticator
 	last *atomic.Pointer[serving]
 }
 
@@ -49,7 +49,7 @@ type serving struct {
 }
 
 func (m mutualTLS) serverConfig() *tls.Config {
-	own, last := m.gate.Credentials(), m.last.Load()
+	own, last := m.auth.Credentials(), m.last.Load()
 	if last == nil || last.own != own {
 		last = &serving{own, m.withHTTP(fullRecords(own.UnverifiedServerTLS(Protocol)))}
 		m.last.Store(last)
@@ -59,9 +59,9 @@ func (m mutualTLS) serverConfig() *tls.Config {
 
 // withHTTP makes cfg switch to another configuration for dialers that speak HTTP.
 func (m mutualTLS) withHTTP(cfg *tls.Config) *tls.Config {
-	forHTTP := forVisitors(cfg, "h2", "http/1.1", "http/1.0")
+	forHTTP := gatewayConfig(cfg, "h2", "http/1.1", "http/1.0")
 	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if m.gate.Hosts() && visits(hello) {
+		if m.auth.HasGateway() && speaksHTTP(hello) {
 			return forHTTP, nil
 		}
 		return nil, nil
@@ -71,7 +71,7 @@ func (m mutualTLS) withHTTP(cfg *tls.Config) *tls.Config {
 
 // Client implements Security.
 func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
-	own := m.gate.Credentials()
+	own := m.auth.Credentials()
 	conn := tls.Client(socket, fullRecords(own.ClientTLS(Protocol)))
 	if err := handshake(conn); err != nil {
 		return Secured{}, handshakeError(own, err)
@@ -88,67 +88,67 @@ func (m mutualTLS) Client(_ context.Context, socket net.Conn) (Secured, error) {
 	if err != nil {
 		return Secured{}, secure.Rejected(err)
 	}
-	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) { m.gate.Track(c, peer) }}, nil
+	return Secured{ReadWriter: conn, Peer: peer.Peer, Established: func(c transport.Conn) { m.auth.Track(c, peer) }}, nil
 }
 
 // Server implements Security.
 func (m mutualTLS) Server(ctx context.Context, socket net.Conn) (_ Secured, err error) {
-	arrival, err := arrive(ctx, m.gate, socket)
+	incoming, err := arrive(ctx, m.auth, socket)
 	if err != nil {
 		return Secured{}, err
 	}
 	defer func() {
 		if err != nil {
-			arrival.End()
+			incoming.End()
 		}
 	}()
-	stranger := &probation{Conn: socket, left: maxHandshake}
-	conn := tls.Server(stranger, m.serverConfig())
+	limited := &limitedConn{Conn: socket, left: maxHandshake}
+	conn := tls.Server(limited, m.serverConfig())
 	if err := handshake(conn); err != nil {
-		if state := conn.ConnectionState(); state.HandshakeComplete && m.gate.Hosts() {
-			return Secured{Visit: func() { m.gate.Visit(arrival, visitor(conn, stranger), state.PeerCertificates) }}, nil
+		if state := conn.ConnectionState(); state.HandshakeComplete && m.auth.HasGateway() {
+			return Secured{ServeGateway: func() { m.auth.ServeGateway(incoming, gatewayConn(conn, limited), state.PeerCertificates) }}, nil
 		}
-		if m.gate.Hosts() {
+		if m.auth.HasGateway() {
 			pointToTLS(socket, err)
 		}
-		if stranger.left == maxHandshake && ctx.Err() == nil {
-			arrival.Withdraw()
+		if limited.left == maxHandshake && ctx.Err() == nil {
+			incoming.Withdraw()
 		}
 		return Secured{}, err
 	}
-	peer, err := m.gate.Admit(arrival, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
+	peer, err := m.auth.Admit(incoming, socket.RemoteAddr(), conn.ConnectionState().PeerCertificates)
 	if err != nil {
 		code, reason := secure.Refusal(err)
 		_, _ = conn.Write(append([]byte{byte(code)}, reason...))
 		return Secured{}, err
 	}
-	stranger.left = maxHandshake
+	limited.left = maxHandshake
 	_, err = conn.Write([]byte{admitted})
-	return Secured{ReadWriter: renewing{conn, stranger}, Peer: peer.Peer, Established: func(c transport.Conn) {
-		m.gate.Track(c, peer)
-		context.AfterFunc(c.Context(), arrival.End)
+	return Secured{ReadWriter: renewing{conn, limited}, Peer: peer.Peer, Established: func(c transport.Conn) {
+		m.auth.Track(c, peer)
+		context.AfterFunc(c.Context(), incoming.End)
 	}}, err
 }
 
-// arrive waits until the handshake of a socket may begin. The caller must end the Arrival.
-func arrive(ctx context.Context, gate *secure.Gate, socket net.Conn) (*secure.Arrival, error) {
-	arrival, err := gate.Arrive(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
+// arrive waits until the handshake of a socket may begin. The caller must end the Incoming.
+func arrive(ctx context.Context, auth *secure.Authenticator, socket net.Conn) (*secure.Incoming, error) {
+	incoming, err := auth.BeginHandshake(context.Background(), socket.RemoteAddr(), true /* verified */, secure.WeightTCP)
 	if err == nil {
-		err = arrival.Proceed(ctx.Done())
+		err = incoming.Proceed(ctx.Done())
 		if err != nil {
-			arrival.End()
+			incoming.End()
 		}
 	}
 	if err != nil {
-		_, _ = socket.Write(crowded)
+		_, _ = socket.Write(overloadedRecord)
 		return nil, err
 	}
 	if abandoned(socket) { // a busy node would otherwise work only for those who have given up
-		arrival.Withdraw()
-		arrival.End()
+		incoming.Withdraw()
+		incoming.End()
 		return nil, errGone
 	}
-	return arrival, nil
+	return incoming, nil
 }
 
 // fullRecords keeps TLS from cutting a frame into small records, each of which would cost a system call.
@@ -171,12 +171,12 @@ func handshake(conn *tls.Conn) error {
 // handshakeError converts the error of a dialer's handshake for secure.At.
 func handshakeError(own *certs.Credentials, err error) error {
 	if alert, is := errors.AsType[*net.OpError](err); is && alert.Op == "remote error" { // crypto/tls has no type for it
-		if alert.Err.Error() == alertCrowded.Error() {
-			return secure.ErrCrowded
+		if alert.Err.Error() == alertOverloaded.Error() {
+			return secure.ErrOverloaded
 		}
 		return secure.Alerted(own, alert.Err.Error())
 	}
-	if secure.OfCertificate(err) {
+	if secure.IsCertificateError(err) {
 		return secure.Rejected(err)
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
@@ -189,7 +189,7 @@ func handshakeError(own *certs.Credentials, err error) error {
 // crypto/tls collects handshake messages also after the handshake, and answers any number of key updates.
 type renewing struct {
 	io.ReadWriter
-	below *probation
+	below *limitedConn
 }
 
 func (r renewing) Read(b []byte) (int, error) {
@@ -198,13 +198,13 @@ func (r renewing) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// probation bounds what TLS reads from a socket.
-type probation struct {
+// limitedConn bounds what TLS reads from a socket.
+type limitedConn struct {
 	net.Conn
 	left int
 }
 
-func (p *probation) Read(b []byte) (int, error) {
+func (p *limitedConn) Read(b []byte) (int, error) {
 	if p.left == 0 {
 		return 0, errors.New("the messages of TLS itself are too large, or too many")
 	}

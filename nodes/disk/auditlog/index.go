@@ -44,12 +44,12 @@ type extent struct {
 }
 
 // extentOf describes lines. It calls each for every line.
-func extentOf(text []byte, each func(line []byte, s *audit.Skim)) extent {
+func extentOf(text []byte, each func(line []byte, s *audit.Scanner)) extent {
 	e := extent{First: audit.First(text).Position}
-	var s audit.Skim
+	var s audit.Scanner
 	for line := range bytes.Lines(text) {
 		of := s.Account.Of
-		if s.Read(line); e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
+		if s.Scan(line); e.Of == nil || s.Account.Of != of || s.Gap || s.Time.After(e.End) {
 			e.add(extent{End: s.Time, Of: []audit.Action{s.Account.Of}, Gaps: s.Gap})
 		}
 		each(line, &s)
@@ -161,7 +161,7 @@ func describe(text []byte, accounts map[audit.Account]int, work *throttle) block
 	keys := make(map[uint64]bool, len(text)>>10)
 	var last audit.Account // neighbours mostly have the same, so length is added only at a change
 	length := 0
-	e := extentOf(text, func(line []byte, s *audit.Skim) {
+	e := extentOf(text, func(line []byte, s *audit.Scanner) {
 		if !s.Gap {
 			if s.Account != last && length > 0 {
 				accounts[last], length = accounts[last]+length, 0

@@ -72,7 +72,7 @@ type Log struct {
 
 	// These belong to the writing goroutine.
 	translator audit.Translator
-	speller    audit.Speller
+	speller    audit.Encoder
 	// lines holds waiting records, and next is the position of the latest. last is that of the last record in the
 	// file.
 	lines      []byte
@@ -203,9 +203,9 @@ func (l *Log) complain(err error) {
 func (l *Log) Note(r audit.Record) {
 	l.counting.Lock()
 	defer l.counting.Unlock()
-	before := l.LeftOut()
+	before := l.Dropped()
 	l.Collector.Note(r)
-	if (r.Action == audit.Refused || r.Action == audit.ConnectionRefused) && l.LeftOut() > before {
+	if (r.Action == audit.Refused || r.Action == audit.ConnectionRefused) && l.Dropped() > before {
 		l.thinned++
 	}
 }
@@ -214,7 +214,7 @@ func (l *Log) Note(r audit.Record) {
 func (l *Log) Lost() uint64 {
 	l.counting.Lock()
 	defer l.counting.Unlock()
-	return l.LeftOut() - l.thinned + l.unwritten.Load()
+	return l.Dropped() - l.thinned + l.unwritten.Load()
 }
 
 // Search implements audit.Log. It always finds out something, or says that it has not begun: it never takes a busy log for
@@ -226,8 +226,8 @@ func (l *Log) Search(ctx context.Context, q audit.Query) (audit.Found, error) {
 		return audit.Found{}, errBusy
 	}
 	most := searchTime
-	if q.Patience > 0 {
-		most = min(most, q.Patience)
+	if q.Timeout > 0 {
+		most = min(most, q.Timeout)
 	}
 	turn, cancel := context.WithTimeout(ctx, most)
 	defer cancel()

@@ -284,7 +284,7 @@ func TestSearchesAreLimited(t *testing.T) {
 	answers := make(chan answer, 2*maxSearches)
 	for range cap(answers) {
 		go func() {
-			found, err := l.Search(t.Context(), audit.Query{Prefix: "/", Limit: 1, Patience: time.Second / 4})
+			found, err := l.Search(t.Context(), audit.Query{Prefix: "/", Limit: 1, Timeout: time.Second / 4})
 			answers <- answer{found, err}
 		}()
 	}
@@ -314,11 +314,11 @@ func TestThinnedRefusalsAreNoLoss(t *testing.T) {
 		l.Note(audit.Record{Action: audit.Refused, Principal: "mallory"})
 		l.Note(audit.Record{Action: audit.ConnectionRefused})
 	}
-	thinned := l.LeftOut()
+	thinned := l.Dropped()
 	require.NotZero(t, thinned)
 	assert.Zero(t, l.Lost())
 
 	note(l, 0, audit.MaxPending)
 	assert.NotZero(t, l.Lost())
-	assert.Equal(t, l.LeftOut()-thinned, l.Lost())
+	assert.Equal(t, l.Dropped()-thinned, l.Lost())
 }

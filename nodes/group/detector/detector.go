@@ -16,9 +16,9 @@ import (
 
 // Config sets the timing of a Detector.
 type Config struct {
-	// Every is how often a follower checks whether the leader has sent anything. If not, it asks the leader
+	// Interval is how often a follower checks whether the leader has sent anything. If not, it asks the leader
 	// whether it still leads. It must be positive.
-	Every time.Duration
+	Interval time.Duration
 	// Misses is how many of these checks in a row must find neither a message nor an answer before the follower
 	// considers the leader dead. It must be positive. If the leader has recently been slower than that allows, more are
 	// needed.
@@ -30,8 +30,8 @@ const forgetAfter = 100
 
 // Validate returns an error that names an invalid field.
 func (c Config) Validate() error {
-	if c.Every <= 0 || c.Misses < 1 {
-		return fmt.Errorf("detector: Every %v and Misses %d must be positive", c.Every, c.Misses)
+	if c.Interval <= 0 || c.Misses < 1 {
+		return fmt.Errorf("detector: Interval %v and Misses %d must be positive", c.Interval, c.Misses)
 	}
 	return nil
 }

@@ -105,7 +105,7 @@ func play(t *testing.T, f func(t *testing.T, c *cluster)) {
 		for _, name := range []string{"n1", "n2", "n3"} {
 			n := &node{cluster: c, name: name, term: 7, leads: name == "n1", lastIndex: 40, voters: []string{"n1", "n2", "n3"}}
 			n.pulse = make(chan struct{})
-			n.Detector = detector.New(name, detector.Config{Every: every, Misses: 4}, n, detector.Deps{
+			n.Detector = detector.New(name, detector.Config{Interval: every, Misses: 4}, n, detector.Deps{
 				Voters: n.votersNow, Ask: n.ask, Clock: mono, Logger: slog.New(slog.DiscardHandler),
 			})
 			c.nodes[name], c.delay[name] = n, time.Millisecond

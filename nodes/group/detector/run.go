@@ -10,16 +10,16 @@ const idleTicks = 3
 
 // Run watches the leader until ctx ends.
 //
-// While the log grows, it ticks after each Config.Every. Otherwise the leader's heartbeats cause the ticks, because they wake the
+// While the log grows, it ticks after each Config.Interval. Otherwise the leader's heartbeats cause the ticks, because they wake the
 // process anyway. The timer then only fires if a heartbeat is half a tick late.
 func (d *Detector) Run(ctx context.Context) {
 	// The timer is set after each tick. A node that was paused therefore counts the pause as one
 	// tick, however long it was, and does not blame the leader for it.
-	timer, worth := d.deps.Clock.NewTimer(d.cfg.Every), 1
+	timer, worth := d.deps.Clock.NewTimer(d.cfg.Interval), 1
 	defer func() { timer.Stop() }()
 	var index uint64
 	for watches := true; ; {
-		next := d.cfg.Every
+		next := d.cfg.Interval
 		select {
 		case <-ctx.Done():
 			return

@@ -92,7 +92,7 @@ func Begin(stores raftwire.Stores, s State, cfg Config) (Begun, error) {
 	}
 	var id identity.Renewed
 	if len(cfg.Others) > 0 {
-		id, err = identity.GoOnAlone(cfg.Cluster, identity.Alone{From: from, Epoch: number, Others: cfg.Others}, cfg.Rand)
+		id, err = identity.RecoverAlone(cfg.Cluster, identity.Recovery{From: from, Epoch: number, Others: cfg.Others}, cfg.Rand)
 	} else {
 		id, err = identity.Renew(cfg.Cluster, number, len(cfg.Members), cfg.Rand)
 	}

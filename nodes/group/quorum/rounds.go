@@ -13,9 +13,9 @@ import (
 type Config struct {
 	// Linger is how long a check for heartbeats alone waits for more of them. 0 disables the wait.
 	Linger time.Duration
-	// Again is how long after the start of a check the next one starts if the first has no majority
+	// RetryInterval is how long after the start of a check the next one starts if the first has no majority
 	// yet.
-	Again time.Duration
+	RetryInterval time.Duration
 	// Timeout is how long a request may wait before it fails with ErrNoQuorum.
 	Timeout time.Duration
 	// Queue is how many requests may wait. Further requests fail with ErrFull. Half of the queue is
@@ -26,7 +26,7 @@ type Config struct {
 // DefaultConfig returns a linger of 50 ms, another check after 250 ms, a timeout of 750 ms and a
 // queue of 65,536 requests.
 func DefaultConfig() Config {
-	return Config{Linger: 50 * time.Millisecond, Again: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, Queue: 65536}
+	return Config{Linger: 50 * time.Millisecond, RetryInterval: 250 * time.Millisecond, Timeout: 750 * time.Millisecond, Queue: 65536}
 }
 
 // Voters lists the voting members and sends them confirmation requests.
@@ -280,7 +280,7 @@ func (r *Checker) scheduleLocked() {
 	if len(r.running) == 0 {
 		wait = min(wait, r.waiting[0].since.Add(r.cfg.Linger).Sub(now))
 	} else {
-		wait = min(wait, r.running[len(r.running)-1].began.Add(r.cfg.Again).Sub(now))
+		wait = min(wait, r.running[len(r.running)-1].began.Add(r.cfg.RetryInterval).Sub(now))
 	}
 	r.timer = r.clock.AfterFunc(max(wait, 0), r.tick)
 }
@@ -311,7 +311,7 @@ func (r *Checker) tickLocked() []func() {
 		return fire
 	}
 	begin := len(r.running) == 0 && now.Sub(r.waiting[0].since) >= r.cfg.Linger ||
-		len(r.running) > 0 && now.Sub(r.running[len(r.running)-1].began) >= r.cfg.Again
+		len(r.running) > 0 && now.Sub(r.running[len(r.running)-1].began) >= r.cfg.RetryInterval
 	if begin && len(r.running) > 0 {
 		probe.Reached(probe.ConfirmAskedAgain)
 	}

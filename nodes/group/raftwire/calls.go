@@ -11,26 +11,26 @@ import (
 	"lockstep/transport/clocks"
 )
 
-// lane separates requests of different urgency into different streams.
-type lane uint8
+// streamClass separates requests of different urgency into different streams.
+type streamClass uint8
 
 const (
-	laneAppend    lane = 1
-	laneHeartbeat lane = 2
-	laneControl   lane = 3
+	classAppend    streamClass = 1
+	classHeartbeat streamClass = 2
+	classControl   streamClass = 3
 )
 
 // call describes the destination and the timeout of a request.
 type call struct {
 	node    string
-	lane    lane
+	class   streamClass
 	timeout time.Duration
 }
 
 // route identifies the streams that a call may use.
 type route struct {
-	node string
-	lane lane
+	node  string
+	class streamClass
 }
 
 // pool keeps idle streams. A call uses its stream exclusively from request to response. The stream
@@ -123,7 +123,7 @@ func (p *pool) reuse(c call) (*callStream, error) {
 	if p.closed {
 		return nil, ErrStopped
 	}
-	at := route{c.node, c.lane}
+	at := route{c.node, c.class}
 	for idle := p.idle[at]; len(idle) > 0; {
 		s := idle[len(idle)-1]
 		idle = idle[:len(idle)-1]
@@ -140,7 +140,7 @@ func (p *pool) put(s *callStream, c call) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.busy, s)
-	at := route{c.node, c.lane}
+	at := route{c.node, c.class}
 	if p.closed || len(p.idle[at]) >= maxIdleStreams {
 		s.out.Stream.Reset()
 		return

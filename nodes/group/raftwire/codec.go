@@ -47,8 +47,8 @@ const (
 	flagTransfer       = 1
 )
 
-// errGarbage is wrapped by every decoding error.
-var errGarbage = errors.New("raftwire: garbage on a raft stream")
+// errMalformed is wrapped by every decoding error.
+var errMalformed = errors.New("raftwire: garbage on a raft stream")
 
 // cursor reads a frame. After the first error it returns zero values.
 type cursor struct {
@@ -58,7 +58,7 @@ type cursor struct {
 
 func (c *cursor) fail(format string, args ...any) {
 	if c.err == nil {
-		c.err = fmt.Errorf("%w: "+format, append([]any{errGarbage}, args...)...)
+		c.err = fmt.Errorf("%w: "+format, append([]any{errMalformed}, args...)...)
 		c.rest = nil
 	}
 }
@@ -145,7 +145,7 @@ func header(node []byte) raft.RPCHeader {
 func checkConfiguration(data []byte) (err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("%w: configuration: %v", errGarbage, reason)
+			err = fmt.Errorf("%w: configuration: %v", errMalformed, reason)
 		}
 	}()
 	raft.DecodeConfiguration(data)

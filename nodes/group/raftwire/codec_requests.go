@@ -162,7 +162,7 @@ func decodeInstall(frame, node []byte) (*raft.InstallSnapshotRequest, error) {
 // decodeRequest decodes any request except a snapshot installation.
 func decodeRequest(frame, node []byte) (any, error) {
 	if len(frame) == 0 {
-		return nil, fmt.Errorf("%w: empty frame", errGarbage)
+		return nil, fmt.Errorf("%w: empty frame", errMalformed)
 	}
 	switch kind, body := message(frame[0]), frame[1:]; kind {
 	case msgAppend:
@@ -175,8 +175,8 @@ func decodeRequest(frame, node []byte) (any, error) {
 		return decodeTimeoutNow(body, node)
 	case msgAppendReply, msgVoteReply, msgPreVoteReply, msgTimeoutNowReply,
 		msgInstall, msgInstallReply, msgFailure:
-		return nil, fmt.Errorf("%w: message %d is no request of this stream", errGarbage, kind)
+		return nil, fmt.Errorf("%w: message %d is no request of this stream", errMalformed, kind)
 	default:
-		return nil, fmt.Errorf("%w: unknown message %d", errGarbage, kind)
+		return nil, fmt.Errorf("%w: unknown message %d", errMalformed, kind)
 	}
 }

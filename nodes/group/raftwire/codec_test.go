@@ -158,7 +158,7 @@ func TestGarbageIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := decodeRequest(frame, testNode)
-			require.ErrorIs(t, err, errGarbage)
+			require.ErrorIs(t, err, errMalformed)
 		})
 	}
 }

@@ -87,7 +87,7 @@ func startReal(b *testing.B) *raftwire.Raft {
 		require.NoError(b, err)
 		network, err := quic.New(quic.DefaultConfig(), quic.Deps{
 			Sockets: func(address string) (net.PacketConn, error) { return quic.UDP(address) },
-			Gate:    secure.Fixed(credentials),
+			Auth:    secure.Fixed(credentials),
 		})
 		require.NoError(b, err)
 		l, err := network.Listen("127.0.0.1:0")

@@ -186,7 +186,7 @@ func TestGarbageClosesTheStreamAndNothingElse(t *testing.T) {
 			out := follower.speak(leader.name, c.purpose, c.frame)
 			_, err := out.Read()
 			require.ErrorIs(t, err, transport.ErrReset)
-			require.EqualValues(t, i+1, leader.raft.Stats().Garbage)
+			require.EqualValues(t, i+1, leader.raft.Stats().Malformed)
 		}
 		snapshot := &raft.InstallSnapshotRequest{
 			SnapshotVersion: 1, Term: leader.raft.Term() + 1, LastLogIndex: 1 << 40, LastLogTerm: 1, Size: 3,

@@ -49,7 +49,7 @@ func (t *Transport) serveRaft(ctx context.Context, in *peers.Inbound) error {
 			return err
 		}
 		noteRequest(t.tracing, tracing.Received, request)
-		answer, err := t.gate.pass(ctx, request, answers)
+		answer, err := t.dispatcher.pass(ctx, request, answers)
 		if err != nil {
 			return nil //nolint:nilerr // the sender has given up, which is not worth a line in the log
 		}
@@ -68,7 +68,7 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 		return err
 	}
 	if len(received) == 0 || message(received[0]) != msgInstall {
-		return fmt.Errorf("%w: a bulk stream begins with the snapshot's head", errGarbage)
+		return fmt.Errorf("%w: a bulk stream begins with the snapshot's head", errMalformed)
 	}
 	request, err := decodeInstall(received[1:], []byte(in.Hello.GetFromNode()))
 	if err == nil {
@@ -78,7 +78,7 @@ func (t *Transport) serveBulk(ctx context.Context, in *peers.Inbound) error {
 		return err
 	}
 	data := &chunks{stream: in.Stream, frames: in.Frames, left: request.Size, t: t}
-	answer, drained, err := t.gate.install(ctx, request, data)
+	answer, drained, err := t.dispatcher.install(ctx, request, data)
 	if err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func (t *Transport) answer(stream transport.Stream, frame []byte, answer raft.RP
 
 // ended logs why a stream of another node was closed, unless the reason is routine.
 func (t *Transport) ended(in *peers.Inbound, err error) {
-	if errors.Is(err, errGarbage) || errors.Is(err, transport.ErrFrameTooLarge) {
+	if errors.Is(err, errMalformed) || errors.Is(err, transport.ErrFrameTooLarge) {
 		t.counts.garbage.Add(1)
 		t.logger.Error("a node sent garbage, its stream is closed",
 			"peer", in.Hello.GetFromNode(), "purpose", in.Stream.Purpose(), "error", err)
@@ -150,9 +150,9 @@ func (c *chunks) next() ([]byte, error) {
 	case len(chunk) == 0 && c.left == 0:
 		return nil, io.EOF
 	case len(chunk) == 0:
-		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errGarbage, c.left)
+		return nil, fmt.Errorf("%w: %d bytes of the snapshot are missing", errMalformed, c.left)
 	case int64(len(chunk)) > c.left:
-		return nil, fmt.Errorf("%w: the snapshot is longer than announced", errGarbage)
+		return nil, fmt.Errorf("%w: the snapshot is longer than announced", errMalformed)
 	}
 	c.left -= int64(len(chunk))
 	return chunk, nil

@@ -84,7 +84,7 @@ func TestSnapshotOnDemand(t *testing.T) {
 }
 
 // TestU9_DelayedInstallationChangesNothing sends a follower the leader's snapshot long after the
-// follower has passed it, as a slow network could. Without the gate, and with this kind of log
+// follower has passed it, as a slow network could. Without the dispatcher, and with this kind of log
 // store, the follower's machine would move back, and its log with acknowledged entries would be
 // deleted.
 func TestU9_DelayedInstallationChangesNothing(t *testing.T) {

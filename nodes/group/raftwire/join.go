@@ -7,8 +7,8 @@ import (
 	"lockstep/internal/probe"
 )
 
-// anew tells the operator what to do about a disk that lost data which the node had acknowledged.
-const anew = "remove the node's data directory, start it again, and run `lockstep members replace NODE`"
+// replaceDiskAdvice tells the operator what to do about a disk that lost data which the node had acknowledged.
+const replaceDiskAdvice = "remove the node's data directory, start it again, and run `lockstep members replace NODE`"
 
 // joinLog ensures, before Raft starts, that the log continues the newest durable snapshot (rule
 // U4). If the log ends before the snapshot's last entry, or has a different entry at that position,
@@ -25,7 +25,7 @@ func joinLog(log *logStore, newest position, logger *slog.Logger) error {
 		return nil
 	case first > newest.index+1:
 		return fmt.Errorf("%w: the log begins at %d, the newest snapshot ends at %d: %s",
-			ErrGap, first, newest.index, anew)
+			ErrGap, first, newest.index, replaceDiskAdvice)
 	case newest.index == 0 || first == newest.index+1:
 		return nil
 	}

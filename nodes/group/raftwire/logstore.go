@@ -31,8 +31,8 @@ type logStore struct {
 	early  atomic.Pointer[earlyWrite]
 	writer transport.WorkerPool
 
-	bytes atomic.Uint64
-	news  news
+	bytes   atomic.Uint64
+	changed notifier
 }
 
 func newLogStore(inner raft.LogStore, g *guard) *logStore {
@@ -86,7 +86,7 @@ func (s *logStore) GetLog(index uint64, e *raft.Log) error {
 		s.guard.failed("log store: reading entry %d: %w", index, err)
 	}
 	if err := unsealEntry(e, index); err != nil {
-		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, anew)
+		s.guard.failed("log store: entry %d is %w: this disk can no longer be trusted; %s", index, err, replaceDiskAdvice)
 	}
 	s.changes.read(e)
 	return nil
@@ -114,7 +114,7 @@ func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	} else {
 		s.write(entries)
 	}
-	s.news.tell()
+	s.changed.notify()
 	return nil
 }
 

@@ -108,7 +108,7 @@ func (r *Raft) Campaign() error {
 	}
 	ctx, cancel := r.transport.within(campaignWait)
 	defer cancel()
-	_, err := r.transport.gate.pass(ctx,
+	_, err := r.transport.dispatcher.pass(ctx,
 		&raft.TimeoutNowRequest{RPCHeader: header([]byte(r.transport.cfg.Node))}, make(chan raft.RPCResponse, 1))
 	return err
 }

@@ -73,11 +73,11 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 	if err := r.log.changes.resume(r.stable, r.snapshots); err != nil {
 		return nil, err
 	}
-	r.transport = newTransport(cfg, deps, &gate{
+	r.transport = newTransport(cfg, deps, &dispatcher{
 		consumer: make(chan raft.RPC), log: r.log, snapshots: r.snapshots, stable: r.stable, guard: g,
 		clock:    deps.Clocks.Mono,
 		pulse:    make(chan struct{}, 1),
-		patience: patience{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout},
+		timeouts: queueTimeouts{call: cfg.CallTimeout, appends: cfg.AppendTimeout, install: cfg.RestoreTimeout},
 		repeats:  repeats{bound: cfg.MaxInstalls},
 	})
 	r.raft, err = raft.NewRaft(cfg.raft(deps), r.fsm, r.log, r.stable, r.snapshots, r.transport)
@@ -86,7 +86,7 @@ func Open(cfg Config, deps Deps) (*Raft, error) {
 		return nil, fmt.Errorf("raftwire: %w", err)
 	}
 	r.log.changes.running.Store(r.raft)
-	r.transport.gate.voters.raft.Store(r.raft)
+	r.transport.dispatcher.voters.raft.Store(r.raft)
 	r.observe()
 	return r, nil
 }
@@ -153,8 +153,8 @@ func (r *Raft) observe() {
 					}
 				}
 				wake(r.changes)
-				wake(r.transport.gate.pulse)
-				r.log.news.tell()
+				wake(r.transport.dispatcher.pulse)
+				r.log.changed.notify()
 			case <-r.stopped:
 				return
 			}

@@ -18,8 +18,8 @@ type Stats struct {
 	Installs, InstallsDrained uint64
 	// LogBytes counts the bytes that were written to the log.
 	LogBytes uint64
-	// Garbage counts streams that were closed because another node sent malformed data.
-	Garbage uint64
+	// Malformed counts streams that were closed because another node sent malformed data.
+	Malformed uint64
 }
 
 // Stats returns the node's counters and positions. It reads the log's bounds from the store.
@@ -35,7 +35,7 @@ func (r *Raft) Stats() Stats {
 		Installs:        r.transport.counts.installs.Load(),
 		InstallsDrained: r.transport.counts.drained.Load(),
 		LogBytes:        r.log.bytes.Load(),
-		Garbage:         r.transport.counts.garbage.Load(),
+		Malformed:       r.transport.counts.garbage.Load(),
 	}
 }
 
@@ -73,14 +73,14 @@ func (s State) String() string {
 
 var stateNames = map[State]string{Follower: "follower", Candidate: "candidate", Leader: "leader", Stopped: "stopped"}
 
-// Glance is the part of a Raft node's status that needs no access to its stores.
-type Glance struct {
+// Status is the part of a Raft node's status that needs no access to its stores.
+type Status struct {
 	State         State
 	Term          uint64
 	SnapshotIndex uint64
 }
 
-// Glance returns the node's status. Unlike Stats, it never waits for a store.
-func (r *Raft) Glance() Glance {
-	return Glance{State: stateOf(r.raft.State()), Term: r.Term(), SnapshotIndex: r.snapshots.newest().index}
+// Status returns the node's status. Unlike Stats, it never waits for a store.
+func (r *Raft) Status() Status {
+	return Status{State: stateOf(r.raft.State()), Term: r.Term(), SnapshotIndex: r.snapshots.newest().index}
 }

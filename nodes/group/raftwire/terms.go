@@ -12,12 +12,12 @@ const MaxTermsAhead = 1 << 32
 
 // possible returns an error if another node names a term that this cluster cannot have reached.
 func (t *Transport) possible(node string, term uint64) error {
-	running := t.gate.voters.raft.Load()
+	running := t.dispatcher.voters.raft.Load()
 	if running == nil || term <= running.CurrentTerm()+MaxTermsAhead {
 		return nil
 	}
 	return fmt.Errorf("%w: %s is in term %d, and this node in term %d; remove the data directory of %s, and run `lockstep members replace %s`",
-		errGarbage, node, term, running.CurrentTerm(), node, node)
+		errMalformed, node, term, running.CurrentTerm(), node, node)
 }
 
 // decode decodes the answer of another node into a response, and refuses it if its term is not possible.

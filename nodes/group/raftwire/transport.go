@@ -37,9 +37,9 @@ type Transport struct {
 	tracing *tracing.Recorder
 	// acknowledged may be nil.
 	acknowledged func(node string, term, index uint64)
-	gate         *gate
+	dispatcher   *dispatcher
 	pool         pool
-	rhythm       rhythm
+	heartbeats   heartbeatSchedule
 	// transferring counts the running calls of Raft.Transfer. No pipeline begins to rest during one.
 	transferring atomic.Int64
 	// life is canceled by Close.
@@ -49,13 +49,13 @@ type Transport struct {
 	counts struct{ installs, drained, garbage atomic.Uint64 }
 }
 
-func newTransport(cfg Config, deps Deps, g *gate) *Transport {
+func newTransport(cfg Config, deps Deps, g *dispatcher) *Transport {
 	t := &Transport{
 		cfg: cfg, peers: deps.Peers, clock: deps.Clocks.Mono, logger: deps.Logger,
-		tracing: deps.Tracing, acknowledged: deps.Acknowledged, gate: g,
+		tracing: deps.Tracing, acknowledged: deps.Acknowledged, dispatcher: g,
 	}
 	t.life, t.end = context.WithCancel(context.Background())
-	t.rhythm = rhythm{origin: t.clock.Now(), due: map[string]time.Time{}}
+	t.heartbeats = heartbeatSchedule{origin: t.clock.Now(), due: map[string]time.Time{}}
 	t.pool = pool{t: t, idle: map[route][]*callStream{}, busy: map[*callStream]struct{}{}}
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeRaft, t.handler(t.serveRaft))
 	deps.Peers.Handle(lockstepv1.Hello_KIND_PEER, transport.PurposeBulk, t.handler(t.serveBulk))
@@ -63,7 +63,7 @@ func newTransport(cfg Config, deps Deps, g *gate) *Transport {
 }
 
 // Consumer returns the channel from which Raft takes requests.
-func (t *Transport) Consumer() <-chan raft.RPC { return t.gate.consumer }
+func (t *Transport) Consumer() <-chan raft.RPC { return t.dispatcher.consumer }
 
 // LocalAddr returns this node's ID.
 func (t *Transport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.cfg.Node) }
@@ -86,9 +86,9 @@ func (t *Transport) AppendEntries(
 	encode := func(dst []byte) []byte { return encodeAppend(dst, request) }
 	if isHeartbeat(request) {
 		t.awaitBeat(string(id))
-		err := t.pool.call(call{string(id), laneHeartbeat, t.cfg.CallTimeout}, encode, response)
+		err := t.pool.call(call{string(id), classHeartbeat, t.cfg.CallTimeout}, encode, response)
 		if err == nil && response.Term > request.Term {
-			t.gate.log.news.tell() // Raft learns of a later term only from an append, so the rest must end
+			t.dispatcher.log.changed.notify() // Raft learns of a later term only from an append, so the rest must end
 		}
 		return err
 	}
@@ -98,7 +98,7 @@ func (t *Transport) AppendEntries(
 		return fmt.Errorf("raftwire: %w", err)
 	}
 	note(t.tracing, tracing.Sending, request.Entries)
-	if err := t.pool.call(call{string(id), laneAppend, t.cfg.AppendTimeout}, encode, response); err != nil {
+	if err := t.pool.call(call{string(id), classAppend, t.cfg.AppendTimeout}, encode, response); err != nil {
 		return err
 	}
 	note(t.tracing, tracing.Agreed, request.Entries)
@@ -110,7 +110,7 @@ func (t *Transport) AppendEntries(
 // (rule E1). It also reports which committed entries the other node has acknowledged.
 func (t *Transport) stored(node string, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) {
 	if n := len(request.Entries); n > 0 && response.Success {
-		t.gate.log.syncBeforeCommit(request.Entries[n-1].Index)
+		t.dispatcher.log.syncBeforeCommit(request.Entries[n-1].Index)
 	}
 	if t.acknowledged != nil && response.Success {
 		t.acknowledged(node, request.Term, min(request.PrevLogEntry+uint64(len(request.Entries)), request.LeaderCommitIndex))
@@ -125,11 +125,11 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 func (t *Transport) RequestVote(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse,
 ) error {
-	if answer, abstains := t.gate.abstains(request).(*raft.RequestVoteResponse); abstains {
+	if answer, abstains := t.dispatcher.abstains(request).(*raft.RequestVoteResponse); abstains {
 		*response = *answer
 		return nil
 	}
-	return t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+	return t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeVote(dst, request) }, response)
 }
 
@@ -137,11 +137,11 @@ func (t *Transport) RequestVote(
 func (t *Transport) RequestPreVote(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse,
 ) error {
-	if answer, abstains := t.gate.abstains(request).(*raft.RequestPreVoteResponse); abstains {
+	if answer, abstains := t.dispatcher.abstains(request).(*raft.RequestPreVoteResponse); abstains {
 		*response = *answer
 		return nil
 	}
-	err := t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+	err := t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodePreVote(dst, request) }, response)
 	// Raft searches the error text for certain words and treats a match as a granted pre-vote. Text
 	// from another node must therefore not reach Raft.
@@ -156,7 +156,7 @@ func (t *Transport) RequestPreVote(
 func (t *Transport) TimeoutNow(
 	id raft.ServerID, _ raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
 ) error {
-	return t.pool.call(call{string(id), laneControl, t.cfg.CallTimeout},
+	return t.pool.call(call{string(id), classControl, t.cfg.CallTimeout},
 		func(dst []byte) []byte { return encodeTimeoutNow(dst, request) }, response)
 }
 

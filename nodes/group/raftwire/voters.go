@@ -53,13 +53,13 @@ func (p Past) With(term, lastTerm, lastIndex uint64) Past {
 // duration within has elapsed.
 func (r *Raft) Abstain(past Past, within time.Duration) {
 	past.until = r.deps.Clocks.Mono.Now().Add(within)
-	r.transport.gate.voters.past.Store(&past)
+	r.transport.dispatcher.voters.past.Store(&past)
 }
 
 // abstains returns the refusal for a vote request in which this node must not take part, as voter
 // or as candidate. It returns nil if the node may take part. Pre-votes are allowed in any term:
 // they are not binding, and lead a candidate that lags to a later term.
-func (g *gate) abstains(request any) any {
+func (g *dispatcher) abstains(request any) any {
 	past := g.voters.past.Load()
 	if past == nil {
 		return nil
@@ -80,7 +80,7 @@ func (g *gate) abstains(request any) any {
 
 // lacks reports whether a log that ends at last may lack entries that this node has acknowledged in
 // the past.
-func (g *gate) lacks(past *Past, last position) bool {
+func (g *dispatcher) lacks(past *Past, last position) bool {
 	return last.before(past.last) && !g.holds(past.last) && g.clock.Now().Before(past.until)
 }
 
@@ -128,4 +128,4 @@ func (e *voters) misled(running *raft.Raft) raft.ServerAddress {
 
 // Suspect says whether this node considers its leader dead. While it does, it grants votes and pre-votes as if it
 // knew no leader.
-func (r *Raft) Suspect(dead bool) { r.transport.gate.voters.suspects.Store(dead) }
+func (r *Raft) Suspect(dead bool) { r.transport.dispatcher.voters.suspects.Store(dead) }

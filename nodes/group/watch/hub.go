@@ -44,7 +44,7 @@ type Hub struct {
 
 	// A stream has a turn while it works, and none while it waits or writes. So the node's other work waits for few of
 	// them.
-	turns *share.Turns
+	turns *share.FairSemaphore
 	// scratches has one for each turn.
 	scratches chan *scratch
 	pace      *pace
@@ -76,7 +76,7 @@ func New(cfg Config) (*Hub, error) {
 	turns := max(1, runtime.GOMAXPROCS(0)/2)
 	h := &Hub{
 		cfg: cfg, ring: make([]*[chunkEvents]engine.Event, min(cfg.Events, cfg.Bytes/eventBytes)/chunkEvents+1),
-		watches: make(map[string]int), turns: share.NewTurns(turns), scratches: make(chan *scratch, turns), pace: newPace(),
+		watches: make(map[string]int), turns: share.NewFairSemaphore(turns), scratches: make(chan *scratch, turns), pace: newPace(),
 	}
 	for range turns {
 		h.scratches <- &scratch{events: make([]engine.Event, 0, readEvents)}

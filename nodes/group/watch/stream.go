@@ -315,7 +315,7 @@ func (p *pump) takeTurn() {
 			p.broken = errStopped
 		}
 	}
-	p.hub.turns.Begin(p.deps.Principal)
+	p.hub.turns.Acquire(p.deps.Principal)
 	p.work, p.scratch, p.began = 0, <-p.hub.scratches, p.deps.Clock.Now()
 }
 
@@ -324,6 +324,6 @@ func (p *pump) endTurn() {
 	p.work += min(p.deps.Clock.Since(p.began), longestTurn)
 	p.hub.scratches <- p.scratch
 	p.scratch = nil
-	p.hub.turns.End()
+	p.hub.turns.Release()
 	<-p.load.working
 }

@@ -23,8 +23,8 @@ func (a Anyone) Introduce(string) *lockstepv1.Introduction {
 // Admit accepts every node.
 func (Anyone) Admit(string, *lockstepv1.Introduction) *lockstepv1.Problem { return nil }
 
-// Stranger returns false.
-func (Anyone) Stranger(string) bool { return false }
+// NonMember returns false.
+func (Anyone) NonMember(string) bool { return false }
 
 // Relays returns true.
 func (Anyone) Relays(string) bool { return true }

@@ -14,8 +14,8 @@ type Agenda[T any] struct {
 	lock   sync.Locker
 	happen func(T)
 
-	heap []entry[T]
-	turn uint64
+	heap     []entry[T]
+	sequence uint64
 	// armed is when the timer fires, or negative if the timer is not running.
 	armed time.Duration
 	timer clockwork.Timer
@@ -23,9 +23,9 @@ type Agenda[T any] struct {
 
 // entry is one scheduled event. turn orders events that are due at the same time.
 type entry[T any] struct {
-	due  time.Duration
-	turn uint64
-	what T
+	due      time.Duration
+	sequence uint64
+	what     T
 }
 
 // New returns an empty agenda. It calls happen for each event that is due, with lock held. happen
@@ -40,8 +40,8 @@ func (a *Agenda[T]) Now() time.Duration { return a.mono.Now().Sub(a.began) }
 // Add schedules an event at due, on the time scale of Now. If due has already passed, the event
 // happens soon after the lock is released, or at the next Settle.
 func (a *Agenda[T]) Add(due time.Duration, what T) {
-	a.turn++
-	a.push(entry[T]{due, a.turn, what})
+	a.sequence++
+	a.push(entry[T]{due, a.sequence, what})
 	a.arm()
 }
 
@@ -94,7 +94,7 @@ func (a *Agenda[T]) fire() {
 }
 
 func (e *entry[T]) before(f *entry[T]) bool {
-	return e.due < f.due || e.due == f.due && e.turn < f.turn
+	return e.due < f.due || e.due == f.due && e.sequence < f.sequence
 }
 
 func (a *Agenda[T]) push(e entry[T]) {

@@ -10,10 +10,10 @@ type Config struct {
 	// Latency is how long packets take between any two hosts, unless SetLink changes it. It must
 	// not be negative.
 	Latency time.Duration
-	// MTU is the maximum size of a packet in bytes, at least LeastMTU. Larger packets are dropped
+	// MTU is the maximum size of a packet in bytes, at least MinMTU. Larger packets are dropped
 	// silently.
 	MTU int
-	// Queue is the size in bytes of the queue in front of a way with limited bandwidth. It must be
+	// Queue is the size in bytes of the queue in front of a link with limited bandwidth. It must be
 	// at least MTU. Packets that do not fit are dropped.
 	Queue int
 	// SocketBuffer is the size in bytes of a socket's receive buffer. It must be at least MTU.
@@ -21,8 +21,8 @@ type Config struct {
 	SocketBuffer int
 }
 
-// LeastMTU is the packet size that QUIC requires.
-const LeastMTU = 1280
+// MinMTU is the packet size that QUIC requires.
+const MinMTU = 1280
 
 // DefaultConfig returns a Config that resembles Linux hosts in a data centre, without latency.
 func DefaultConfig() Config {
@@ -36,7 +36,7 @@ func (c Config) Validate() error {
 		value, least int64
 	}{
 		{"Latency", int64(c.Latency), 0},
-		{"MTU", int64(c.MTU), LeastMTU},
+		{"MTU", int64(c.MTU), MinMTU},
 		{"Queue", int64(c.Queue), int64(c.MTU)},
 		{"SocketBuffer", int64(c.SocketBuffer), int64(c.MTU)},
 	} {

@@ -62,8 +62,8 @@ func newContractWorld(t *testing.T, settings transporttest.Settings, q simnet.Qu
 	server, serverNet := at("server", node)
 	_, clientNet := at("client", client)
 	_, strangerNet := at("stranger", stranger)
-	for _, way := range [][2]string{{"client", "server"}, {"server", "client"}} {
-		net.SetLink(way[0], way[1], q)
+	for _, link := range [][2]string{{"client", "server"}, {"server", "client"}} {
+		net.SetLink(link[0], link[1], q)
 	}
 	return transporttest.Fixture{
 		Server: serverNet, Client: clientNet, Stranger: strangerNet,
@@ -134,7 +134,7 @@ func newNetwork(tb testing.TB, cfg quic.Config, h *datagrams.Host, credentials *
 	h.SetResetKey(credentials.ResetKey())
 	n, err := quic.New(cfg, quic.Deps{
 		Sockets: h.Sockets,
-		Gate:    secure.Fixed(credentials),
+		Auth:    secure.Fixed(credentials),
 	})
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, n.Close()) })

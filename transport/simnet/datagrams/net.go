@@ -21,13 +21,13 @@ type Net struct {
 	mu     sync.Mutex
 	hosts  map[string]*Host // never iterated, because the order is random
 	byIP   map[netip.Addr]*Host
-	ways   map[ends]*way
+	links  map[ends]*link
 	agenda *agenda.Agenda[*packet]
 	spare  []*packet // for reuse
 	tally  simnet.Tally
 }
 
-// ends are the two hosts of a way.
+// ends are the two hosts of a link.
 type ends struct{ from, to string }
 
 // New returns a network without hosts. Deps.Mono must be the clock on which users of the sockets
@@ -38,7 +38,7 @@ func New(deps simnet.Deps, cfg Config) *Net {
 	}
 	n := &Net{
 		deps: deps, cfg: cfg,
-		hosts: map[string]*Host{}, byIP: map[netip.Addr]*Host{}, ways: map[ends]*way{},
+		hosts: map[string]*Host{}, byIP: map[netip.Addr]*Host{}, links: map[ends]*link{},
 	}
 	n.agenda = agenda.New(deps.Mono, &n.mu, n.arrive)
 	return n
@@ -74,23 +74,23 @@ func (n *Net) host(name string) *Host {
 	return h
 }
 
-// way returns the way from one host to another. The hosts need not exist yet.
-func (n *Net) way(from, to string) *way {
+// link returns the link from one host to another. The hosts need not exist yet.
+func (n *Net) link(from, to string) *link {
 	between := ends{from, to}
-	w, known := n.ways[between]
+	w, known := n.links[between]
 	if !known {
-		w = &way{net: n, ends: between, quality: simnet.Quality{Latency: n.cfg.Latency}}
-		n.ways[between] = w
+		w = &link{net: n, ends: between, quality: simnet.Quality{Latency: n.cfg.Latency}}
+		n.links[between] = w
 	}
 	return w
 }
 
 // note counts and traces an event of a packet.
-func (n *Net) note(what simnet.What, w *way, size int) {
+func (n *Net) note(what simnet.EventKind, w *link, size int) {
 	n.tally[what]++
 	if n.deps.Trace != nil {
-		n.deps.Trace(simnet.Happening{
-			At: n.agenda.Now(), What: what, From: w.ends.from, To: w.ends.to, Bytes: size,
+		n.deps.Trace(simnet.Event{
+			At: n.agenda.Now(), Kind: what, From: w.ends.from, To: w.ends.to, Bytes: size,
 		})
 	}
 }

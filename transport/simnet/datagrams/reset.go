@@ -11,18 +11,18 @@ import (
 const (
 	// idLength is the length of quic-go's connection IDs. A test fails if it changes.
 	idLength = 4
-	// maxLately is the maximum number of connections that a way remembers. lately is for how long
+	// maxFlows is the maximum number of connections that a link remembers. lately is for how long
 	// it remembers them, which is longer than an idle timeout.
-	maxLately = 256
-	lately    = 10 * time.Second
+	maxFlows    = 256
+	flowTimeout = 10 * time.Second
 	// resetSize is the size of a stateless reset, which looks like a short packet.
 	resetSize = 40
 	tokenSize = 16
 )
 
-// spoken is a connection as observed on a way: the receiver's ID for it, and the time of the last
+// flow is a connection as observed on a link: the receiver's ID for it, and the time of the last
 // packet.
-type spoken struct {
+type flow struct {
 	id   [idLength]byte
 	from *net.UDPAddr
 	to   uint16
@@ -40,30 +40,30 @@ func connectionID(data []byte) (id [idLength]byte, short bool) {
 
 // hears records a packet on a connection. It ignores connections that were reset, because the
 // sender may not have received the reset yet.
-func (w *way) hears(id [idLength]byte, from *net.UDPAddr, to uint16) {
+func (w *link) hears(id [idLength]byte, from *net.UDPAddr, to uint16) {
 	if slices.Contains(w.reset, id) {
 		return
 	}
 	now := w.net.agenda.Now()
-	for i := len(w.lately) - 1; i >= 0; i-- {
-		if s := &w.lately[i]; s.id == id && s.from == from && s.to == to {
+	for i := len(w.flows) - 1; i >= 0; i-- {
+		if s := &w.flows[i]; s.id == id && s.from == from && s.to == to {
 			s.at = now
 			return
 		}
 	}
-	if len(w.lately) == maxLately {
-		w.lately = slices.DeleteFunc(w.lately, func(s spoken) bool { return s.at < now-lately })
+	if len(w.flows) == maxFlows {
+		w.flows = slices.DeleteFunc(w.flows, func(s flow) bool { return s.at < now-flowTimeout })
 	}
-	if len(w.lately) == maxLately {
-		w.lately = append(w.lately[:0], w.lately[1:]...)
+	if len(w.flows) == maxFlows {
+		w.flows = append(w.flows[:0], w.flows[1:]...)
 	}
-	w.lately = append(w.lately, spoken{id, from, to, now})
+	w.flows = append(w.flows, flow{id, from, to, now})
 }
 
-// forge sends a stateless reset (RFC 9000, 10.3) in the receiver's name to the sender on a way, as
-// if the receiver had forgotten the connection. The reset arrives even if the opposite way is cut.
+// forge sends a stateless reset (RFC 9000, 10.3) in the receiver's name to the sender on a link, as
+// if the receiver had forgotten the connection. The reset arrives even if the opposite link is cut.
 // forge reports whether it succeeded.
-func (n *Net) forge(w *way, c spoken) bool {
+func (n *Net) forge(w *link, c flow) bool {
 	liar, victim := n.hosts[w.ends.to], n.hosts[w.ends.from]
 	s, open := victim.sockets[uint16(c.from.Port)]
 	if !open || !liar.hasKey {
@@ -82,17 +82,17 @@ func (n *Net) forge(w *way, c spoken) bool {
 	return s.keep(packet, &net.UDPAddr{IP: liar.ip.AsSlice(), Port: int(c.to)})
 }
 
-// forgeAll resets the connections that were recently used on a way, and returns their number.
-func (n *Net) forgeAll(w *way) int {
+// forgeAll resets the connections that were recently used on a link, and returns their number.
+func (n *Net) forgeAll(w *link) int {
 	forged := 0
-	since := n.agenda.Now() - lately
-	for _, c := range w.lately {
+	since := n.agenda.Now() - flowTimeout
+	for _, c := range w.flows {
 		if c.at >= since && n.forge(w, c) {
 			forged++
 			w.reset = append(w.reset, c.id)
 		}
 	}
-	w.lately = nil
-	w.reset = w.reset[max(0, len(w.reset)-maxLately):]
+	w.flows = nil
+	w.reset = w.reset[max(0, len(w.reset)-maxFlows):]
 	return forged
 }

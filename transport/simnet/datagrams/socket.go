@@ -112,7 +112,7 @@ func (s *socket) WriteTo(p []byte, to net.Addr) (int, error) {
 		return 0, s.failed("write", net.ErrClosed)
 	}
 	if there, known := n.byIP[address.AddrPort().Addr().Unmap()]; known {
-		n.way(s.host.name, there.name).send(s.local, uint16(address.Port), p)
+		n.link(s.host.name, there.name).send(s.local, uint16(address.Port), p)
 	}
 	return len(p), nil
 }

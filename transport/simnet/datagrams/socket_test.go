@@ -91,7 +91,7 @@ func TestConfig_Validate(t *testing.T) {
 	require.NoError(t, datagrams.DefaultConfig().Validate())
 	for name, change := range map[string]func(*datagrams.Config){
 		"Latency":      func(c *datagrams.Config) { c.Latency = -1 },
-		"MTU":          func(c *datagrams.Config) { c.MTU = datagrams.LeastMTU - 1 },
+		"MTU":          func(c *datagrams.Config) { c.MTU = datagrams.MinMTU - 1 },
 		"Queue":        func(c *datagrams.Config) { c.Queue = c.MTU - 1 },
 		"SocketBuffer": func(c *datagrams.Config) { c.SocketBuffer = 0 },
 	} {

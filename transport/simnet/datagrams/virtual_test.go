@@ -38,7 +38,7 @@ func inVirtualTime(t *testing.T, seed uint64, change func(*datagrams.Config), te
 		w.began = w.clock.Now()
 		w.Net = datagrams.New(simnet.Deps{
 			Mono: w.clock, Rand: chance(seed),
-			Trace: func(h simnet.Happening) { w.trace = append(w.trace, h.String()) },
+			Trace: func(h simnet.Event) { w.trace = append(w.trace, h.String()) },
 		}, cfg)
 		w.a, w.b = w.Host("a"), w.Host("b")
 		w.atA, w.atB = w.open(w.a, ":1"), w.open(w.b, ":1")

@@ -74,7 +74,7 @@ type exitRule struct {
 var specificExits = []exitRule{
 	{syscall.EMFILE, ExitSystem, "this process may open too few files; raise the limit: ulimit -n 1024"},
 	{syscall.ENFILE, ExitSystem, "this machine has too many open files: see fs.file-max"},
-	{certs.ErrStranger, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
+	{certs.ErrUnknownAuthority, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
 		"to see which are used, and why: lockstep config"},
 	{certs.ErrExpired, ExitNotPermitted, "renew the certificate that the message names: lockstepd certs renew --help"},
 	{certs.ErrKind, ExitNotPermitted, "use a client's certificate: lockstepd certs client --help"},

@@ -80,7 +80,7 @@ func newWorld() *world {
 		h.SetResetKey(own.ResetKey())
 		w.at = h.Address(7000)
 		return must(quic.New(quic.DefaultConfig(), quic.Deps{
-			Sockets: h.Sockets, Gate: secure.Fixed(own),
+			Sockets: h.Sockets, Authenticator: secure.Fixed(own),
 		}))
 	}
 	for _, name := range []string{"alice", "bob"} {

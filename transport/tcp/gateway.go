@@ -11,28 +11,28 @@ import (
 )
 
 const (
-	// visitorWrite is how long a visitor may take to read one record.
-	visitorWrite = 30 * time.Second
-	// visitorPadding is how many bytes a visitor may add to each record. Java adds 16.
-	visitorPadding = 512
-	// visitorProbe is the pause between the kernel's keep-alives. Three of them end a connection whose peer has vanished.
-	visitorProbe = 3 * time.Second
+	// gatewayWriteTimeout is how long a visitor may take to read one record.
+	gatewayWriteTimeout = 30 * time.Second
+	// gatewayPadding is how many bytes a visitor may add to each record. Java adds 16.
+	gatewayPadding = 512
+	// gatewayKeepAlive is the pause between the kernel's keep-alives. Three of them end a connection whose peer has vanished.
+	gatewayKeepAlive = 3 * time.Second
 )
 
-// visits reports whether a dialer speaks HTTP. Many such dialers name no protocol.
-func visits(hello *tls.ClientHelloInfo) bool {
+// speaksHTTP reports whether a dialer speaks HTTP. Many such dialers name no protocol.
+func speaksHTTP(hello *tls.ClientHelloInfo) bool {
 	return !slices.ContainsFunc(hello.SupportedProtos, func(name string) bool { return strings.HasPrefix(name, "lockstep") })
 }
 
-// forVisitors returns a copy of a server's configuration that negotiates these protocols, if any, and needs no certificate.
-func forVisitors(cfg *tls.Config, protocols ...string) *tls.Config {
+// gatewayConfig returns a copy of a server's configuration that negotiates these protocols, if any, and needs no certificate.
+func gatewayConfig(cfg *tls.Config, protocols ...string) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.NextProtos, cfg.ClientAuth = protocols, tls.RequestClientCert
 	return cfg
 }
 
-// visitor returns the connection for a secure.Visitor, after the handshake.
-func visitor(conn *tls.Conn, below *probation) net.Conn {
+// gatewayConn returns the connection for a secure.GatewayConn, after the handshake.
+func gatewayConn(conn *tls.Conn, below *limitedConn) net.Conn {
 	if s, is := below.Conn.(*socket); is {
 		below.Conn = blocking{s} // nothing is queued: the peer has answered all that was written
 		keepAlive(s)
@@ -45,7 +45,7 @@ func keepAlive(s *socket) {
 	if k, can := s.Conn.(interface {
 		SetKeepAliveConfig(net.KeepAliveConfig) error
 	}); can {
-		_ = k.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * visitorProbe, Interval: visitorProbe, Count: 3})
+		_ = k.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 2 * gatewayKeepAlive, Interval: gatewayKeepAlive, Count: 3})
 	}
 }
 
@@ -58,7 +58,7 @@ type decrypted struct {
 func (d decrypted) Read(p []byte) (int, error) {
 	n, err := d.reader.Read(p)
 	if n > 0 {
-		d.reader.below.left += visitorPadding
+		d.reader.below.left += gatewayPadding
 	}
 	return n, err
 }
@@ -73,7 +73,7 @@ func (b blocking) Write(p []byte) (n int, err error) {
 			return n, err
 		}
 	}
-	defer time.AfterFunc(visitorWrite, func() { _ = b.Close() }).Stop() //nolint:forbidigo // visitors have real sockets
+	defer time.AfterFunc(gatewayWriteTimeout, func() { _ = b.Close() }).Stop() //nolint:forbidigo // visitors have real sockets
 	rest, err := b.Conn.Write(p[n:])
 	return n + rest, err
 }

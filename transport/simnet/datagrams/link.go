@@ -7,22 +7,22 @@ import (
 	"lockstep/transport/simnet"
 )
 
-// leastHoldUp is the smallest upper limit for the random delay of a reordered packet.
-const leastHoldUp = 2 * time.Millisecond
+// minReorderDelay is the smallest upper limit for the random delay of a reordered packet.
+const minReorderDelay = 2 * time.Millisecond
 
 // maxSpare is the maximum number of packets kept for reuse.
 const maxSpare = 1 << 10
 
 // packet is a packet in transit from a socket to an address.
 type packet struct {
-	way  *way
+	link *link
 	from *net.UDPAddr
 	to   uint16 // the port
 	data []byte
 }
 
-// way carries packets from one host to another.
-type way struct {
+// link carries packets from one host to another.
+type link struct {
 	net     *Net
 	ends    ends
 	quality simnet.Quality
@@ -30,19 +30,19 @@ type way struct {
 	// free is when the last queued packet has passed the bandwidth limit. last is when the last
 	// packet arrives that was not reordered. Only reordered packets can be overtaken.
 	free, last time.Duration
-	// lately holds the recently used connections, in the order of their first packets.
-	lately []spoken
-	// reset holds the IDs of the connections that were reset last, at most maxLately.
+	// flows holds the recently used connections, in the order of their first packets.
+	flows []flow
+	// reset holds the IDs of the connections that were reset last, at most maxFlows.
 	reset [][idLength]byte
 }
 
-// send sends a copy of a packet over the way.
-func (w *way) send(from *net.UDPAddr, to uint16, data []byte) {
+// send sends a copy of a packet over the link.
+func (w *link) send(from *net.UDPAddr, to uint16, data []byte) {
 	n, q := w.net, &w.quality
 	n.note(simnet.Sent, w, len(data))
 	if id, short := connectionID(data); short {
 		w.hears(id, from, to)
-		if w.happens(q.Reset) && n.forge(w, spoken{id: id, from: from, to: to}) {
+		if w.happens(q.Reset) && n.forge(w, flow{id: id, from: from, to: to}) {
 			n.note(simnet.Broke, w, len(data))
 		}
 	}
@@ -70,13 +70,13 @@ func (w *way) send(from *net.UDPAddr, to uint16, data []byte) {
 }
 
 // happens randomly decides whether an event with this chance happens.
-func (w *way) happens(chance float64) bool {
+func (w *link) happens(chance float64) bool {
 	return chance > 0 && w.net.deps.Rand.Float64() < chance
 }
 
 // pass returns when a packet has passed the bandwidth limit. It returns false if the packet does
 // not fit into the queue.
-func (w *way) pass(size int) (departs time.Duration, passes bool) {
+func (w *link) pass(size int) (departs time.Duration, passes bool) {
 	now := w.net.agenda.Now()
 	bandwidth := w.quality.Bandwidth
 	if bandwidth == 0 {
@@ -93,7 +93,7 @@ func (w *way) pass(size int) (departs time.Duration, passes bool) {
 }
 
 // launch schedules the arrival of a packet that has passed the bandwidth limit.
-func (w *way) launch(departs time.Duration, from *net.UDPAddr, to uint16, data []byte) {
+func (w *link) launch(departs time.Duration, from *net.UDPAddr, to uint16, data []byte) {
 	n, q := w.net, &w.quality
 	due := departs + q.Latency
 	if q.Jitter > 0 {
@@ -101,18 +101,18 @@ func (w *way) launch(departs time.Duration, from *net.UDPAddr, to uint16, data [
 	}
 	if w.happens(q.Reorder) {
 		n.note(simnet.Reordered, w, len(data))
-		due += time.Duration(n.deps.Rand.Int64N(int64(max(leastHoldUp, 2*(q.Latency+q.Jitter)))))
+		due += time.Duration(n.deps.Rand.Int64N(int64(max(minReorderDelay, 2*(q.Latency+q.Jitter)))))
 	} else {
 		due = max(due, w.last)
 		w.last = due
 	}
-	n.agenda.Add(due, n.take(packet{way: w, from: from, to: to, data: data}))
+	n.agenda.Add(due, n.take(packet{link: w, from: from, to: to, data: data}))
 }
 
-// arrive handles a packet at the end of its way.
+// arrive handles a packet at the end of its link.
 func (n *Net) arrive(p *packet) {
 	defer n.done(p)
-	w := p.way
+	w := p.link
 	if w.cut {
 		n.note(simnet.Stopped, w, len(p.data))
 		return

@@ -16,7 +16,7 @@ import (
 	"lockstep/transport/internal/fair"
 )
 
-// Deps are the dependencies of a Gate.
+// Deps are the dependencies of an Authenticator.
 type Deps struct {
 	// Credentials is called at every handshake, so that a rotation needs no restart.
 	Credentials func() *certs.Credentials
@@ -29,42 +29,42 @@ type Deps struct {
 	Clock clockwork.Clock
 }
 
-// Gate admits the peers of one process. Its methods may be called from any goroutine.
-type Gate struct {
+// Authenticator admits the peers of one process. Its methods may be called from any goroutine.
+type Authenticator struct {
 	deps       Deps
 	refusals   refusals
 	outdated   outdated
 	handshakes handshakes
-	host       atomic.Pointer[func(*Visitor)]
+	gateway    atomic.Pointer[func(*GatewayConn)]
 
 	mu    sync.Mutex
 	conns map[transport.Conn]*Verified
-	// visitors holds those that have a certificate. Until Vouch, unknown counts the others with TLS, and plain those without.
-	visitors       map[*Visitor]struct{}
-	unknown, plain fair.Tally[netip.Prefix]
+	// gatewayConns holds those that have a certificate. Until MarkAuthenticated, unknown counts the others with TLS, and plain those without.
+	gatewayConns           map[*GatewayConn]struct{}
+	unauthenticated, plain fair.Tally[netip.Prefix]
 }
 
-// New returns a Gate.
-func New(deps Deps) *Gate {
+// New returns an Authenticator.
+func New(deps Deps) *Authenticator {
 	if deps.Logger == nil {
 		deps.Logger = slog.New(slog.DiscardHandler)
 	}
 	if deps.Clock == nil {
 		deps.Clock = clockwork.NewRealClock()
 	}
-	return &Gate{
-		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, visitors: map[*Visitor]struct{}{},
+	return &Authenticator{
+		deps: deps, handshakes: handshakes{clock: deps.Clock}, conns: map[transport.Conn]*Verified{}, gatewayConns: map[*GatewayConn]struct{}{},
 		refusals: refusals{logger: deps.Logger, clock: deps.Clock}, outdated: outdated{logger: deps.Logger, clock: deps.Clock},
 	}
 }
 
-// Fixed returns a Gate that logs nothing, and whose credentials never change.
-func Fixed(own *certs.Credentials) *Gate {
+// Fixed returns an Authenticator that logs nothing, and whose credentials never change.
+func Fixed(own *certs.Credentials) *Authenticator {
 	return New(Deps{Credentials: func() *certs.Credentials { return own }})
 }
 
 // Credentials returns those for the next handshake.
-func (g *Gate) Credentials() *certs.Credentials { return g.deps.Credentials() }
+func (auth *Authenticator) Credentials() *certs.Credentials { return auth.deps.Credentials() }
 
 // Verified is a peer whose certificate was accepted.
 type Verified struct {
@@ -83,11 +83,11 @@ func Dialed(own *certs.Credentials, remote net.Addr, shown []*x509.Certificate) 
 
 // Admit verifies a dialer that has proven that it has the key of its certificate. It returns an error of package certs if it
 // refuses the dialer, and has reported that. The transport then sends the Refusal.
-func (g *Gate) Admit(a *Arrival, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
-	own := g.Credentials()
+func (auth *Authenticator) Admit(a *Incoming, remote net.Addr, shown []*x509.Certificate) (*Verified, error) {
+	own := auth.Credentials()
 	issuer, err := own.VerifyDialer(shown)
 	if err != nil {
-		g.Report(remote, err)
+		auth.Report(remote, err)
 		return nil, err
 	}
 	peer, err := verified(remote, shown, false /* dialed */, issuer)
@@ -99,7 +99,7 @@ func (g *Gate) Admit(a *Arrival, remote net.Addr, shown []*x509.Certificate) (*V
 	if own.Former(issuer) {
 		formerly = issuer
 	}
-	g.outdated.note(peer.Peer, formerly, shown[0].NotAfter)
+	auth.outdated.note(peer.Peer, formerly, shown[0].NotAfter)
 	return peer, nil
 }
 
@@ -117,28 +117,28 @@ func verified(remote net.Addr, shown []*x509.Certificate, dialed bool, issuer st
 }
 
 // Report tells the log and Deps.Refused of a peer whose certificate is refused. Its host becomes a suspect.
-func (g *Gate) Report(remote net.Addr, why error) {
-	g.handshakes.mu.Lock()
-	g.handshakes.suspects.add(HostOf(remote), g.deps.Clock.Now())
-	g.handshakes.mu.Unlock()
-	g.tell(remote, why)
+func (auth *Authenticator) Report(remote net.Addr, why error) {
+	auth.handshakes.mu.Lock()
+	auth.handshakes.suspects.add(HostOf(remote), auth.deps.Clock.Now())
+	auth.handshakes.mu.Unlock()
+	auth.logRefusal(remote, why)
 }
 
-func (g *Gate) tell(remote net.Addr, why error) {
-	g.refusals.note(remote, why)
-	if report := g.deps.Refused; report != nil {
+func (auth *Authenticator) logRefusal(remote net.Addr, why error) {
+	auth.refusals.note(remote, why)
+	if report := auth.deps.Refused; report != nil {
 		report(remote.String(), why)
 	}
 }
 
 // Track registers a connection until it ends, for Distrusted, Outdated and Clients.
-func (g *Gate) Track(conn transport.Conn, peer *Verified) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.conns[conn] = peer
+func (auth *Authenticator) Track(conn transport.Conn, peer *Verified) {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	auth.conns[conn] = peer
 	context.AfterFunc(conn.Context(), func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		delete(g.conns, conn)
+		auth.mu.Lock()
+		defer auth.mu.Unlock()
+		delete(auth.conns, conn)
 	})
 }

@@ -12,9 +12,9 @@ const (
 	beatsPerLease = 3
 )
 
-// rhythm lets the heartbeats to all followers leave together, so that they and their responses share the leader's wake-ups. Raft
+// heartbeatSchedule lets the heartbeats to all followers leave together, so that they and their responses share the leader's wake-ups. Raft
 // itself sends each at a random time, a tenth to a fifth of HeartbeatTimeout after the response to the last one.
-type rhythm struct {
+type heartbeatSchedule struct {
 	origin time.Time
 
 	mu sync.Mutex
@@ -23,7 +23,7 @@ type rhythm struct {
 }
 
 // delay returns how long a heartbeat to a node waits for its beat. One that has missed the beat leaves at once.
-func (r *rhythm) delay(node string, now time.Time, period time.Duration) time.Duration {
+func (r *heartbeatSchedule) delay(node string, now time.Time, period time.Duration) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wait := min(max(r.due[node].Sub(now), 0), period)
@@ -37,7 +37,7 @@ func (t *Transport) awaitBeat(node string) {
 	if period > t.cfg.LeaderLease/beatsPerLease {
 		return
 	}
-	if wait := t.rhythm.delay(node, t.clock.Now(), period); wait > 0 {
+	if wait := t.heartbeats.delay(node, t.clock.Now(), period); wait > 0 {
 		ctx, cancel := t.within(wait)
 		defer cancel()
 		<-ctx.Done()

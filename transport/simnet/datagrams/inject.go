@@ -19,7 +19,7 @@ func (n *Net) Join(from, to string) { n.setCut(from, to, false) }
 func (n *Net) setCut(from, to string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.way(from, to).cut = cut
+	n.link(from, to).cut = cut
 }
 
 // SetLink implements simnet.Faults. Packets in transit keep their arrival time.
@@ -27,12 +27,12 @@ func (n *Net) SetLink(from, to string, q simnet.Quality) {
 	if err := q.Validate(); err != nil {
 		panic(err)
 	}
-	if q.NeedsChance() && n.deps.Rand == nil {
+	if q.NeedsRand() && n.deps.Rand == nil {
 		panic(fmt.Sprintf("datagrams: %+v needs chance, and none was handed in", q))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := n.way(from, to)
+	w := n.link(from, to)
 	w.quality = q
 	w.last = 0 // with a lower latency, new packets may overtake those in transit
 }
@@ -43,7 +43,7 @@ func (n *Net) SetLink(from, to string, q simnet.Quality) {
 func (n *Net) ResetConnections(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return max(n.forgeAll(n.way(a, b)), n.forgeAll(n.way(b, a)))
+	return max(n.forgeAll(n.link(a, b)), n.forgeAll(n.link(b, a)))
 }
 
 // Pause implements simnet.Faults. Writes wait. Incoming packets wait in the sockets until these are

@@ -11,7 +11,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// Alone describes a cluster that goes on from the disk of one node, after a majority of the disks was lost. It
+// Recovery describes a cluster that goes on from the disk of one node, after a majority of the disks was lost. It
 // serves without a majority.
 //
 // An operator may recover several nodes by mistake, and each is a cluster of its own then. Such a node therefore asks
@@ -19,7 +19,7 @@ import (
 // only vote. Of two clusters, the one that has or had several voters goes on, then the one that has served, and
 // then the one with the later epoch, which clients prefer, too. The other node halts for good. If it has served in
 // the later epoch, it says how the operator raises the epoch of the cluster that goes on.
-type Alone struct {
+type Recovery struct {
 	// From is the epoch of the old cluster, and Epoch that of the recovered one.
 	From  uint64 `json:"from"`
 	Epoch uint64 `json:"epoch"`
@@ -31,8 +31,8 @@ type Alone struct {
 	Rebuilt bool `json:"rebuilt,omitempty"`
 }
 
-// GoOnAlone returns a new identity for the disk with which a cluster goes on alone.
-func GoOnAlone(cluster string, alone Alone, r *rand.Rand) (Renewed, error) {
+// RecoverAlone returns a new identity for the disk with which a cluster goes on alone.
+func RecoverAlone(cluster string, alone Recovery, r *rand.Rand) (Renewed, error) {
 	disk := randomID(r)
 	return record{Disk: disk, Cluster: clusterID(cluster, alone.Epoch, []member{{Disk: disk}}), Alone: &alone}.renewed()
 }

@@ -10,13 +10,13 @@ const (
 	// PacketSize is the number of bytes of a socket that count as one packet for the chances of a
 	// Quality.
 	PacketSize = 1200
-	// LeastStall is the minimum time that a connection stalls after the loss of a packet, unless
+	// MinStall is the minimum time that a connection stalls after the loss of a packet, unless
 	// Quality.Stall is set.
-	LeastStall = 30 * time.Millisecond
+	MinStall = 30 * time.Millisecond
 
-	// maxLosses is how often one packet can be lost. A way that loses everything counts as cut.
+	// maxLosses is how often one packet can be lost. A link that loses everything counts as cut.
 	maxLosses = 6
-	// narrowSegment is the maximum size of a segment on a way with limited bandwidth, so that connections take turns.
+	// narrowSegment is the maximum size of a segment on a link with limited bandwidth, so that connections take turns.
 	narrowSegment = 4 << 10
 )
 
@@ -29,8 +29,8 @@ func (n *Net) begin(p *segment) {
 	}
 }
 
-// way leads from one host to another. Its fields are guarded by net.mu.
-type way struct {
+// link leads from one host to another. Its fields are guarded by net.mu.
+type link struct {
 	net     *Net
 	ends    ends
 	quality Quality
@@ -38,14 +38,14 @@ type way struct {
 	cut     bool
 	// stopped holds segments that a cut stopped, in this order. They are sent again after the cut.
 	stopped []*segment
-	// turns holds the sockets that wait for bandwidth. A segment of the first one is passing.
-	turns []*socket
+	// sendQueue holds the sockets that wait for bandwidth. A segment of the first one is passing.
+	sendQueue []*socket
 }
 
 // blocked reports whether nothing gets through.
-func (w *way) blocked() bool { return w.cut || w.quality.Loss >= 1 }
+func (w *link) blocked() bool { return w.cut || w.quality.Loss >= 1 }
 
-func (w *way) set(q Quality) {
+func (w *link) set(q Quality) {
 	blocked := w.blocked()
 	w.quality = q
 	w.plain = q == Quality{Stall: q.Stall}
@@ -54,8 +54,8 @@ func (w *way) set(q Quality) {
 	}
 }
 
-// post sends a segment over the way.
-func (w *way) post(p *segment, now time.Duration) {
+// post sends a segment over the link.
+func (w *link) post(p *segment, now time.Duration) {
 	s := p.from
 	if w.quality.Bandwidth == 0 && s.waiting == nil {
 		w.launch(p, now)
@@ -65,8 +65,8 @@ func (w *way) post(p *segment, now time.Duration) {
 	if s.waiting != nil {
 		return
 	}
-	s.waiting, w.turns = p, append(w.turns, s)
-	if len(w.turns) == 1 {
+	s.waiting, w.sendQueue = p, append(w.sendQueue, s)
+	if len(w.sendQueue) == 1 {
 		w.passNext(now)
 	} else {
 		probe.Reached(probe.SimnetTookTurns)
@@ -74,8 +74,8 @@ func (w *way) post(p *segment, now time.Duration) {
 }
 
 // passNext lets the next socket send one segment.
-func (w *way) passNext(now time.Duration) {
-	p := w.turns[0].waiting
+func (w *link) passNext(now time.Duration) {
+	p := w.sendQueue[0].waiting
 	var takes time.Duration
 	if bandwidth := w.quality.Bandwidth; bandwidth > 0 {
 		takes = time.Duration(int64(p.bytes()) * int64(time.Second) / bandwidth)
@@ -85,37 +85,37 @@ func (w *way) passNext(now time.Duration) {
 }
 
 // departed handles a segment that has passed the bandwidth limit.
-func (w *way) departed(p *segment) {
+func (w *link) departed(p *segment) {
 	s, now := p.from, w.net.agenda.Now()
-	p.passing, w.turns = false, w.turns[1:]
+	p.passing, w.sendQueue = false, w.sendQueue[1:]
 	s.waiting = p.next
 	if s.waiting != nil && !s.vanished {
-		w.turns = append(w.turns, s)
+		w.sendQueue = append(w.sendQueue, s)
 	}
 	s.unsent -= len(p.data)
-	s.madeRoom()
+	s.wakeWriter()
 	w.launch(p, now)
-	if len(w.turns) > 0 {
+	if len(w.sendQueue) > 0 {
 		w.passNext(now)
 	}
 }
 
 // launch decides when a segment arrives, and whether it breaks its connection.
-func (w *way) launch(p *segment, now time.Duration) {
+func (w *link) launch(p *segment, now time.Duration) {
 	q := &w.quality
 	takes := q.Latency
 	if q.Jitter > 0 {
 		takes += time.Duration(w.net.deps.Rand.Int64N(int64(q.Jitter) + 1))
 	}
-	if q.NeedsChance() {
-		takes += w.mishaps(p)
+	if q.NeedsRand() {
+		takes += w.drawFaults(p)
 	}
 	w.net.agenda.Add(now+takes, p)
 }
 
-// mishaps draws the random events of each packet of a segment, and returns the delay that they
+// drawFaults draws the random events of each packet of a segment, and returns the delay that they
 // cause.
-func (w *way) mishaps(p *segment) time.Duration {
+func (w *link) drawFaults(p *segment) time.Duration {
 	q, rand := &w.quality, w.net.deps.Rand
 	happens := func(chance float64) bool { return chance > 0 && rand.Float64() < chance }
 	var delay time.Duration
@@ -140,16 +140,16 @@ func (w *way) mishaps(p *segment) time.Duration {
 }
 
 // stall returns how long the sender takes to notice a lost packet.
-func (w *way) stall() time.Duration {
+func (w *link) stall() time.Duration {
 	if w.quality.Stall > 0 {
 		return w.quality.Stall
 	}
-	back := w.net.way(w.ends.to, w.ends.from).quality
-	return max(LeastStall, 3*(w.quality.Latency+w.quality.Jitter+back.Latency+back.Jitter))
+	back := w.net.link(w.ends.to, w.ends.from).quality
+	return max(MinStall, 3*(w.quality.Latency+w.quality.Jitter+back.Latency+back.Jitter))
 }
 
 // resend sends the segments again that a cut has stopped.
-func (w *way) resend() {
+func (w *link) resend() {
 	for _, p := range w.stopped {
 		w.launch(p, w.net.agenda.Now())
 	}

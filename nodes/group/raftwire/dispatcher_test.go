@@ -15,8 +15,8 @@ import (
 	"lockstep/nodes/group/raftwire/memstore"
 )
 
-// gateOf returns a gate in front of a log and a snapshot.
-func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest position) *gate {
+// gateOf returns a dispatcher in front of a log and a snapshot.
+func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest position) *dispatcher {
 	t.Helper()
 	g := testGuard(h)
 	disk := memstore.New()
@@ -30,15 +30,15 @@ func gateOf(t *testing.T, h *halts, first uint64, terms []uint64, newest positio
 		require.NoError(t, err)
 		require.NoError(t, sink.Close())
 	}
-	return &gate{
+	return &dispatcher{
 		consumer: make(chan raft.RPC), log: logOf(t, h, disk, first, terms...),
 		snapshots: snapshots, stable: stable, guard: g,
-		clock: g.clock, patience: patience{call: time.Minute, appends: time.Hour, install: time.Hour}, repeats: repeats{bound: 3},
+		clock: g.clock, timeouts: queueTimeouts{call: time.Minute, appends: time.Hour, install: time.Hour}, repeats: repeats{bound: 3},
 	}
 }
 
 // answerAll simulates a Raft that accepts every request. It returns the requests on a channel.
-func answerAll(t *testing.T, g *gate) <-chan any {
+func answerAll(t *testing.T, g *dispatcher) <-chan any {
 	t.Helper()
 	seen := make(chan any, 16)
 	stop := make(chan struct{})
@@ -141,7 +141,7 @@ func TestU9_NothingElsePassesDuringAnInstallation(t *testing.T) {
 }
 
 // unlockRead releases a TryRLock that succeeded.
-func unlockRead(g *gate) bool {
+func unlockRead(g *dispatcher) bool {
 	g.passing.RUnlock()
 	return false
 }
@@ -214,7 +214,7 @@ func TestU4_EntriesThatASnapshotCoversAreTakenOff(t *testing.T) {
 }
 
 func TestU4_RepeatedInstallationsHalt(t *testing.T) {
-	install := func(g *gate, index uint64) {
+	install := func(g *dispatcher, index uint64) {
 		_, _, err := g.install(context.Background(), installRequest(5, index, 2, 0), strings.NewReader(""))
 		if err != nil {
 			panic(err)
@@ -264,7 +264,7 @@ func TestU4_RepeatedInstallationsHalt(t *testing.T) {
 
 func TestU1_HeartbeatsTakeTheWayOfAllRequests(t *testing.T) {
 	g := gateOf(t, newHalts(), 0, nil, position{})
-	transport := &Transport{gate: g}
+	transport := &Transport{dispatcher: g}
 	transport.SetHeartbeatHandler(func(raft.RPC) { t.Error("the fast path was used") })
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: header(testNode), Term: 5}
 	require.True(t, isHeartbeat(heartbeat))
@@ -289,15 +289,15 @@ func TestU9_ARequestThatWaitedTooLongIsDropped(t *testing.T) {
 			passed <- err
 		}()
 		require.NoError(t, clock.BlockUntilContext(t.Context(), 1))
-		clock.Advance(g.patience.call)
+		clock.Advance(g.timeouts.call)
 		require.ErrorIs(t, <-passed, errLate)
 	})
 	t.Run("for an installation", func(t *testing.T) {
 		_, err := g.hand(t.Context(), clock.Now(), raft.RPC{Command: heartbeat}, nil)
 		require.ErrorIs(t, err, errLate)
 	})
-	require.Equal(t, g.patience.appends, g.patience.of(&raft.AppendEntriesRequest{Entries: entries(1, 1)}))
-	require.Equal(t, g.patience.call, g.patience.of(&raft.RequestVoteRequest{}))
+	require.Equal(t, g.timeouts.appends, g.timeouts.of(&raft.AppendEntriesRequest{Entries: entries(1, 1)}))
+	require.Equal(t, g.timeouts.call, g.timeouts.of(&raft.RequestVoteRequest{}))
 }
 
 // A disk that was restored from an old copy may have forgotten votes and committed entries.

@@ -9,18 +9,18 @@ import (
 	"lockstep/internal/probe"
 )
 
-// longestRest is how long a pipeline sends nothing. Only a request finds out that the follower has reset the stream.
-const longestRest = 10 * time.Second
+// maxIdleTime is how long a pipeline sends nothing. Only a request finds out that the follower has reset the stream.
+const maxIdleTime = 10 * time.Second
 
-// news wakes those who wait while nothing happens.
-type news struct {
+// notifier wakes those who wait while nothing happens.
+type notifier struct {
 	mu sync.Mutex
 	// awaited is nil while nobody waits, so that a busy node allocates nothing here.
 	awaited chan struct{}
 }
 
 // next returns a channel that the next call of tell closes.
-func (n *news) next() <-chan struct{} {
+func (n *notifier) next() <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.awaited == nil {
@@ -29,7 +29,7 @@ func (n *news) next() <-chan struct{} {
 	return n.awaited
 }
 
-func (n *news) tell() {
+func (n *notifier) notify() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.awaited != nil {
@@ -38,13 +38,13 @@ func (n *news) tell() {
 	}
 }
 
-// News returns a channel that is closed when this node next stores entries or installs a snapshot, or when Leading or Leader change.
+// Changed returns a channel that is closed when this node next stores entries or installs a snapshot, or when Leading or Leader change.
 // Raft acts on the entries a moment later. A follower in a later term is news, too.
-func (r *Raft) News() <-chan struct{} { return r.log.news.next() }
+func (r *Raft) Changed() <-chan struct{} { return r.log.changed.next() }
 
 // Pulse returns a channel that receives a value after each heartbeat of a leader, and after each change of Leading or Leader. Unread
 // values are merged into one.
-func (r *Raft) Pulse() <-chan struct{} { return r.transport.gate.pulse }
+func (r *Raft) Pulse() <-chan struct{} { return r.transport.dispatcher.pulse }
 
 // onlyCommits reports whether a request only says that all entries that were sent are committed.
 func onlyCommits(r *raft.AppendEntriesRequest) bool {
@@ -62,19 +62,19 @@ func (p *pipeline) answered(f *appendFuture) {
 	}
 }
 
-// rest blocks while the follower needs no request. It reports whether it did so: the request is then outdated.
+// waitWhileIdle blocks while the follower needs no request. It reports whether it did so: the request is then outdated.
 //
 // Raft repeats its commit index after each CommitTimeout, also if the index has not moved. A longer CommitTimeout would
 // delay commits on followers, and Raft's retries. Holding Raft's goroutine here stops the timer only while it is useless.
-func (p *pipeline) rest(request *raft.AppendEntriesRequest) bool {
+func (p *pipeline) waitWhileIdle(request *raft.AppendEntriesRequest) bool {
 	if !onlyCommits(request) || p.known.Swap(0) != request.PrevLogEntry {
 		return false
 	}
 	if p.t.transferring.Load() > 0 {
 		return false // the transfer may be waiting for this call
 	}
-	log := p.t.gate.log
-	news := log.news.next() // before LastIndex, so that no entry slips between the two
+	log := p.t.dispatcher.log
+	changed := log.changed.next() // before LastIndex, so that no entry slips between the two
 	if last, _ := log.LastIndex(); last > request.PrevLogEntry {
 		return false
 	}
@@ -82,10 +82,10 @@ func (p *pipeline) rest(request *raft.AppendEntriesRequest) bool {
 		return false // its heartbeats would go on during the rest
 	}
 	probe.Reached(probe.RaftPipelineRested)
-	timer := p.t.clock.NewTimer(longestRest)
+	timer := p.t.clock.NewTimer(maxIdleTime)
 	defer timer.Stop()
 	select {
-	case <-news:
+	case <-changed:
 	case <-p.out.Lost(): // a follower that starts again has forgotten the commit index
 	case <-p.failed:
 	case <-p.life.Done():

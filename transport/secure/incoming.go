@@ -18,8 +18,8 @@ const (
 	WeightQUIC Weight = 8
 )
 
-// Arrival is an incoming connection. Its methods must not be called concurrently.
-type Arrival struct {
+// Incoming is an incoming connection. Its methods must not be called concurrently.
+type Incoming struct {
 	all      *handshakes
 	ctx      context.Context
 	host     netip.Prefix
@@ -28,15 +28,15 @@ type Arrival struct {
 
 	// These are guarded by all.mu. began is nil while the handshake waits, and turn is closed when the wait is over.
 	began               *handshake
-	turn                chan struct{}
+	ready               chan struct{}
 	accepted, withdrawn bool
 }
 
-// Arrive counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
-// shown that the address is its own. Arrive returns an error if too many handshakes of that host wait already.
-func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Arrival, error) {
-	h := &g.handshakes
-	a := &Arrival{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
+// BeginHandshake counts a connection before its handshake. ctx ends with the connection, or see End. verified says that the peer has
+// shown that the address is its own. BeginHandshake returns an error if too many handshakes of that host wait already.
+func (auth *Authenticator) BeginHandshake(ctx context.Context, from net.Addr, verified bool, weight Weight) (*Incoming, error) {
+	h := &auth.handshakes
+	a := &Incoming{all: h, ctx: ctx, host: HostOf(from), verified: verified, weight: weight}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	a.began = h.begin(a.host)
@@ -45,34 +45,34 @@ func (g *Gate) Arrive(ctx context.Context, from net.Addr, verified bool, weight 
 			return nil, errManyHandshakes
 		}
 		if h.queues == nil {
-			h.queues = map[netip.Prefix][]*Arrival{}
+			h.queues = map[netip.Prefix][]*Incoming{}
 		}
 		h.waiting.Add(a.host, int64(weight))
-		h.queues[a.host], a.turn = append(h.queues[a.host], a), make(chan struct{})
+		h.queues[a.host], a.ready = append(h.queues[a.host], a), make(chan struct{})
 	}
 	context.AfterFunc(ctx, a.End)
 	return a, nil
 }
 
-// Crowded reports whether so many handshakes count that strangers may be at work.
-func (g *Gate) Crowded() bool {
-	h := &g.handshakes
+// Overloaded reports whether so many handshakes count that strangers may be at work.
+func (auth *Authenticator) Overloaded() bool {
+	h := &auth.handshakes
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.forget()
-	return h.All >= doubtful
+	return h.All >= overloadThreshold
 }
 
 // Proceed returns nil when the handshake may go on. It waits for at most two seconds, and no longer than until giveUp is closed.
-func (a *Arrival) Proceed(giveUp <-chan struct{}) error {
-	if a.turn == nil {
+func (a *Incoming) Proceed(giveUp <-chan struct{}) error {
+	if a.ready == nil {
 		return nil
 	}
 	h := a.all
-	timer := h.clock.NewTimer(waitFor + rand.N(waitFor))
+	timer := h.clock.NewTimer(minHandshakeWait + rand.N(minHandshakeWait))
 	defer timer.Stop()
 	select {
-	case <-a.turn:
+	case <-a.ready:
 	case <-timer.Chan():
 	case <-giveUp:
 	}
@@ -89,7 +89,7 @@ func (a *Arrival) Proceed(giveUp <-chan struct{}) error {
 
 // Withdraw says that the peer has left before the node did anything for it, as the health check of a load balancer does, or a
 // client that another node has answered meanwhile. That does not count.
-func (a *Arrival) Withdraw() {
+func (a *Incoming) Withdraw() {
 	a.all.mu.Lock()
 	defer a.all.mu.Unlock()
 	a.withdrawn = true
@@ -100,7 +100,7 @@ func (a *Arrival) Withdraw() {
 }
 
 // accept is called when the peer is accepted. Its place goes to the handshake of its host that has waited longest. node is from nodeOf.
-func (a *Arrival) accept(node string) {
+func (a *Incoming) accept(node string) {
 	h := a.all
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -124,8 +124,8 @@ func (h *handshakes) advance(host netip.Prefix) {
 	}
 }
 
-// End must be called once when the connection has ended, if the context of Arrive never ends.
-func (a *Arrival) End() {
+// End must be called once when the connection has ended, if the context of BeginHandshake never ends.
+func (a *Incoming) End() {
 	h := a.all
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,7 +140,7 @@ func (a *Arrival) End() {
 }
 
 // leaveQueue reports whether the handshake was still waiting. The caller holds all.mu.
-func (a *Arrival) leaveQueue() bool {
+func (a *Incoming) leaveQueue() bool {
 	h := a.all
 	i := slices.Index(h.queues[a.host], a)
 	if i < 0 {
@@ -151,6 +151,6 @@ func (a *Arrival) leaveQueue() bool {
 		delete(h.queues, a.host)
 	}
 	h.waiting.Add(a.host, -int64(a.weight))
-	close(a.turn)
+	close(a.ready)
 	return true
 }

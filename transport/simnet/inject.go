@@ -24,17 +24,17 @@ func (n *Net) Join(from, to string) {
 }
 
 // SetLink implements Faults. Data in transit keeps its arrival time, and data of one socket stays
-// in order. A way that loses everything behaves as if it were cut.
+// in order. A link that loses everything behaves as if it were cut.
 func (n *Net) SetLink(from, to string, q Quality) {
 	if err := q.Validate(); err != nil {
 		panic(err)
 	}
-	if q.NeedsChance() && n.deps.Rand == nil {
+	if q.NeedsRand() && n.deps.Rand == nil {
 		panic(fmt.Sprintf("simnet: %+v needs chance, and none was handed in", q))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.way(from, to).set(q)
+	n.link(from, to).set(q)
 	n.agenda.Settle()
 }
 
@@ -87,23 +87,23 @@ func (n *Net) Tally() Tally {
 // PartitionOneWay is the same as Cut.
 func (n *Net) PartitionOneWay(from, to string) { n.Cut(from, to) }
 
-// Partition cuts both ways between two hosts.
+// Partition cuts both links between two hosts.
 func (n *Net) Partition(a, b string) {
 	n.Cut(a, b)
 	n.Cut(b, a)
 }
 
-// Heal joins both ways between two hosts.
+// Heal joins both links between two hosts.
 func (n *Net) Heal(a, b string) {
 	n.Join(a, b)
 	n.Join(b, a)
 }
 
-// HealAll joins all ways.
+// HealAll joins all links.
 func (n *Net) HealAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, w := range n.allWays {
+	for _, w := range n.allLinks {
 		n.setCut(w.ends.from, w.ends.to, false)
 	}
 	n.agenda.Settle()
@@ -112,10 +112,10 @@ func (n *Net) HealAll() {
 // CutConnections is the same as ResetConnections.
 func (n *Net) CutConnections(a, b string) int { return n.ResetConnections(a, b) }
 
-// SetLatency changes only the latency of a way.
+// SetLatency changes only the latency of a link.
 func (n *Net) SetLatency(from, to string, latency time.Duration) {
 	n.mu.Lock()
-	q := n.way(from, to).quality
+	q := n.link(from, to).quality
 	n.mu.Unlock()
 	q.Latency = max(latency, 0)
 	n.SetLink(from, to, q)
@@ -129,7 +129,7 @@ func (n *Net) Connections(a, b string) int {
 }
 
 func (n *Net) setCut(from, to string, cut bool) {
-	w := n.way(from, to)
+	w := n.link(from, to)
 	blocked := w.blocked()
 	w.cut = cut
 	if blocked && !w.blocked() {

@@ -13,25 +13,25 @@ import (
 	"lockstep/transport/secure"
 )
 
-func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
+func TestUnknownGatewayConnsAreFewAndBrief(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		g := secure.New(secure.Deps{Clock: clock})
-		var hosted []*secure.Visitor
-		g.SetHost(func(v *secure.Visitor) { hosted = append(hosted, v) })
+		var hosted []*secure.GatewayConn
+		g.SetGateway(func(v *secure.GatewayConn) { hosted = append(hosted, v) })
 		visit := func(host byte) {
-			a, err := g.Arrive(t.Context(), &net.TCPAddr{IP: net.IPv4(10, 0, 0, host)}, true /* verified */, secure.WeightTCP)
+			a, err := g.BeginHandshake(t.Context(), &net.TCPAddr{IP: net.IPv4(10, 0, 0, host)}, true /* verified */, secure.WeightTCP)
 			require.NoError(t, err)
 			require.NoError(t, a.Proceed(nil))
 			conn, _ := net.Pipe()
-			g.Visit(a, conn, nil)
+			g.ServeGateway(a, conn, nil)
 			clock.Sleep(5 * time.Millisecond)
 		}
 		for range 513 {
 			visit(1)
 		}
 		require.Len(t, hosted, 512)
-		hosted[0].Vouch()
+		hosted[0].MarkAuthenticated()
 		visit(1)
 		visit(2)
 		require.Len(t, hosted, 514)
@@ -41,14 +41,14 @@ func TestUnknownVisitorsAreFewAndBrief(t *testing.T) {
 	})
 }
 
-func TestOnlyRefusalsBoundTheRateOfPlainVisitors(t *testing.T) {
+func TestOnlyRefusalsBoundTheRateOfPlainGatewayConns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		clock := clockwork.NewRealClock()
 		g := secure.New(secure.Deps{Clock: clock})
 		conn, _ := net.Pipe()
 		for _, refused := range []bool{false, true} {
 			for range 2048 {
-				v := g.Plain(conn)
+				v := g.AcceptPlain(conn)
 				require.NotNil(t, v)
 				if refused {
 					v.Report(io.EOF)
@@ -56,8 +56,8 @@ func TestOnlyRefusalsBoundTheRateOfPlainVisitors(t *testing.T) {
 				v.Close()
 			}
 		}
-		require.Nil(t, g.Plain(conn))
+		require.Nil(t, g.AcceptPlain(conn))
 		clock.Sleep(2 * time.Second)
-		require.NotNil(t, g.Plain(conn))
+		require.NotNil(t, g.AcceptPlain(conn))
 	})
 }

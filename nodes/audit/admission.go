@@ -26,8 +26,8 @@ const (
 // gapPause is the shortest time between two gaps of one account.
 const gapPause = time.Second
 
-// room decides which records have room, and counts the others.
-type room struct {
+// admission decides which records have room, and counts the others.
+type admission struct {
 	// shares counts the events of each account after the free ones.
 	shares map[Account]int64
 	// refused says for each account when refusalBurst of its refusals can be recorded again.
@@ -38,7 +38,7 @@ type room struct {
 }
 
 // fits reports whether another event of an account may wait with count others.
-func (r *room) fits(a Account, count int) bool {
+func (r *admission) fits(a Account, count int) bool {
 	if count < free {
 		return true
 	}
@@ -50,7 +50,7 @@ func (r *room) fits(a Account, count int) bool {
 }
 
 // mayRefuse reports whether another refusal of an account is recorded. Anybody can cause refusals, at any rate.
-func (r *room) mayRefuse(a Account, now time.Time) bool {
+func (r *admission) mayRefuse(a Account, now time.Time) bool {
 	full := r.refused[a]
 	if now.After(full) || full.Sub(now) > 2*refusalBurst*refusalPause { // or the clock has jumped back
 		full = now
@@ -63,7 +63,7 @@ func (r *room) mayRefuse(a Account, now time.Time) bool {
 }
 
 // leaveOut counts a record that is not written.
-func (r *room) leaveOut(a Account, after Position, now time.Time) {
+func (r *admission) leaveOut(a Account, after Position, now time.Time) {
 	r.lost++
 	if r.gaps[a] == nil {
 		r.gaps[a] = &Record{
@@ -76,7 +76,7 @@ func (r *room) leaveOut(a Account, after Position, now time.Time) {
 
 // leftOut returns what to write about the records that were left out, and forgets it. Unless all is set, it keeps the
 // latest for later.
-func (r *room) leftOut(now time.Time, all bool) (gaps []*Record) {
+func (r *admission) leftOut(now time.Time, all bool) (gaps []*Record) {
 	clear(r.shares)
 	maps.DeleteFunc(r.refused, func(_ Account, full time.Time) bool { return now.After(full) })
 	for a, gap := range r.gaps {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Skim holds what an index needs of a line. It reads one line after the other, and allocates nothing for what they repeat.
-type Skim struct {
+// Scanner holds what an index needs of a line. It reads one line after the other, and allocates nothing for what they repeat.
+type Scanner struct {
 	// Account has the principal as the line spells it. If the line is a Gap, it is the account of what is missing, and empty if
 	// everything is.
 	Account Account
@@ -20,8 +20,8 @@ type Skim struct {
 	lastParent []byte
 }
 
-// Read skims a line, which must not change while the Skim is in use.
-func (s *Skim) Read(line []byte) {
+// Scan skims a line, which must not change while the Scanner is in use.
+func (s *Scanner) Scan(line []byte) {
 	rest := line
 	next := func(key string) []byte {
 		// Most lines begin with these fields in this order, each after a brace or a comma.
@@ -52,7 +52,7 @@ func (s *Skim) Read(line []byte) {
 
 // Keys yields what the line is found by, as the line spells it: its action, its path and those above it, its principal and
 // its operator. It may leave out what the previous line is found by, too.
-func (s *Skim) Keys(yield func([]byte)) {
+func (s *Scanner) Keys(yield func([]byte)) {
 	for _, text := range [...][]byte{s.action, s.principal, s.by} {
 		if len(text) > 0 && !s.repeats {
 			yield(text)

@@ -14,17 +14,17 @@ import (
 	"lockstep/internal/probe"
 )
 
-// gate passes requests from other nodes to Raft and waits for the responses. Ordinary requests run
+// dispatcher passes requests from other nodes to Raft and waits for the responses. Ordinary requests run
 // concurrently. A snapshot installation runs alone (rule U9), so that the state it was checked
 // against is still current when Raft acts on it.
-type gate struct {
+type dispatcher struct {
 	consumer  chan raft.RPC
 	log       *logStore
 	snapshots *snapshotStore
 	stable    *stableStore
 	guard     *guard
 	clock     clockwork.Clock
-	patience  patience
+	timeouts  queueTimeouts
 
 	voters voters
 	// pulse is the channel of Raft.Pulse.
@@ -36,13 +36,13 @@ type gate struct {
 	repeats repeats
 }
 
-// patience is how long requests wait for Raft to take them. It equals the time that the sender
+// queueTimeouts is how long requests wait for Raft to take them. It equals the time that the sender
 // waits for a response. Without this bound, a node whose Raft is stuck in a write or an
 // installation would collect requests that the senders have given up, and would act on all of them
 // when it resumes.
-type patience struct{ call, appends, install time.Duration }
+type queueTimeouts struct{ call, appends, install time.Duration }
 
-func (p patience) of(request any) time.Duration {
+func (p queueTimeouts) of(request any) time.Duration {
 	if a, ok := request.(*raft.AppendEntriesRequest); ok && !isHeartbeat(a) {
 		return p.appends
 	}
@@ -54,8 +54,8 @@ var errLate = errors.New("raftwire: Raft did not take the request in time")
 
 // pass hands an ordinary request to Raft. answers is a buffered channel that nothing else uses. ctx
 // belongs to the stream: if the stream ends before Raft takes the request, the request is dropped.
-func (g *gate) pass(ctx context.Context, request any, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
-	until := g.clock.Now().Add(g.patience.of(request))
+func (g *dispatcher) pass(ctx context.Context, request any, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
+	until := g.clock.Now().Add(g.timeouts.of(request))
 	g.passing.RLock()
 	defer g.passing.RUnlock()
 	a, isAppend := request.(*raft.AppendEntriesRequest)
@@ -81,13 +81,13 @@ func (g *gate) pass(ctx context.Context, request any, answers chan raft.RPCRespo
 	return answer, err
 }
 
-func (g *gate) hand(ctx context.Context, until time.Time, rpc raft.RPC, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
+func (g *dispatcher) hand(ctx context.Context, until time.Time, rpc raft.RPC, answers chan raft.RPCResponse) (raft.RPCResponse, error) {
 	left := until.Sub(g.clock.Now())
 	if left <= 0 {
 		probe.Reached(probe.RaftRequestTooLate)
 		return raft.RPCResponse{}, errLate
 	}
-	if ctx.Err() != nil { // perhaps while an installation had the gate
+	if ctx.Err() != nil { // perhaps while an installation had the dispatcher
 		return raft.RPCResponse{}, context.Cause(ctx)
 	}
 	select {
@@ -97,13 +97,13 @@ func (g *gate) hand(ctx context.Context, until time.Time, rpc raft.RPC, answers 
 			return raft.RPCResponse{}, err
 		}
 	}
-	// Raft has the request and may act on it. The gate therefore stays locked until Raft responds,
+	// Raft has the request and may act on it. The dispatcher therefore stays locked until Raft responds,
 	// even if the sender no longer waits.
 	return <-answers, nil
 }
 
 // queue waits until Raft takes the request.
-func (g *gate) queue(ctx context.Context, left time.Duration, rpc raft.RPC) error {
+func (g *dispatcher) queue(ctx context.Context, left time.Duration, rpc raft.RPC) error {
 	timer := g.clock.NewTimer(left)
 	defer timer.Stop()
 	select {
@@ -122,7 +122,7 @@ func (g *gate) queue(ctx context.Context, left time.Duration, rpc raft.RPC) erro
 // proves it. The leader would then go back and send the snapshot again, this node would reject the
 // snapshot as not newer, and the cycle would never end. Everything in a snapshot is committed, so
 // any leader whose term Raft accepts has the same entries.
-func (g *gate) trim(a *raft.AppendEntriesRequest) {
+func (g *dispatcher) trim(a *raft.AppendEntriesRequest) {
 	newest := g.snapshots.newest()
 	if newest.index == 0 || a.PrevLogEntry > newest.index || a.PrevLogEntry+uint64(len(a.Entries)) == 0 {
 		return
@@ -144,10 +144,10 @@ func (g *gate) trim(a *raft.AppendEntriesRequest) {
 
 // install hands a snapshot installation to Raft. If the node already has everything in the
 // snapshot, install discards the data and responds with success.
-func (g *gate) install(
+func (g *dispatcher) install(
 	ctx context.Context, request *raft.InstallSnapshotRequest, data io.Reader,
 ) (answer raft.RPCResponse, drained bool, err error) {
-	until := g.clock.Now().Add(g.patience.install)
+	until := g.clock.Now().Add(g.timeouts.install)
 	g.log.syncBeforeFollowing() // the response below does not pass through Raft
 	g.passing.Lock()
 	defer g.passing.Unlock()
@@ -166,7 +166,7 @@ func (g *gate) install(
 	answer, err = g.hand(ctx, until, raft.RPC{Command: request, Reader: data, RespChan: answers}, answers)
 	if r, ok := answer.Response.(*raft.InstallSnapshotResponse); ok && err == nil && r.Success {
 		g.log.changes.index.Store(0) // Raft has the configuration from the snapshot
-		g.log.news.tell()
+		g.log.changed.notify()
 		g.noteInstall(at)
 	}
 	return answer, false, err
@@ -175,7 +175,7 @@ func (g *gate) install(
 // holds reports whether the node has everything up to at. That is so if it has a snapshot that is
 // at least as new, or if its log has the same entry at that position, which proves all entries
 // before it.
-func (g *gate) holds(at position) bool {
+func (g *dispatcher) holds(at position) bool {
 	if g.snapshots.newest().index >= at.index {
 		return true
 	}
@@ -183,7 +183,7 @@ func (g *gate) holds(at position) bool {
 	return ok && term == at.term
 }
 
-func (g *gate) noteInstall(at position) {
+func (g *dispatcher) noteInstall(at position) {
 	if g.repeats.arrived(at) {
 		g.guard.fatal("the snapshot at %d has arrived %d times and no entry after it was accepted: Raft remembers "+
 			"entries that conflict with it; the restart will delete them", at.index, g.repeats.bound)

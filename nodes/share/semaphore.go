@@ -2,9 +2,9 @@ package share
 
 import "sync"
 
-// Turns lets a bounded number of goroutines work at once. The others wait, and the principals among them take
+// FairSemaphore lets a bounded number of goroutines work at once. The others wait, and the principals among them take
 // turns: somebody who begins a thousand things delays another principal by one of them.
-type Turns struct {
+type FairSemaphore struct {
 	mu   sync.Mutex
 	free int
 	// queues holds those that wait, by principal. The first principal is the next.
@@ -17,35 +17,35 @@ type queue struct {
 	waiting   []chan struct{}
 }
 
-// NewTurns returns Turns for n goroutines at once.
-func NewTurns(n int) *Turns { return &Turns{free: n} }
+// NewFairSemaphore returns FairSemaphore for n goroutines at once.
+func NewFairSemaphore(n int) *FairSemaphore { return &FairSemaphore{free: n} }
 
-// Begin waits for a turn of the principal. The caller must call End.
-func (t *Turns) Begin(principal string) {
+// Acquire waits for a turn of the principal. The caller must call Release.
+func (t *FairSemaphore) Acquire(principal string) {
 	t.mu.Lock()
 	if t.free > 0 {
 		t.free--
 		t.mu.Unlock()
 		return
 	}
-	turn := make(chan struct{})
-	t.wait(principal, turn)
+	ready := make(chan struct{})
+	t.wait(principal, ready)
 	t.mu.Unlock()
-	<-turn
+	<-ready
 }
 
-func (t *Turns) wait(principal string, turn chan struct{}) {
+func (t *FairSemaphore) wait(principal string, ready chan struct{}) {
 	for i := range t.queues {
 		if t.queues[i].principal == principal {
-			t.queues[i].waiting = append(t.queues[i].waiting, turn)
+			t.queues[i].waiting = append(t.queues[i].waiting, ready)
 			return
 		}
 	}
-	t.queues = append(t.queues, queue{principal, []chan struct{}{turn}})
+	t.queues = append(t.queues, queue{principal, []chan struct{}{ready}})
 }
 
-// End ends a turn and passes it on.
-func (t *Turns) End() {
+// Release ends a turn and passes it on.
+func (t *FairSemaphore) Release() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.queues) == 0 {
