@@ -218,7 +218,7 @@ func watchResumes(t *testing.T, c *harness.Cluster) {
 	assert.Equal(t, 128+2, w.Wait(t))
 	// The reader leaves, and no event follows that watch could fail to write.
 	term := c.Terminal(t, "sh", "-c", harness.Binary(t, "lockstep")+" watch /cli/watch --from "+all[1].Position+" | head -1; echo over")
-	term.Shows(t, "over")
+	term.WaitText(t, "over")
 }
 
 // stoppedLockKillsCommand stops lockstep for longer than its grant is valid. The command and its
@@ -275,13 +275,13 @@ func anyRuns(t *testing.T, pids string) bool {
 }
 
 func holdEnds(t *testing.T, c *harness.Cluster) {
-	pace, began := harness.StartPace(t), time.Now()
+	stalls, began := harness.StartStallMeter(t), time.Now()
 	code, out := c.Run(t, "lock", "/cli/hold", "--hold", "4s", "--", "sh", "-c",
 		"trap 'echo told to stop; exit 0' TERM; while :; do sleep 0.02; done")
 	assert.Equal(t, 76, code, out)
 	assert.Contains(t, out, "told to stop")
 	assert.Contains(t, out, "because its --hold ends")
-	assert.Less(t, time.Since(began), 10*time.Second+2*pace.Late())
+	assert.Less(t, time.Since(began), 10*time.Second+2*stalls.Stalled())
 	code, out = c.Run(t, "lock", "/cli/hold", "--wait", "10s", "--", "true")
 	assert.Equal(t, 0, code, out)
 
@@ -391,7 +391,7 @@ func running(pid int) bool {
 func heldOn(t *testing.T, c *harness.Cluster) {
 	lockstep := harness.Binary(t, "lockstep")
 	term := c.Terminal(t, "sh", "-c", lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
-	term.Shows(t, "lockstep: the command has ended; holding the lock for another ")
+	term.WaitText(t, "lockstep: the command has ended; holding the lock for another ")
 	code, out := c.Run(t, "lock", "/cli/cron", "--try", "--", "true")
 	assert.Equal(t, 75, code, "the other host comes a little later: %s", out)
 	for _, args := range [][]string{{"--skip"}, {"--skip", "--wait", "1500ms"}} { // longer than until it would say what it waits for
@@ -401,14 +401,14 @@ func heldOn(t *testing.T, c *harness.Cluster) {
 	}
 	code, out = c.Run(t, "release", "/cli/cron", "--force")
 	assert.Equal(t, 0, code, out)
-	term.Shows(t, "code-0")
+	term.WaitText(t, "code-0")
 	code, out = c.Run(t, "lock", "/cli/cron", "--min-hold", "1s", "--", "true")
 	assert.Equal(t, 0, code)
 	assert.Empty(t, out, "cron mails what is printed")
 	term = c.Terminal(t, "sh", "-c", "trap : INT; "+lockstep+" lock /cli/cron --min-hold 10m -- true; echo code-$?")
-	term.Shows(t, "holding the lock for another ")
+	term.WaitText(t, "holding the lock for another ")
 	term.Type(t, "\x03")
-	term.Shows(t, "code-130") // which ends a loop of bash
+	term.WaitText(t, "code-130") // which ends a loop of bash
 	p := c.CLI(t, "lock", "/cli/cron", "--min-hold", "10m", "--", "echo", "ran")
 	p.Line(t, "ran")
 	p.Signal(t, syscall.SIGTERM)

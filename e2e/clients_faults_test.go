@@ -137,14 +137,14 @@ func clientsTellOfALossInTime(t *testing.T, c *harness.Cluster, all []installedC
 			}
 		}()
 	}
-	pace := harness.StartPace(t)
+	stalls := harness.StartStallMeter(t)
 	c.Relay.Block(relay.TCP)
 	for i, p := range holders {
 		var told, left int64
 		_, err := fmt.Sscanf(p.Line(t, "lost "), "not_extended %d %d", &told, &left)
 		require.NoError(t, err, p.Output())
 		p.Send("")
-		if at := <-taken[i]; left > 0 || pace.Late() < margin/2 {
+		if at := <-taken[i]; left > 0 || stalls.Stalled() < margin/2 {
 			require.Positive(t, left, "%s was told too late", all[i].name)
 			require.Less(t, told+left, at.UnixMilli(), "the validity of %s overlaps that of its rival", all[i].name)
 		}

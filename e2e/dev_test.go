@@ -25,11 +25,11 @@ import (
 // Ctrl-C leaves nothing behind.
 func TestDevelopmentClusterAndEveryCommandOfTheReadme(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	pace, began := harness.StartPace(t), time.Now()
+	stalls, began := harness.StartStallMeter(t), time.Now()
 	args := []string{"dev", "--data", data, "--redis", "127.0.0.1:0"}
 	p := harness.Start(t, harness.Command{Path: harness.Binary(t, "lockstepd"), Args: args})
 	harness.Eventually(t, "health", func() bool { return contains(p.Output(), "The cluster is healthy") })
-	assert.Less(t, time.Since(began), time.Minute+2*pace.Late())
+	assert.Less(t, time.Since(began), time.Minute+2*stalls.Stalled())
 	t.Logf("healthy after %v", time.Since(began))
 
 	written, err := os.ReadFile(filepath.Join(data, "client", "http"))

@@ -29,7 +29,7 @@ func TestClientKilled(t *testing.T) {
 	begin := valid(t, p)
 	harness.Eventually(t, "heartbeats", func() bool { return valid(t, p).After(begin.Add(shortTTL / 2)) })
 
-	pace := harness.StartPace(t)
+	stalls := harness.StartStallMeter(t)
 	killed := time.Now()
 	p.Kill(t)
 	got := <-next
@@ -37,7 +37,7 @@ func TestClientKilled(t *testing.T) {
 	// The grant is valid until TTL - grace after the last acknowledged heartbeat.
 	earliest := valid(t, p).Add(grace)
 	assert.False(t, got.at.Before(earliest), "granted %v too early", earliest.Sub(got.at))
-	assert.LessOrEqual(t, got.at.Sub(killed), shortTTL+time.Second+2*pace.Late(), "granted too late")
+	assert.LessOrEqual(t, got.at.Sub(killed), shortTTL+time.Second+2*stalls.Stalled(), "granted too late")
 	t.Logf("granted %v after the kill, %v after the earliest instant allowed", got.at.Sub(killed), got.at.Sub(earliest))
 }
 

@@ -60,7 +60,7 @@ func startMachine(t *testing.T, folder string) machine {
 		"--mount", "--pid", "--net", "--uts", "--ipc", "--cgroup", "--fork",
 		"--kill-child", "bash", "-c", bootSystemd, "boot", t.TempDir(), folder,
 	}})
-	if !init.Says(t, "booting") {
+	if !init.WaitPrinted(t, "booting") {
 		t.Skip("this system does not permit a systemd in a namespace: " + init.Output())
 	}
 	first, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(init.Pid()), "task", strconv.Itoa(init.Pid()), "children"))

@@ -52,9 +52,9 @@ func TestMonitoring(t *testing.T) {
 		for how, keys := range map[string]string{"quit": "q", "interrupt": "\x03", "suspend": "\x1a"} {
 			t.Run(how, func(t *testing.T) {
 				term := c.Terminal(t, "bash", "--norc", "--noprofile", "-i")
-				term.Shows(t, harness.Prompt)
+				term.WaitText(t, harness.Prompt)
 				term.Type(t, "lockstep top\n")
-				term.Shows(t, "REQUESTS/S")
+				term.WaitText(t, "REQUESTS/S")
 				term.Type(t, keys)
 				after := func() string {
 					_, after, _ := strings.Cut(term.Screen(), "\x1b[?1049l") // leaves the alternate screen
@@ -62,7 +62,7 @@ func TestMonitoring(t *testing.T) {
 				}
 				harness.Eventually(t, "the prompt", func() bool { return strings.Contains(after(), harness.Prompt) })
 				term.Type(t, "stty -a; echo $((40 + 2))\n")
-				term.Shows(t, "\n42\n")
+				term.WaitText(t, "\n42\n")
 				assert.Contains(t, after(), " icanon")
 				assert.Contains(t, after(), " echo ")
 				assert.Contains(t, after(), "\x1b[?25h", "the cursor is hidden")

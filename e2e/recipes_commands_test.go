@@ -35,7 +35,7 @@ func runDeployScript(t *testing.T, p *place, code string) {
 	p.program(t, "rsync", "#!/bin/sh\necho copying\nread answer\n")
 	p.program(t, "ssh", "#!/bin/sh\necho ssh \"$@\"\n")
 	one := p.shell(t, "./deploy; echo code-$?")
-	one.Shows(t, "copying")
+	one.WaitText(t, "copying")
 	two := p.shell(t, "./deploy; echo code-$?")
 	page, err := os.ReadFile(filepath.Join("..", recipePage))
 	require.NoError(t, err)
@@ -43,10 +43,10 @@ func runDeployScript(t *testing.T, p *place, code string) {
 	assert.Regexp(t, message, string(page))
 	harness.Eventually(t, "the name of who deploys", func() bool { return message.MatchString(two.Screen()) })
 	two.Type(t, "\x03")
-	two.Ends(t)
+	two.WaitEnd(t)
 	assert.NotContains(t, two.Screen(), "copying")
 	one.Type(t, "\n")
-	one.Shows(t, "ssh web1 systemctl restart shop\ncode-0")
+	one.WaitText(t, "ssh web1 systemctl restart shop\ncode-0")
 }
 
 func runTerraform(t *testing.T, p *place, code string) {
@@ -59,12 +59,12 @@ echo "the answer is $answer"
 `)
 	term := p.shell(t, code+"echo code-$?")
 	if !strings.Contains(code, "plan") {
-		term.Shows(t, "Enter a value: ")
+		term.WaitText(t, "Enter a value: ")
 		term.Type(t, "yes\n")
-		term.Shows(t, "the answer is yes")
+		term.WaitText(t, "the answer is yes")
 	}
-	term.Shows(t, "apply\n")
-	term.Shows(t, "code-0")
+	term.WaitText(t, "apply\n")
+	term.WaitText(t, "code-0")
 }
 
 // runElsewhere runs commands of other machines and containers here.

@@ -37,7 +37,7 @@ func ownMounts(t *testing.T, mount, path string) (enter []string) {
 	holder := harness.Start(t, harness.Command{Path: unshare, Args: []string{
 		"--user", "--map-root-user", "--mount", "sh", "-c", mount + " && echo mounted && exec sleep 600", "sh", path,
 	}})
-	if !holder.Says(t, "mounted") {
+	if !holder.WaitPrinted(t, "mounted") {
 		t.Skipf("needs unshare and user namespaces: %s", holder.Output())
 	}
 	nsenter, err := exec.LookPath("nsenter")

@@ -54,7 +54,7 @@ func TestClusterWorksWhileAProtocolIsBlocked(t *testing.T) {
 func TestStatusThroughATunnel(t *testing.T) {
 	c := harness.StartCluster(t, harness.Options{Relayed: true, Before: func(c *harness.Cluster) { c.Relay.Block(relay.TCP) }})
 	follower := c.Followers(c.WaitLeader(t))[0]
-	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Behind)
+	out := ends(t, c, 0, "status", "--transport", "tcp", "--endpoints", follower.Listen)
 	require.Contains(t, out, follower.Name+" answers at the endpoint")
 	require.Contains(t, out, "leads and a quorum answers")
 }

@@ -66,16 +66,16 @@ func ctrlCEndsLoop(t *testing.T, c *harness.Cluster) {
 		t.Run(shell, func(t *testing.T) {
 			term := c.Terminal(t, shell, "-c",
 				fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on $h; exec sleep 600\"; done; true", shell))
-			term.Shows(t, "on a")
+			term.WaitText(t, "on a")
 			term.Type(t, "\x03")
-			term.Ends(t)
+			term.WaitEnd(t)
 			assert.NotContains(t, term.Screen(), "on b")
 		})
 		t.Run("interactive "+shell, func(t *testing.T) {
 			term := c.Terminal(t, shell, map[string][]string{"bash": {"--norc", "-i"}, "zsh": {"-f", "-i"}, "dash": {"-i"}, "sh": {"-i"}}[shell]...)
-			term.Shows(t, harness.Prompt)
+			term.WaitText(t, harness.Prompt)
 			term.Type(t, fmt.Sprintf("for h in a b c; do lockstep lock /wrapped/%s -- sh -c \"echo on-$h; exec sleep 600\"; done\n", shell))
-			term.Shows(t, "on-a")
+			term.WaitText(t, "on-a")
 			term.Type(t, "\x03")
 			harness.Eventually(t, "the next prompt", func() bool {
 				_, after, _ := strings.Cut(term.Screen(), "on-a")
@@ -90,9 +90,9 @@ func ctrlCEndsWaitingLoop(t *testing.T, c *harness.Cluster) {
 	held := c.CLI(t, "lock", "/wrapped/busy", "--", "sh", "-c", "echo holding; sleep 600")
 	held.Line(t, "holding")
 	term := c.Terminal(t, "sh", "-c", "for h in a b; do lockstep lock /wrapped/busy -- true; echo after $h; done")
-	term.Shows(t, "waiting for /wrapped/busy")
+	term.WaitText(t, "waiting for /wrapped/busy")
 	term.Type(t, "\x03")
-	term.Ends(t)
+	term.WaitEnd(t)
 	assert.NotContains(t, term.Screen(), "after b")
 	held.Signal(t, syscall.SIGTERM)
 	held.Wait(t)
@@ -102,9 +102,9 @@ func ctrlCEndsWaitingLoop(t *testing.T, c *harness.Cluster) {
 func asksOnTheTerminal(t *testing.T, c *harness.Cluster) {
 	term := c.Terminal(t, "sh", "-c",
 		`echo data | lockstep lock /wrapped/ask -- sh -c 'echo password:; read p </dev/tty; echo "got $p and $(cat)"'`)
-	term.Shows(t, "password:")
+	term.WaitText(t, "password:")
 	term.Type(t, "secret\n")
-	term.Shows(t, "got secret and data")
+	term.WaitText(t, "got secret and data")
 }
 
 func pipelines(t *testing.T, c *harness.Cluster) {
@@ -116,9 +116,9 @@ func pipelines(t *testing.T, c *harness.Cluster) {
 		t.Run(name, func(t *testing.T) {
 			testenv.Program(t, "less")
 			term := c.Terminal(t, "sh", "-c", script)
-			term.Shows(t, "\n20")
+			term.WaitText(t, "\n20")
 			term.Type(t, "q")
-			term.Shows(t, "left=0")
+			term.WaitText(t, "left=0")
 		})
 	}
 }
@@ -128,13 +128,13 @@ func jobControl(t *testing.T, c *harness.Cluster) {
 	testenv.Program(t, "bash")
 	term := c.Terminal(t, "bash", "--norc", "-i")
 	term.Type(t, "lockstep lock /wrapped/job --ttl 60s -- sh -c 'echo begun-$((1+1)); read x; echo read-$x'\n")
-	term.Shows(t, "begun-2")
+	term.WaitText(t, "begun-2")
 	suspend(t, term)
 	term.Type(t, "fg\n")
 	term.Type(t, "word\n")
-	term.Shows(t, "read-word")
+	term.WaitText(t, "read-word")
 	term.Type(t, "echo code-$?\n")
-	term.Shows(t, "code-0")
+	term.WaitText(t, "code-0")
 }
 
 // suspend types Ctrl-Z, and waits until the shell has taken its terminal back.
@@ -151,7 +151,7 @@ func suspend(t *testing.T, term *harness.Terminal) {
 func closedTerminal(t *testing.T, c *harness.Cluster) {
 	term := c.Terminal(t, "sh", "-i")
 	term.Type(t, "lockstep lock /wrapped/closed --ttl 60s -- sh -c 'echo begun-$((1+1)); exec sleep 600'\n")
-	term.Shows(t, "begun-2")
+	term.WaitText(t, "begun-2")
 	suspend(t, term)
 	term.Close()
 	code, out := c.Run(t, "lock", "/wrapped/closed", "--wait", "20s", "--", "true")

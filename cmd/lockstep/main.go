@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	_ "lockstep/cmd/lockstep/internal/descriptors" // too few files are no crash
+	_ "lockstep/cmd/lockstep/internal/descriptors" // report a low limit of open files instead of crashing
 	"lockstep/cmd/lockstep/internal/guard"
 	_ "lockstep/cmd/lockstep/internal/inherited" // signals that the caller ignores stay ignored
 )

@@ -24,8 +24,7 @@ import (
 	"lockstep/internal/version"
 )
 
-// run executes the command line. It returns the exit code, and the signal of which this process should
-// die, or 0.
+// run executes the command line. It returns the exit code, and the signal that should terminate this process, or 0.
 func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) {
 	out := cli.Output{Stdout: stdout, Stderr: stderr}
 	root := rootCommand(out)
@@ -48,8 +47,8 @@ func run(args []string, stdout, stderr io.Writer) (code int, by syscall.Signal) 
 	return code, died.Signal
 }
 
-// printsShellCode reports whether the output of a command is meant for eval. It also reads the arguments, because a wrong
-// flag hides those behind it.
+// printsShellCode reports whether the output of a command is meant for eval. It also scans the arguments, because parsing
+// stops at the first invalid flag.
 func printsShellCode(cmd *cobra.Command, args []string) bool {
 	switch cmd.Name() {
 	case "convert", "validate":
@@ -112,7 +111,7 @@ command: 128 + n if signal n ended it, 127 if it was not found, 126 if it is not
 	addGroup(root, "Operate the cluster:", operate.Commands(conn, out)...)
 	root.AddCommand(config.Command(conn, out), manual.Command("lockstep", version.String()))
 	version.AddTo(root, `Prints the version of this program. "lockstep status" shows the versions of the nodes.`, cli.ExactArgs())
-	span.Everywhere(root)
+	span.ExtendFlags(root)
 	return root
 }
 

@@ -59,7 +59,7 @@ directory in use; 78 configuration, certificates or data directory unusable.`,
 	root.AddCommand(serveCommand(stdout, stderr), healthCommand(stdout, settings.StandardFile), devCommand(stdout), certsCommand(stdout),
 		recoverCommand(stdout), manual.Command("lockstepd", version.String()))
 	version.AddTo(root, "", noArgs)
-	span.Everywhere(root)
+	span.ExtendFlags(root)
 	return root
 }
 

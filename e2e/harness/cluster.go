@@ -28,11 +28,11 @@ import (
 )
 
 const (
-	// patience bounds every wait for a state of the cluster.
-	patience = 30 * time.Second
-	// statusPatience bounds the wait for one node's answer. Without a quorum, the node first looks
+	// waitTimeout bounds every wait for a state of the cluster.
+	waitTimeout = 30 * time.Second
+	// statusTimeout bounds the wait for one node's answer. Without a quorum, the node first looks
 	// for one.
-	statusPatience = 4 * time.Second
+	statusTimeout = 4 * time.Second
 	// pollInterval is how often a condition is checked.
 	pollInterval = 20 * time.Millisecond
 )
@@ -69,8 +69,8 @@ type Node struct {
 	Name string
 	// Address is the address at which others reach the node: that of the relay, if there is one.
 	Address string
-	// Behind is where the node itself listens, if there is a relay.
-	Behind string
+	// Listen is where the node itself listens, if there is a relay.
+	Listen string
 	// Admin is the address of the node's admin HTTP server.
 	Admin string
 	// Redis is the address of the Redis port, with Options.Redis.
@@ -78,7 +78,7 @@ type Node struct {
 	// Process is the running node process, or the last one.
 	Process *Process
 	// Enter is a command that runs the node in another environment, such as a namespace. If it is
-	// empty, the node runs in that of the test.
+	// empty, the node runs in the test's environment.
 	Enter []string
 	// Program is the path of another version's lockstepd. If it is empty, the node runs this version.
 	Program string
@@ -102,12 +102,12 @@ func StartCluster(t testing.TB, o Options) *Cluster {
 	for i, m := range plan.Members {
 		n := &Node{Name: m.Node, Address: m.Address, Admin: m.Admin, Redis: m.Redis, args: c.layout().Serve(m.Node)}
 		if o.Relayed {
-			n.Behind = FreeAddress(t)
+			n.Listen = FreeAddress(t)
 			if o.OwnHosts {
-				n.Behind = OwnHost(t, c.Relay, n.Name, i).String()
+				n.Listen = OwnHost(t, c.Relay, n.Name, i).String()
 			}
-			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Behind))
-			n.args = append(n.args, "--listen", n.Behind, "--advertise", m.Address)
+			require.NoError(t, c.Relay.Serve(n.Name, m.Address, n.Listen))
+			n.args = append(n.args, "--listen", n.Listen, "--advertise", m.Address)
 		}
 		if o.Redis {
 			n.args = append(n.args, launch.RedisFlags(n.Redis, launch.Principal)...)
@@ -139,7 +139,7 @@ func Prepare(t testing.TB, dir string, nodes int) (launch.Layout, *launch.Plan) 
 
 func (c *Cluster) layout() launch.Layout { return launch.Layout{Root: c.Data} }
 
-// Credentials returns those of the cluster's clients.
+// Credentials returns the credentials of the cluster's clients.
 func (c *Cluster) Credentials() (*certs.Credentials, error) { return c.layout().Credentials() }
 
 // Spare creates a node that belongs to no cluster and has no list of members. It does not start the
@@ -186,7 +186,8 @@ func FreeAddress(t testing.TB) string {
 	return ""
 }
 
-// OwnHost returns a free address for the server with a number, which counts from 0. The relay knows the server by its IP address.
+// OwnHost returns a free address on a separate loopback IP for the server with the given index. The relay identifies the
+// server by its IP address.
 func OwnHost(t testing.TB, r *relay.Relay, name string, number int) netip.AddrPort {
 	t.Helper()
 	ip := netip.AddrFrom4([4]byte{127, 0, 0, byte(2 + number)})
@@ -227,7 +228,7 @@ func (n *Node) Kill(t testing.TB) {
 // override those that locate the cluster.
 func (c *Cluster) Client(t testing.TB, options ...client.Option) *client.Client {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	opened, err := client.Open(ctx, append([]client.Option{client.WithDataDir(c.Data)}, options...)...)
 	require.NoError(t, err)
@@ -237,7 +238,7 @@ func (c *Cluster) Client(t testing.TB, options ...client.Option) *client.Client 
 
 // Status returns the status of one node, or nil if the node does not answer.
 func (c *Cluster) Status(n *Node) *admin.Status {
-	ctx, cancel := context.WithTimeout(context.Background(), statusPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
 	s, err := admin.New(c.status).Status(ctx, n.Address)
 	if err != nil {

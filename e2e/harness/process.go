@@ -86,16 +86,16 @@ func (p *Process) Line(t testing.TB, prefix string) string {
 	return rest
 }
 
-// Says waits until the process has printed the line. It returns false if the process ends without
+// WaitPrinted waits until the process has printed the line. It returns false if the process ends without
 // doing so.
-func (p *Process) Says(t testing.TB, line string) (said bool) {
+func (p *Process) WaitPrinted(t testing.TB, line string) (printed bool) {
 	t.Helper()
 	p.until(t, 30*time.Second, fmt.Sprintf("printed %q, or ended", line), func() bool {
 		ended := p.Ended()
-		said = slices.Contains(p.Lines(), line)
-		return said || ended
+		printed = slices.Contains(p.Lines(), line)
+		return printed || ended
 	})
-	return said
+	return printed
 }
 
 // Lines returns all lines printed so far.

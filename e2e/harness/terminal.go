@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Terminal is a shell on a terminal of its own, as a person has it. `lockstep` is on its PATH.
+// Terminal is a shell on its own pseudo-terminal. `lockstep` is on its PATH.
 type Terminal struct {
 	file *os.File
 	cmd  *exec.Cmd
@@ -72,14 +72,14 @@ func (t *Terminal) Screen() string {
 	return strings.ReplaceAll(t.screen.String(), "\r\n", "\n")
 }
 
-// Shows waits for a text on the screen.
-func (t *Terminal) Shows(tb testing.TB, text string) {
+// WaitText waits until text appears on the screen.
+func (t *Terminal) WaitText(tb testing.TB, text string) {
 	tb.Helper()
 	Eventually(tb, text+" on the terminal", func() bool { return strings.Contains(t.Screen(), text) })
 }
 
-// Ends waits until no process has the terminal open.
-func (t *Terminal) Ends(tb testing.TB) {
+// WaitEnd waits until no process has the terminal open.
+func (t *Terminal) WaitEnd(tb testing.TB) {
 	tb.Helper()
 	Eventually(tb, "the end of the terminal's programs", t.ended.Load)
 }

@@ -34,12 +34,12 @@ type Validities struct {
 func (b *Validities) Hold(holder string, g *client.Grant, d time.Duration) (held bool) {
 	record := Validity{Path: g.Path(), Client: holder, Token: g.Token(), Floor: g.Floor(), Begin: time.Now()}
 	until := g.HeldUntil()
-	release, look := time.After(d), time.Tick(5*time.Millisecond)
+	release, poll := time.After(d), time.Tick(5*time.Millisecond)
 	for wanted := true; wanted; {
 		select {
 		case <-release:
 			wanted = false
-		case <-look:
+		case <-poll:
 		}
 		if u := g.HeldUntil(); !u.IsZero() {
 			until = u

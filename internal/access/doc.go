@@ -1,3 +1,3 @@
-// Package access edits access control lists, and predicts what a change takes from whom. It talks to
+// Package access edits access control lists, and predicts who loses which rights. It talks to
 // no cluster.
 package access

@@ -12,10 +12,10 @@ import (
 	"lockstep/client/admin"
 )
 
-// ErrFile means that a file has no access control list that can be used.
+// ErrFile is wrapped by all errors about an unusable ACL file.
 var ErrFile = errors.New("the file with the rights")
 
-// file has the fields that `lockstep acl -o yaml` prints. Parse ignores those that only inform.
+// file has the fields that `lockstep acl -o yaml` prints. Parse ignores the informational ones.
 type file struct {
 	Rules     []admin.AccessRule
 	Quotas    []admin.Quota

@@ -9,8 +9,7 @@ import (
 	"lockstep/engine/rights"
 )
 
-// List translates a list for the package that decides on rights, so that predictions and decisions
-// agree.
+// List converts an ACL to the engine's type, so that predictions use the same code as the cluster.
 func List(acl admin.ACL) *rights.List {
 	l := new(rights.List)
 	for _, r := range acl.Rules {
@@ -26,7 +25,7 @@ func List(acl admin.ACL) *rights.List {
 	return l
 }
 
-// ACL translates the list of a cluster into what clients see of it.
+// ACL is the inverse of List.
 func ACL(l rights.List) admin.ACL {
 	acl := admin.ACL{Rules: []admin.AccessRule{}, Quotas: []admin.Quota{}, Revoked: []admin.RevokedCertificate{}}
 	for _, r := range l.Rules {
@@ -50,7 +49,7 @@ func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
 	acl.Rules = slices.Clone(acl.Rules)
 	for i := range acl.Rules {
 		if r := &acl.Rules[i]; r.Principal == rule.Principal && r.Path == rule.Path {
-			r.Rights = least(r.Rights | rule.Rights)
+			r.Rights = withoutImplied(r.Rights | rule.Rights)
 			return acl
 		}
 	}
@@ -58,8 +57,8 @@ func Allow(acl admin.ACL, rule admin.AccessRule) admin.ACL {
 	return acl
 }
 
-// least leaves out rights that others include.
-func least(r admin.Rights) admin.Rights {
+// withoutImplied removes rights that are implied by others.
+func withoutImplied(r admin.Rights) admin.Rights {
 	switch {
 	case r&admin.RightAdmin != 0:
 		return admin.RightAdmin
@@ -79,7 +78,7 @@ func Remove(acl admin.ACL, principal, path string) admin.ACL {
 }
 
 // SetQuota returns the list with the changed quota of a principal, or of a namespace if the name begins
-// with a slash. A quota without bounds is removed.
+// with a slash. A quota without limits is removed.
 func SetQuota(acl admin.ACL, name string, change func(*admin.Quota)) admin.ACL {
 	none := admin.Quota{Principal: name}
 	if strings.HasPrefix(name, "/") {

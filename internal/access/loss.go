@@ -65,8 +65,8 @@ func Losses(before, after admin.ACL, sessions []client.SessionInfo, locks []clie
 }
 
 // Refusal predicts why the cluster would refuse to change before to after, and returns "" if it would not.
-// The author is the operator who makes the change, and sure says that --yes has confirmed it.
-func Refusal(before, after admin.ACL, author string, sure bool) string {
+// The author is the operator who makes the change, and confirmed is the value of --yes.
+func Refusal(before, after admin.ACL, author string, confirmed bool) string {
 	next := List(after)
 	revokes := func(r admin.RevokedCertificate) bool {
 		return r.Principal == author && r.Serial == "" && !slices.Contains(before.Revoked, r)
@@ -82,7 +82,7 @@ func Refusal(before, after admin.ACL, author string, sure bool) string {
 		return wrong
 	case len(next.Rules) > 0 && !next.Governed():
 		return "nobody would have the right admin at /, and so nobody could change rights"
-	case sure:
+	case confirmed:
 		return ""
 	case len(next.Rules) == 0 && len(before.Rules) > 0:
 		return "without any rule, everybody may do everything; --yes confirms it"

@@ -22,12 +22,11 @@ import (
 const Suffix = ".backup"
 
 const (
-	// stamp is the format of the time in the name of a file. Names sort by time.
-	stamp = "20060102T150405Z"
-	// unfinished begins the names of files that are being written, and leftOver is when such a file has
-	// been left by a process that ended.
-	unfinished = ".unfinished-"
-	leftOver   = 24 * time.Hour
+	// timeLayout is the format of the time in the name of a file. Names sort by time.
+	timeLayout = "20060102T150405Z"
+	// tempPrefix is the prefix of temporary files. Such a file counts as abandoned after tempMaxAge.
+	tempPrefix = ".unfinished-"
+	tempMaxAge = 24 * time.Hour
 )
 
 // ErrExists is returned by Save if the file exists and must not be replaced.
@@ -36,7 +35,7 @@ var ErrExists = errors.New("the file exists")
 // ErrNoDirectory is returned by Save if there is no directory for the file.
 var ErrNoDirectory = errors.New("the directory does not exist")
 
-// Saved is a file that was written and read again.
+// Saved is a file that was written and verified.
 type Saved struct {
 	File   string        `json:"file"`
 	Bytes  int64         `json:"bytes"`
@@ -45,25 +44,24 @@ type Saved struct {
 
 // Name returns the file name of a backup. series is the same for all backups that replace each other.
 func Name(series string, at time.Time) string {
-	return series + "-" + at.UTC().Format(stamp) + Suffix
+	return series + "-" + at.UTC().Format(timeLayout) + Suffix
 }
 
-// Save writes a backup to a temporary file, reads it again, makes it durable, and gives it its name. Nobody
-// ever sees an incomplete backup under that name.
+// Save writes a backup to a temporary file, syncs and verifies it, and renames it. An incomplete backup never appears
+// under the final name.
 func Save(file string, replace bool, write func(io.Writer) error) (Saved, error) {
 	if _, err := os.Lstat(file); err == nil && !replace {
 		return Saved{}, fmt.Errorf("%w: %s", ErrExists, file)
 	}
-	return save(file, write, func(temporary string) (string, error) { return file, place(temporary, file, replace) })
+	return save(file, write, func(temporary string) (string, error) { return file, publish(temporary, file, replace) })
 }
 
-// Add saves another backup of a series. Its name has the time, or if other backups of that second exist, the next
-// second without one.
+// Add saves another backup of a series. Its name contains the time at, or the next second whose name is not taken.
 func Add(directory, series string, at time.Time, write func(io.Writer) error) (Saved, error) {
 	return save(filepath.Join(directory, Name(series, at)), write, func(temporary string) (file string, err error) {
 		for next := at; ; next = next.Add(time.Second) {
 			file = filepath.Join(directory, Name(series, next))
-			err = place(temporary, file, false /* replace */)
+			err = publish(temporary, file, false /* replace */)
 			if !errors.Is(err, ErrExists) {
 				return file, err
 			}
@@ -71,17 +69,17 @@ func Add(directory, series string, at time.Time, write func(io.Writer) error) (S
 	})
 }
 
-// save writes a temporary file next to file, and lets name give it its name.
+// save writes a temporary file next to file, and calls name to rename it.
 func save(file string, write func(io.Writer) error, name func(temporary string) (string, error)) (Saved, error) {
-	f, err := os.CreateTemp(filepath.Dir(file), unfinished+filepath.Base(file)+"-*") // only the owner can read it
+	f, err := os.CreateTemp(filepath.Dir(file), tempPrefix+filepath.Base(file)+"-*") // only the owner can read it
 	if errors.Is(err, fs.ErrNotExist) {
 		return Saved{}, fmt.Errorf("%w: %s: create it first", ErrNoDirectory, filepath.Dir(file))
 	}
 	if err != nil {
 		return Saved{}, err
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // it has its name by then, or its directory is unusable
-	saved, err := fill(f, write)
+	defer os.Remove(f.Name()) //nolint:errcheck // it has been renamed by then, or its directory is unusable
+	saved, err := writeAndVerify(f, write)
 	err = errors.Join(err, f.Close())
 	if err != nil {
 		return Saved{}, err
@@ -93,12 +91,12 @@ func save(file string, write func(io.Writer) error, name func(temporary string) 
 	return saved, disk.SyncDir(filepath.Dir(file))
 }
 
-// place gives a temporary file its name.
-func place(temporary, file string, replace bool) error {
+// publish moves a temporary file to its final name.
+func publish(temporary, file string, replace bool) error {
 	if replace {
 		return os.Rename(temporary, file)
 	}
-	err := os.Link(temporary, file) // unlike a renaming, it replaces nothing
+	err := os.Link(temporary, file) // unlike Rename, it never overwrites
 	switch {
 	case err == nil:
 		return nil
@@ -111,7 +109,7 @@ func place(temporary, file string, replace bool) error {
 	return os.Rename(temporary, file)
 }
 
-func fill(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
+func writeAndVerify(f *os.File, write func(io.Writer) error) (saved Saved, err error) {
 	to := bufio.NewWriterSize(f, 256<<10)
 	if err := write(to); err != nil {
 		return saved, err
@@ -141,7 +139,7 @@ func List(directory, series string) (files []string, at []time.Time, err error) 
 func timeOf(name, series string) (time.Time, bool) {
 	rest, ours := strings.CutPrefix(name, series+"-")
 	text, whole := strings.CutSuffix(rest, Suffix)
-	at, err := time.Parse(stamp, text)
+	at, err := time.Parse(timeLayout, text)
 	return at, ours && whole && err == nil
 }
 
@@ -150,7 +148,7 @@ func Newest(directory string) (file string, err error) {
 	entries, err := os.ReadDir(directory)
 	var latest time.Time
 	for _, e := range entries {
-		series := e.Name()[:max(0, len(e.Name())-len("-"+stamp+Suffix))]
+		series := e.Name()[:max(0, len(e.Name())-len("-"+timeLayout+Suffix))]
 		if at, named := timeOf(e.Name(), series); named && e.Type().IsRegular() && at.After(latest) {
 			file, latest = filepath.Join(directory, e.Name()), at
 		}
@@ -161,17 +159,17 @@ func Newest(directory string) (file string, err error) {
 	return file, err
 }
 
-// Prune removes all but the newest files of a series, and what interrupted processes have left of it.
+// Prune removes all but the newest files of a series, and its abandoned temporary files.
 func Prune(directory, series string, keep int, now time.Time) (removed []string, err error) {
 	files, _, err := List(directory, series)
 	if err != nil {
 		return nil, err
 	}
 	removed = files[:max(0, len(files)-keep)]
-	left, err := filepath.Glob(filepath.Join(directory, unfinished+"*"))
+	left, err := filepath.Glob(filepath.Join(directory, tempPrefix+"*"))
 	left = slices.DeleteFunc(left, func(file string) bool {
 		info, err := os.Lstat(file)
-		return !strings.HasPrefix(filepath.Base(file), unfinished+series+"-") || err != nil || now.Sub(info.ModTime()) < leftOver
+		return !strings.HasPrefix(filepath.Base(file), tempPrefix+series+"-") || err != nil || now.Sub(info.ModTime()) < tempMaxAge
 	})
 	problems := []error{err}
 	for _, file := range slices.Concat(removed, left) {

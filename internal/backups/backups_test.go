@@ -107,7 +107,7 @@ func TestFileInNoDirectory(t *testing.T) {
 	_, err := Save(filepath.Join(dir, "x.backup"), false, nil)
 	require.ErrorIs(t, err, ErrNoDirectory)
 	assert.ErrorContains(t, err, dir+": create it first")
-	assert.NotContains(t, err.Error(), unfinished)
+	assert.NotContains(t, err.Error(), tempPrefix)
 }
 
 func TestNewestBackupOfAnySeries(t *testing.T) {
@@ -116,7 +116,7 @@ func TestNewestBackupOfAnySeries(t *testing.T) {
 	require.ErrorContains(t, err, "no file with the name of a backup")
 	for _, name := range []string{
 		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at),
-		"orders-notes.backup", "z.backup", unfinished + Name("a", at.Add(2*time.Hour)) + "-1",
+		"orders-notes.backup", "z.backup", tempPrefix + Name("a", at.Add(2*time.Hour)) + "-1",
 	} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
@@ -130,12 +130,12 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	at := time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	others := []string{
 		Name("orders-n1", at), Name("other", at), "orders-notes.backup", "orders-20260501T030000Z.txt", "readme",
-		unfinished + Name("other", at) + "-1",
+		tempPrefix + Name("other", at) + "-1",
 	}
 	for i := range 4 {
 		others = append(others, Name("orders", at.Add(time.Duration(i)*time.Hour)))
 	}
-	left := unfinished + Name("orders", at) + "-1"
+	left := tempPrefix + Name("orders", at) + "-1"
 	for _, name := range append(others, left) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
@@ -143,7 +143,7 @@ func TestPruneRemovesOnlyOldFilesOfItsSeries(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, removed, 2)
 	assert.Contains(t, names(t, dir), left, "a process may still write it")
-	_, err = Prune(dir, "orders", 2, time.Now().Add(leftOver+time.Hour))
+	_, err = Prune(dir, "orders", 2, time.Now().Add(tempMaxAge+time.Hour))
 	require.NoError(t, err)
 	assert.ElementsMatch(t, append(others[:6], others[8:]...), names(t, dir))
 }
@@ -161,7 +161,7 @@ func run(t *testing.T, s *Schedule, d time.Duration) (last *lockstepv1.Scheduled
 	return last
 }
 
-func TestScheduleKeepsItsRhythmAndReportsFailures(t *testing.T) {
+func TestScheduleKeepsItsIntervalAndReportsFailures(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		broken := false

@@ -1,3 +1,3 @@
-// Package backups keeps the files of backups in a directory: it writes them completely or not at all, names
+// Package backups keeps the files of backups in a directory: it writes them atomically, names
 // them, and removes old ones.
 package backups

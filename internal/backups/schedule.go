@@ -17,13 +17,13 @@ import (
 // retryAfter is the pause after a failed backup, unless backups are more frequent.
 const retryAfter = time.Minute
 
-// lookEvery is how often a schedule asks for the epoch.
-const lookEvery = time.Second
+// epochPollInterval is how often a schedule asks for the epoch.
+const epochPollInterval = time.Second
 
 // Schedule writes backups regularly.
 type Schedule struct {
 	Directory string
-	// Series is the beginning of the names of this schedule's files.
+	// Series is the prefix of this schedule's file names.
 	Series string
 	Every  time.Duration
 	Keep   int
@@ -37,7 +37,7 @@ type Schedule struct {
 	Logger *slog.Logger
 }
 
-// Run writes backups until ctx ends. After a restart it continues the rhythm of the files that exist. A
+// Run writes backups until ctx ends. After a restart it counts the interval from the newest file. A
 // failed attempt is repeated, and changes no earlier backup. The first backup of an epoch is written at once.
 func (s *Schedule) Run(ctx context.Context) {
 	state := &lockstepv1.ScheduledBackups{Directory: s.Directory, EveryNs: int64(s.Every)}
@@ -49,14 +49,19 @@ func (s *Schedule) Run(ctx context.Context) {
 			LastUnixNs: state.GetLastUnixNs(), LastFile: state.GetLastFile(), LastBytes: state.GetLastBytes(),
 		}
 		if now := s.Epoch(); now > epoch { // the last one lacks what a restore or a recovery has changed
-			epoch, next.LastUnixNs, next.LastFile, next.LastBytes = now, 0, "", 0
+			epoch = now
+			next.LastUnixNs = 0
+			next.LastFile = ""
+			next.LastBytes = 0
 		}
 		wait = s.Every
 		began := time.Now()
 		saved, err := s.once(began)
 		if saved.File != "" {
 			epoch = max(epoch, saved.Backup.Epoch)
-			next.LastUnixNs, next.LastFile, next.LastBytes = saved.Backup.Saved.UnixNano(), saved.File, uint64(saved.Bytes)
+			next.LastUnixNs = saved.Backup.Saved.UnixNano()
+			next.LastFile = saved.File
+			next.LastBytes = uint64(saved.Bytes)
 			s.Logger.Info("wrote a backup", "file", saved.File, "bytes", saved.Bytes, "index", saved.Backup.Index, "took", time.Since(began))
 		}
 		if err != nil {
@@ -72,7 +77,7 @@ func (s *Schedule) Run(ctx context.Context) {
 
 // await returns true after wait, or as soon as the node serves in a later epoch. It returns false if ctx ends first.
 // An earlier epoch does not count: nodes that have lost their disks may form an empty cluster by mistake, and its backup
-// must not hurry to become the newest.
+// must not become the newest one early.
 func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch uint64) bool {
 	for due := time.After(wait); ; {
 		select {
@@ -80,7 +85,7 @@ func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch uint64) 
 			return false
 		case <-due:
 			return true
-		case <-time.After(lookEvery):
+		case <-time.After(epochPollInterval):
 			if s.Epoch() > epoch {
 				return true
 			}
@@ -88,10 +93,10 @@ func (s *Schedule) await(ctx context.Context, wait time.Duration, epoch uint64) 
 	}
 }
 
-// first returns when the first backup is due, and the epoch of the last one. It fills in the last one.
+// first returns when the next backup is due, and the epoch of the newest existing one, which it also records in state.
 func (s *Schedule) first(state *lockstepv1.ScheduledBackups) (wait time.Duration, epoch uint64) {
 	files, at, err := List(s.Directory, s.Series)
-	if err != nil { // say so at the start, when somebody looks
+	if err != nil { // report it at startup, while an operator is watching
 		state.Problem = err.Error()
 		s.Logger.Error("the directory for backups cannot be used", "error", err)
 	}
@@ -103,7 +108,7 @@ func (s *Schedule) first(state *lockstepv1.ScheduledBackups) (wait time.Duration
 	return min(max(min(retryAfter, s.Every), time.Until(at[last].Add(s.Every))), s.Every), epochOf(files[last])
 }
 
-// epochOf returns the epoch of a backup, or 0 if the file is of no use.
+// epochOf returns the epoch of a backup, or 0 if the file is unreadable or damaged.
 func epochOf(file string) uint64 {
 	f, err := os.Open(file)
 	if err != nil {
@@ -122,7 +127,7 @@ func (s *Schedule) once(now time.Time) (Saved, error) {
 		return Saved{}, err
 	}
 	saved, err := Add(s.Directory, s.Series, now, func(w io.Writer) error {
-		_, err := s.Source(&sparing{Writer: w, directory: s.Directory, minFree: s.MinFree})
+		_, err := s.Source(&spaceCheckingWriter{Writer: w, directory: s.Directory, minFree: s.MinFree})
 		return err
 	})
 	if err != nil {

@@ -13,20 +13,20 @@ import (
 // ErrSpace is returned for a backup that would fill the disk.
 var ErrSpace = errors.New("the disk is nearly full")
 
-// lookAfter is how many bytes are written between two looks at the free space.
-const lookAfter = 1 << 20
+// spaceCheckBytes is how many bytes are written between two checks of the free space.
+const spaceCheckBytes = 1 << 20
 
-// sparing writes only while the file system of a directory has enough free space. A backup must not take the
+// spaceCheckingWriter writes only while the file system of a directory has enough free space. A backup must not take the
 // space that the log of the service needs.
-type sparing struct {
+type spaceCheckingWriter struct {
 	io.Writer
 	directory string
 	minFree   uint64
-	// left is how many bytes may be written before the next look.
+	// left is how many bytes may be written before the next check.
 	left int
 }
 
-func (s *sparing) Write(p []byte) (int, error) {
+func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
 	s.left -= len(p)
 	if s.left < 0 {
 		free, err := disk.Free(s.directory)
@@ -37,7 +37,7 @@ func (s *sparing) Write(p []byte) (int, error) {
 			return 0, fmt.Errorf("%w: %s has %d MiB left, and the node needs %d MiB: make room, or keep fewer backups",
 				ErrSpace, s.directory, free>>20, s.minFree>>20)
 		}
-		s.left = lookAfter
+		s.left = spaceCheckBytes
 	}
 	return s.Writer.Write(p)
 }

@@ -26,13 +26,13 @@ func Command(program, version string) *cobra.Command {
 			}
 			root := cmd.Root()
 			escape(root)
-			root.DisableAutoGenTag = true // equal programs have equal pages
+			root.DisableAutoGenTag = true // keep the output reproducible
 			return doc.GenManTree(root, &doc.GenManHeader{Section: "1", Source: "Lockstep " + version, Manual: "Lockstep"}, args[0])
 		},
 	}
 }
 
-// escape marks what Markdown, from which doc makes the pages, would take for its own marks.
+// escape escapes Markdown syntax in help texts, because package doc renders them as Markdown.
 func escape(cmd *cobra.Command) {
 	cmd.Long = marks.Replace(cmd.Long)
 	for _, c := range cmd.Commands() {

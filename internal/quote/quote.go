@@ -1,4 +1,4 @@
-// Package quote makes text from others harmless: names, labels and errors that reach a terminal, and arguments of
+// Package quote escapes untrusted strings: names, labels and errors that reach a terminal, and arguments of
 // commands that a person may copy into a shell. It decides nothing about who may see them.
 package quote
 
@@ -11,16 +11,16 @@ import (
 	"unicode/utf8"
 )
 
-// Text returns a text for one line of a terminal. Characters that could control the terminal, begin a line, or show
-// other characters in a wrong order are replaced by their codes, such as \x1b or \u202e.
+// Text escapes s for one line of a terminal. Characters that could control the terminal, begin a line, or show
+// other characters in a wrong order are replaced by escape sequences, such as \x1b or \u202e.
 func Text(s string) string { return escape(s, dangerous) }
 
-// Lines is like Text for a text of several lines, which may have tabs.
+// Lines is like Text, but keeps newlines and tabs.
 func Lines(s string) string {
 	return escape(s, func(r rune) bool { return r != '\n' && r != '\t' && dangerous(r) })
 }
 
-// JSON replaces dangerous characters in a JSON document by their codes. They can only be in its strings.
+// JSON replaces dangerous characters in a JSON document by escape sequences. They can only be in its strings.
 func JSON(document []byte) []byte {
 	if !slices.ContainsFunc(document, func(b byte) bool { return b >= 0x7f }) {
 		return document
@@ -38,7 +38,7 @@ func JSON(document []byte) []byte {
 	return out
 }
 
-// dangerous reports whether a character does more than to show itself.
+// dangerous reports whether r is a control or formatting character.
 func dangerous(r rune) bool {
 	switch r {
 	case '\u200c', '\u200d': // joiners belong to the spelling of some languages, and to emoji
@@ -73,11 +73,11 @@ func escape(s string, bad func(rune) bool) string {
 	return b.String()
 }
 
-// plain has the characters that no shell gives a meaning to, wherever they stand in an argument.
+// plain has the characters that never need quoting in a shell.
 const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/_.,:@%+-"
 
-// Arg returns an argument of a command for a POSIX shell. The shell passes it on as it is and runs no part of it.
-// Dangerous characters are written as codes, which bash, ksh and zsh understand.
+// Arg quotes s as one literal argument for a POSIX shell.
+// Dangerous characters are written as escape sequences, which bash, ksh and zsh understand.
 func Arg(s string) string {
 	switch {
 	case s != "" && strings.Trim(s, plain) == "":

@@ -21,9 +21,9 @@ type Access struct {
 	Read      client.ReadInfo `json:"-"`
 }
 
-// NewAccess returns what to print about an access control list.
+// NewAccess converts an access control list for printing.
 func NewAccess(a *admin.Access) Access {
-	acl := admin.ACL{Rules: listed(a.Rules), Quotas: listed(a.Quotas), Revoked: listed(a.Revoked)}
+	acl := admin.ACL{Rules: nonNil(a.Rules), Quotas: nonNil(a.Quotas), Revoked: nonNil(a.Revoked)}
 	return Access{ACL: acl, Version: a.Version, Principal: a.Principal, Operator: a.Operator, Read: a.Read}
 }
 
@@ -33,17 +33,17 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 		return Document(w, f, a)
 	}
 	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
-		return nothing("There are no rules, so every client may do everything. To see how to begin:\n  lockstep acl allow --help\n")
+		return emptyResult("There are no rules, so every client may do everything. To see how to begin:\n  lockstep acl allow --help\n")
 	}
 	var p page
 	switch {
 	case len(a.Rules) == 0 && a.Operator:
 		p.WriteString("There are no rules, so every client may do everything.\n")
 	case len(a.Rules) == 0:
-		p.say("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
+		p.printf("%s has no rights in this cluster. Ask an operator for them.\n", a.Principal)
 	default:
 		if !a.Operator {
-			p.say("These rules give rights to %s:\n\n", a.Principal)
+			p.printf("These rules give rights to %s:\n\n", a.Principal)
 		}
 		t := newTable("PRINCIPAL", "PATH", "RIGHTS")
 		for _, r := range a.Rules {
@@ -51,7 +51,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 		}
 		p.table(t)
 		for _, idle := range access.List(a.ACL).Idle() {
-			p.say("\nThe rule %q gives nothing beyond the rule %q.\n", idle.Rule, idle.By)
+			p.printf("\nThe rule %q gives nothing beyond the rule %q.\n", idle.Rule, idle.By)
 		}
 	}
 	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
@@ -71,7 +71,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 
 // AccessChange is the output of the commands that change the access control list.
 type AccessChange struct {
-	// Changed is set if the list was changed, and not only tried.
+	// Changed is set if the list was changed, and false after a dry run.
 	Changed bool               `json:"changed"`
 	Added   []admin.AccessRule `json:"added"`
 	Removed []admin.AccessRule `json:"removed"`
@@ -82,38 +82,38 @@ type AccessChange struct {
 	Readmitted    []admin.RevokedCertificate `json:"readmitted,omitempty"`
 	// Losses says who loses the right to something that it uses now.
 	Losses []access.Loss `json:"losses"`
-	// Refusal says why the cluster would refuse a change that was only tried.
+	// Refusal says why the cluster would refuse the change of a dry run.
 	Refusal string `json:"refusal,omitempty"`
 }
 
 // WriteAccessChange prints what has changed, or would.
 func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
-	c.Losses = listed(c.Losses)
+	c.Losses = nonNil(c.Losses)
 	if f != Table {
 		return Document(w, f, c)
 	}
 	var p page
 	for _, r := range c.Removed {
-		p.say("- %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
+		p.printf("- %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
 	}
 	for _, r := range c.Added {
-		p.say("+ %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
+		p.printf("+ %s may %v at %s\n", quote.Text(r.Principal), r.Rights, quote.Text(r.Path))
 	}
 	for _, q := range c.RemovedQuotas {
-		p.say("- %s\n", quota(q))
+		p.printf("- %s\n", quota(q))
 	}
 	for _, q := range c.AddedQuotas {
-		p.say("+ %s\n", quota(q))
+		p.printf("+ %s\n", quota(q))
 	}
 	for _, r := range c.Revoked {
-		p.say("+ %s are revoked\n", Certificates(r))
+		p.printf("+ %s are revoked\n", Certificates(r))
 	}
 	for _, r := range c.Readmitted {
-		p.say("- %s are revoked\n", Certificates(r))
+		p.printf("- %s are revoked\n", Certificates(r))
 	}
 	p.WriteString(Losses(c.Losses))
 	if c.Refusal != "" {
-		p.say("The cluster would refuse this: %s.\n", quote.Text(c.Refusal))
+		p.printf("The cluster would refuse this: %s.\n", quote.Text(c.Refusal))
 	}
 	switch {
 	case !c.Changed:
@@ -127,9 +127,9 @@ func WriteAccessChange(w io.Writer, f Format, c AccessChange) error {
 // quota describes a quota in the words of `lockstep acl`.
 func quota(q admin.Quota) string {
 	var parts []string
-	bound := func(name string, most uint32) {
-		if most > 0 {
-			parts = append(parts, name+" "+number(most))
+	bound := func(name string, limit uint32) {
+		if limit > 0 {
+			parts = append(parts, name+" "+number(limit))
 		}
 	}
 	bound("sessions", q.Sessions)
@@ -150,7 +150,7 @@ func Certificates(r admin.RevokedCertificate) string {
 	return fmt.Sprintf("certificates%s issued before %s", of, r.Before.UTC().Format(time.RFC3339))
 }
 
-// Losses describes what principals lose, one a line.
+// Losses describes what principals lose, one per line.
 func Losses(losses []access.Loss) string {
 	var p page
 	for _, l := range losses {
@@ -159,20 +159,20 @@ func Losses(losses []access.Loss) string {
 			parts = append(parts, "has no right left")
 		}
 		if len(l.Held) > 0 {
-			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), some(l.Held)))
+			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), abbreviate(l.Held)))
 		}
 		if len(l.Waiting) > 0 {
-			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.Waiting), "waiting request"), some(l.Waiting)))
+			parts = append(parts, fmt.Sprintf("loses %s (%s)", counted(len(l.Waiting), "waiting request"), abbreviate(l.Waiting)))
 		}
-		p.say("%s %s.\n", quote.Text(l.Principal), strings.Join(parts, ", "))
+		p.printf("%s %s.\n", quote.Text(l.Principal), strings.Join(parts, ", "))
 	}
 	return p.String()
 }
 
-// some lists the first of many paths.
-func some(paths []string) string {
-	const most = 3
-	return quote.Text(strings.Join(paths[:min(most, len(paths))], ", ")) + onlyIf(len(paths) > most, ", ...")
+// abbreviate lists the first of many paths.
+func abbreviate(paths []string) string {
+	const limit = 3
+	return quote.Text(strings.Join(paths[:min(limit, len(paths))], ", ")) + onlyIf(len(paths) > limit, ", ...")
 }
 
 // AccessTest is the output of `lockstep acl test`.
@@ -193,11 +193,11 @@ func WriteAccessTest(w io.Writer, f Format, t AccessTest) error {
 	what := fmt.Sprintf("%s has the right %v at %s", quote.Text(t.Principal), t.Right, quote.Text(t.Path))
 	switch {
 	case !t.Allowed:
-		return Say(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
+		return Fprintf(w, "No: no rule gives %s the right %v at %s. To give it:\n  lockstep acl allow %s %s %[2]v\n",
 			quote.Text(t.Principal), t.Right, quote.Text(t.Path), quote.Arg(t.Principal), quote.Arg(t.Path))
 	case t.Rule.Principal == "":
-		return Say(w, "Yes: %s, because there are no rules.\n", what)
+		return Fprintf(w, "Yes: %s, because there are no rules.\n", what)
 	default:
-		return Say(w, "Yes: %s, because %s may %v at %s.\n", what, quote.Text(t.Rule.Principal), t.Rule.Rights, quote.Text(t.Rule.Path))
+		return Fprintf(w, "Yes: %s, because %s may %v at %s.\n", what, quote.Text(t.Rule.Principal), t.Rule.Rights, quote.Text(t.Rule.Path))
 	}
 }

@@ -104,20 +104,20 @@ func NewBackup(file string, bytes int64, h backup.Header, v *engine.View) Backup
 	return b
 }
 
-// WriteBackup prints what a backup contains. A table has at most most rows.
-func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error {
+// WriteBackup prints what a backup contains. A table has at most limit rows.
+func WriteBackup(w io.Writer, f Format, b Backup, limit int, now time.Time) error {
 	if f != Table {
 		return Document(w, f, b)
 	}
 	h := b.Backup
 	var p page
-	p.say("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
+	p.printf("%s\nTerm %d, log index %d, last token %d. Members: %s.\n%s, %s, %s, %s with rules.\nRights: %s, %s, %s.\n",
 		BackupLine(b.File, b.Bytes, h, now), h.Term, h.Index, h.LastToken, members(h.Members),
 		counted(h.Sessions, "session")+andLeases(", ", h.Leases),
 		counted(h.Grants, "held lock"), counted(h.Values, "value"), counted(len(b.Rules), "namespace"),
 		counted(len(b.ACL.Rules), "rule"), counted(len(b.ACL.Quotas), "quota"), counted(len(b.ACL.Revoked), "revocation"))
 	if len(b.Passwords) > 0 {
-		p.say("A restore brings back %s, even if revoked since.\n", counted(len(b.Passwords), "password"))
+		p.printf("A restore brings back %s, even if revoked since.\n", counted(len(b.Passwords), "password"))
 	}
 	p.WriteString(RestoredLeases(h.Leases))
 	locks := newTable("LOCK", "MODE", "TOKEN>", "SESSION>", "HOLDER", "VALUE")
@@ -154,11 +154,11 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 		sessions.add(number(s.Session), s.Principal, s.Label, span(s.TTL), number(s.Grants), number(s.Waiters))
 	}
 	for _, t := range []*table{locks, sessions, leases, rules} {
-		more := len(t.rows) - most
-		t.rows = t.rows[:min(len(t.rows), most)]
+		more := len(t.rows) - limit
+		t.rows = t.rows[:min(len(t.rows), limit)]
 		p.section("\n", t)
 		if more > 0 {
-			p.say("... and %d more; to see all: -o json\n", more)
+			p.printf("... and %d more; to see all: -o json\n", more)
 		}
 	}
 	return p.print(w)
@@ -167,7 +167,7 @@ func WriteBackup(w io.Writer, f Format, b Backup, most int, now time.Time) error
 // BackupLine describes a backup in a sentence.
 func BackupLine(file string, bytes int64, h backup.Header, now time.Time) Lines {
 	var p page
-	p.say("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
+	p.printf("%s (%s): cluster %s, epoch %d, saved at %s (%s ago) by %s, %s.",
 		file, Size(bytes), h.Cluster, h.Epoch, h.Saved.UTC().Format("2006-01-02 15:04:05 MST"), span(now.Sub(h.Saved)), h.Node, h.Version)
 	p.WriteString(onlyIf(h.Offline, "\nIt comes from the data directory of a stopped node. Other nodes may have had newer data."))
 	return Lines(p.String())

@@ -10,10 +10,10 @@ import (
 	"lockstep/client/admin"
 )
 
-// early is how long before a certificate expires the warnings begin.
-const early = 30 * 24 * time.Hour
+// expiryWarning is how long before a certificate expires the warnings begin.
+const expiryWarning = 30 * 24 * time.Hour
 
-// Authority is a certificate authority, as all answering nodes together see it.
+// Authority is a certificate authority, merged from the status of all nodes that answered.
 type Authority struct {
 	ID         string    `json:"id"`
 	Name       string    `json:"name"`
@@ -76,7 +76,7 @@ func Expiry(what string, until, now time.Time) []string {
 		return []string{
 			fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/time.Hour), "hour"), until.Format("2006-01-02 15:04 MST")),
 		}
-	case left < early:
+	case left < expiryWarning:
 		return []string{fmt.Sprintf("%s expires in %s, on %s", what, counted(uint64(left/(24*time.Hour)), "day"), on)}
 	}
 	return nil
@@ -98,15 +98,15 @@ func (p *page) certificates(c Cluster) {
 			t.add(a.ID, a.ValidUntil.Format(time.DateOnly), strings.Join(a.TrustedBy, ","), strings.Join(a.Nodes, ","), number(a.Clients))
 		}
 		p.table(t)
-		p.say("\n")
+		p.printf("\n")
 	}
 	for _, warning := range c.Warnings {
-		p.say("Warning: %s.\n", warning)
+		p.printf("Warning: %s.\n", warning)
 	}
 	if slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, "certificate") }) {
-		p.say("To renew certificates: lockstepd certs --help\n")
+		p.printf("To renew certificates: lockstepd certs --help\n")
 	}
 	if len(c.Warnings) > 0 {
-		p.say("\n")
+		p.printf("\n")
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Config is the output of `lockstep config`. It has no private keys, only the names of their files.
 type Config struct {
-	// Used says how commands connect. It is nil if Problem is why they cannot.
+	// Used says how commands connect. It is nil if no cluster was found; see Problem.
 	Used *Connection `json:"used,omitempty"`
 	// Clusters lists the clusters of the configuration files.
 	Clusters []ConfiguredCluster `json:"clusters"`
@@ -100,8 +100,9 @@ func (p *page) connection(c Connection) {
 	if c.Certificate.Problem != "" {
 		return
 	}
-	p.say("\nThe certificate is that of %s and is valid until %s.\n", c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
+	p.printf("\nThe certificate is that of %s and is valid until %s.\n",
+		c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
 	if c.Certificate.Warning != "" {
-		p.say("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)
+		p.printf("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)
 	}
 }

@@ -25,9 +25,9 @@ func WriteEvent(w io.Writer, f Format, e client.Event) error {
 func printEvent(w io.Writer, position client.Position, at time.Time, kind, text string, locks []client.LockInfo) error {
 	const columns = "%-12s %-29s %-15s %s\n"
 	var p page
-	p.say(columns, position, clock(at), kind, text)
+	p.printf(columns, position, clock(at), kind, text)
 	for _, l := range locks {
-		p.say(columns, "", "", "  "+strings.ToLower(l.State.String()), lockLine(l))
+		p.printf(columns, "", "", "  "+strings.ToLower(l.State.String()), lockLine(l))
 	}
 	return p.print(w)
 }
@@ -40,7 +40,7 @@ func clock(t time.Time) string {
 	return t.Local().Format("2006-01-02T15:04:05.000Z07:00")
 }
 
-// clockOf returns a function that translates log times, if it is known that one of them was at some time of day.
+// clockOf returns a function that converts log times to wall-clock times, given one known pair.
 func clockOf(log client.LogTime, at time.Time) func(client.LogTime) time.Time {
 	return func(t client.LogTime) time.Time {
 		if at.IsZero() {

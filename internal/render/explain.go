@@ -15,21 +15,21 @@ type Explained struct {
 	Now   string `json:"now"`
 	Order string `json:"order"`
 	// Holders says who holds it, and the locks above and below that keep others from taking it exclusively.
-	Holders []HolderInWords `json:"holders"`
-	Waiters []WaiterInWords `json:"waiters"`
+	Holders []HolderSummary `json:"holders"`
+	Waiters []WaiterSummary `json:"waiters"`
 	// Do lists what an operator can do.
 	Do []Advice `json:"do"`
-	// Taken lists when operators have lately taken the lock or one below it away, the latest first.
+	// Taken lists recent revocations of the lock and of those below it, newest first.
 	Taken []admin.HistoryRecord `json:"taken_away,omitempty"`
-	// Unknown is why there may be more of them.
+	// Unknown is the reason why Taken may be incomplete.
 	Unknown string `json:"taken_away_unknown,omitempty"`
 	// Facts is the data from which the sentences were made.
 	Facts *client.Explanation `json:"facts"`
 	Read  client.ReadInfo     `json:"read"`
 }
 
-// WaiterInWords describes one waiting request.
-type WaiterInWords struct {
+// WaiterSummary describes one waiting request.
+type WaiterSummary struct {
 	Waiter  client.WaiterID `json:"waiter"`
 	Says    string          `json:"says"`
 	Because []string        `json:"because"`
@@ -44,20 +44,20 @@ type Advice struct {
 // Explain turns an explanation into sentences. around has the locks above and below that are in the way of an exclusive
 // request.
 func Explain(x *client.Explanation, read client.ReadInfo, around ...client.LockInfo) Explained {
-	t := &teller{Explanation: x, path: x.Lock.Path, around: around, sessions: map[client.SessionID]client.SessionInfo{}}
+	t := &explainer{Explanation: x, path: x.Lock.Path, around: around, sessions: map[client.SessionID]client.SessionInfo{}}
 	for _, s := range x.Sessions {
 		t.sessions[s.Session] = s
 	}
 	facts := *x
-	facts.Waiters, facts.Sessions = listed(x.Waiters), listed(x.Sessions)
+	facts.Waiters, facts.Sessions = nonNil(x.Waiters), nonNil(x.Sessions)
 	out := Explained{Path: t.path, Now: t.state(), Order: t.order(), Facts: &facts, Read: read}
-	out.Holders, out.Waiters = []HolderInWords{}, []WaiterInWords{}
+	out.Holders, out.Waiters = []HolderSummary{}, []WaiterSummary{}
 	for _, g := range t.grants() {
 		out.Holders = append(out.Holders, t.holder(g))
 	}
 	for i := range x.Waiters {
 		w := &x.Waiters[i]
-		words := WaiterInWords{Waiter: w.Waiter, Says: t.waits(i, w), Because: []string{}}
+		words := WaiterSummary{Waiter: w.Waiter, Says: t.waits(i, w), Because: []string{}}
 		for k := range w.Blockers {
 			words.Because = append(words.Because, t.because(w, &w.Blockers[k]))
 		}
@@ -72,52 +72,52 @@ func Explain(x *client.Explanation, read client.ReadInfo, around ...client.LockI
 		}
 		out.Waiters = append(out.Waiters, words)
 	}
-	out.Do = listed(t.advice())
+	out.Do = nonNil(t.advice())
 	return out
 }
 
 // WriteExplained prints why requests are waiting.
 func WriteExplained(w io.Writer, f Format, x Explained) error {
 	if f != Table {
-		return dated(w, f, x, x.Read.At)
+		return documentWithTimes(w, f, x, x.Read.At)
 	}
 	var p page
-	p.say("%s %s.\n", x.Path, x.Now)
+	p.printf("%s %s.\n", x.Path, x.Now)
 	if len(x.Waiters) > 0 {
-		p.say("%s.\n", x.Order)
+		p.printf("%s.\n", x.Order)
 	}
 	if len(x.Holders) > 0 {
-		p.say("\nHeld by:\n")
+		p.printf("\nHeld by:\n")
 	}
 	for _, h := range x.Holders {
-		p.say("   - %s\n", h.Says)
+		p.printf("   - %s\n", h.Says)
 	}
 	for i, q := range x.Waiters {
-		p.say("\n%d. %s, because\n", i+1, q.Says)
+		p.printf("\n%d. %s, because\n", i+1, q.Says)
 		for _, why := range q.Because {
-			p.say("   - %s\n", why)
+			p.printf("   - %s\n", why)
 		}
 	}
 	if more := int(x.Facts.Lock.Waiters) - len(x.Waiters); more > 0 {
-		p.say("\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
+		p.printf("\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Taken) > 0 {
-		p.say("\nTaken away by operators lately:\n")
+		p.printf("\nTaken away by operators lately:\n")
 		for i := range x.Taken {
-			p.say("   - %s\n", taken(&x.Taken[i], time.Now()))
+			p.printf("   - %s\n", taken(&x.Taken[i], time.Now()))
 		}
 	}
 	if x.Unknown != "" {
-		p.say("\nWhether an operator has taken it away lately is not known: %s.\n", x.Unknown)
+		p.printf("\nWhether an operator has taken it away lately is not known: %s.\n", x.Unknown)
 	}
 	if len(x.Do) > 0 {
-		p.say("\nWhat you can do:\n")
+		p.printf("\nWhat you can do:\n")
 		width := 0
 		for _, a := range x.Do {
 			width = max(width, len(a.Command))
 		}
 		for _, a := range x.Do {
-			p.say("  %-*s  # %s\n", width, a.Command, a.Does)
+			p.printf("  %-*s  # %s\n", width, a.Command, a.Does)
 		}
 	}
 	p.age(x.Read)

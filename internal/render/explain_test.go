@@ -24,11 +24,11 @@ func holder(path string, session client.SessionID, more func(*client.GrantInfo))
 func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 	const revoke = "lockstep release /a/b --force --token 9"
 	for _, c := range []struct {
-		name     string
-		rules    client.Rules
-		inTheWay client.Blocker
-		because  string
-		do       []string
+		name      string
+		rules     client.Rules
+		blockerOf client.Blocker
+		because   string
+		do        []string
 	}{
 		{
 			"a holder",
@@ -150,7 +150,7 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 					WaiterInfo: client.WaiterInfo{
 						Waiter: 3, Path: "/a/b", Session: 6, Owner: 1, Mode: client.ModeExclusive, Priority: 1, SinceTime: 90 * second,
 					},
-					Blockers: []client.Blocker{c.inTheWay},
+					Blockers: []client.Blocker{c.blockerOf},
 				}},
 				Sessions: []client.SessionInfo{
 					{Session: 7, State: client.StateAlive, Label: "build@host"},
@@ -171,7 +171,7 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			require.NoError(t, WriteExplained(&text, Table, x))
 			assert.Contains(t, text.String(), "   - "+c.because+"\n")
 			require.NoError(t, WriteExplained(&data, JSON, x))
-			var back struct{ Waiters []WaiterInWords }
+			var back struct{ Waiters []WaiterSummary }
 			require.NoError(t, json.Unmarshal(data.Bytes(), &back))
 			assert.Equal(t, x.Waiters, back.Waiters)
 		})

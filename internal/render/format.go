@@ -69,15 +69,16 @@ func (c *choice[T]) Type() string { return c.kind }
 
 // Document writes v as one indented JSON document, or as YAML.
 func Document(w io.Writer, f Format, v any) error {
-	return dated(w, f, v, func(client.LogTime) time.Time { return time.Time{} })
+	return documentWithTimes(w, f, v, func(client.LogTime) time.Time { return time.Time{} })
 }
 
-// logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. Texts have no line breaks.
+// logTimes finds the log times in indented JSON: a key that ends in _ns, on a line of its own. JSON strings contain no
+// line breaks.
 var logTimes = regexp.MustCompile(`(?m)^( *)"(since|until|deadline|opened|now|takeover_wait|time)_ns": (\d+)`)
 
-// dated is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
+// documentWithTimes is like Document, and adds the time of day to each log time: since_time to since_ns, for example. at translates them,
 // and returns zero for what it does not know.
-func dated(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
+func documentWithTimes(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
@@ -89,9 +90,13 @@ func dated(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) erro
 func encode(w io.Writer, f Format, start string, data []byte) (err error) {
 	if f != YAML {
 		_, err = w.Write(append(quote.JSON(data), '\n'))
-	} else if data, err = toYAML(data); err == nil {
-		_, err = w.Write(append([]byte(start), data...))
+		return err
 	}
+	data, err = toYAML(data)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(append([]byte(start), data...))
 	return err
 }
 
@@ -111,15 +116,15 @@ func addTimes(data []byte, at func(client.LogTime) time.Time) []byte {
 	})
 }
 
-// listed returns a list that JSON shows as [] if it is empty, because programs cannot go through null.
-func listed[T any](list []T) []T {
+// nonNil returns a list that JSON shows as [] if it is empty, because programs cannot iterate over null.
+func nonNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}
 	}
 	return list
 }
 
-// line writes v as one line of JSON or as a separate YAML document. at translates log times, as for dated.
+// line writes v as one line of JSON or as a separate YAML document. at translates log times, as for documentWithTimes.
 func line(w io.Writer, f Format, v any, at func(client.LogTime) time.Time) error {
 	data, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -146,11 +151,11 @@ func toYAML(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	err := encoder.Close()
-	return quote.JSON(b.Bytes()), err // the codes are the same in quoted strings
+	return quote.JSON(b.Bytes()), err // YAML has the same escape sequences
 }
 
 // block replaces JSON's braces and quotes by plain YAML style. It keeps the quotes of strings that
-// YAML would read as another type, such as tokens, and of those that need codes.
+// YAML would read as another type, such as tokens, and of those that need escape sequences.
 func block(node *yaml.Node) {
 	if len(node.Content) > 0 {
 		node.Style = 0

@@ -30,7 +30,7 @@ func WriteHistory(w io.Writer, f Format, h *admin.History, v HistoryView) error 
 		return Document(w, f, h)
 	}
 	if len(h.Records) == 0 {
-		return nothing("The audit log has no such record%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
+		return emptyResult("The audit log has no such record%s.\n%s", Lines(below(v.Prefix)), Lines(v.notes(h)))
 	}
 	t := newTable("WHEN", "WHAT", "PATH", "WHO", "CLIENT", "HELD>", "TOKEN>", "WHY")
 	epoch := v.Epoch
@@ -73,7 +73,7 @@ func Unknown(h *admin.History) string {
 	return ""
 }
 
-// clientOf returns what the client of a record says about itself, and the number of its lease.
+// clientOf returns the client's label in a record, and the ID of its lease.
 func clientOf(r *admin.HistoryRecord) string {
 	if r.Lease {
 		return numbered(r.Session, r.Lease, r.Client)

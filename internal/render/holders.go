@@ -8,11 +8,11 @@ import (
 	"lockstep/client"
 )
 
-// mostHolders is how many holders an explanation describes.
-const mostHolders = 10
+// maxHolders is how many holders an explanation describes.
+const maxHolders = 10
 
-// HolderInWords says who holds a lock, and what happens if an operator frees it.
-type HolderInWords struct {
+// HolderSummary says who holds a lock, and what happens if an operator frees it.
+type HolderSummary struct {
 	Path  string       `json:"path"`
 	Token client.Token `json:"token"`
 	// Since is when it was granted, if the service knows the time of day.
@@ -20,18 +20,18 @@ type HolderInWords struct {
 	Says  string    `json:"says"`
 }
 
-// grants returns the holders of the lock and of those around it, at most mostHolders.
-func (t *teller) grants() (all []*client.GrantInfo) {
+// grants returns the holders of the lock and of those around it, at most maxHolders.
+func (t *explainer) grants() (all []*client.GrantInfo) {
 	for _, l := range append([]client.LockInfo{t.Lock}, t.around...) {
-		for i := range l.Holders[:min(len(l.Holders), mostHolders-len(all))] {
+		for i := range l.Holders[:min(len(l.Holders), maxHolders-len(all))] {
 			all = append(all, &l.Holders[i])
 		}
 	}
 	return all
 }
 
-func (t *teller) holder(g *client.GrantInfo) HolderInWords {
-	h := HolderInWords{Path: g.Path, Token: g.Token, Since: t.Read.At(g.SinceTime)}
+func (t *explainer) holder(g *client.GrantInfo) HolderSummary {
+	h := HolderSummary{Path: g.Path, Token: g.Token, Since: t.Read.At(g.SinceTime)}
 	s := t.sessions[g.Session]
 	who := "nobody any more"
 	if g.Session != 0 {
@@ -42,25 +42,25 @@ func (t *teller) holder(g *client.GrantInfo) HolderInWords {
 	if !h.Since.IsZero() {
 		when = fmt.Sprintf("since %s (%s)", h.Since.Local().Format(time.DateTime), t.ago(g.SinceTime))
 	}
-	h.Says = fmt.Sprintf("%s (%s): %s, %s. %s", h.Path, way(g.Mode, g.Permits, 0), who, when, t.mayFree(g, &s))
+	h.Says = fmt.Sprintf("%s (%s): %s, %s. %s", h.Path, modeText(g.Mode, g.Permits, 0), who, when, t.releaseAdvice(g, &s))
 	return h
 }
 
-// gone reports whether the holder has probably died.
-func gone(s *client.SessionInfo) bool {
+// probablyDead reports whether the holder has probably died.
+func probablyDead(s *client.SessionInfo) bool {
 	heard := max(s.Heard, s.Silence)
 	return s.State == client.StateJeopardy || heard > s.TTL/2 || s.Heard > 0 && s.Address == ""
 }
 
-// mayFree answers the question of an operator who wants to free a lock.
-func (t *teller) mayFree(g *client.GrantInfo, s *client.SessionInfo) string {
+// releaseAdvice explains what happens if an operator frees the lock.
+func (t *explainer) releaseAdvice(g *client.GrantInfo, s *client.SessionInfo) string {
 	heard := max(s.Heard, s.Silence)
 	ends := "in " + span(s.TTL-heard)
 	switch {
 	case g.Session == 0:
 		return "Its command has failed or was killed, and nothing frees the lock by itself. Check what the command has left behind, then free it."
 	case g.Lease:
-		return mayFreeLease(g, t.Lock.Now)
+		return leaseReleaseAdvice(g, t.Lock.Now)
 	case s.Session == 0:
 		return "You may not see its session."
 	case s.State == client.StateExpired:
@@ -73,7 +73,7 @@ func (t *teller) mayFree(g *client.GrantInfo, s *client.SessionInfo) string {
 	case s.Heard > 0 && s.Address == "" && heard <= s.TTL/2:
 		return fmt.Sprintf("Its last heartbeat came %s ago, and it has no connection now: it has probably died. "+
 			"Unless it comes back, the lock is freed by itself %s.", span(heard), ends)
-	case gone(s):
+	case probablyDead(s):
 		return fmt.Sprintf("Its last heartbeat came %s ago: it has died, hangs, or has lost the network. "+
 			"Unless it comes back, the lock is freed by itself %s, so wait.", span(heard), ends)
 	case s.Heard > 0:

@@ -33,9 +33,9 @@ var writers = map[string]any{
 	"WriteExplained": func(w io.Writer, f Format, x *client.Explanation, read client.ReadInfo) error {
 		return WriteExplained(w, f, Explain(x, read))
 	},
-	"Held": func(w io.Writer, _ Format, x *client.Explanation) error { return Say(w, "%s\n", Held(x)) },
+	"Held": func(w io.Writer, _ Format, x *client.Explanation) error { return Fprintf(w, "%s\n", Held(x)) },
 	"Blocked": func(w io.Writer, _ Format, x *client.Explanation, waiter *client.ExplainedWaiter) error {
-		return Say(w, "%s\n", Blocked(x, waiter))
+		return Fprintf(w, "%s\n", Blocked(x, waiter))
 	},
 	"WriteHistory": WriteHistory, "WriteLocks": WriteLocks, "WriteSessions": WriteSessions,
 	"WriteWaiters": WriteWaiters, "WriteMembers": WriteMembers, "WriteReleased": WriteReleased, "WriteRules": WriteRules,

@@ -8,7 +8,7 @@ import (
 	"lockstep/internal/quote"
 )
 
-// kindOf returns the word for what has the number of a session.
+// kindOf returns "lease" or "session".
 func kindOf(lease bool) string { return cmp.Or(onlyIf(lease, "lease"), "session") }
 
 // numbered names a session or a lease, such as "lease 12 (curl/8.5)".
@@ -49,7 +49,7 @@ func leaseEnds(g *client.GrantInfo, now client.LogTime) string {
 	}
 }
 
-// ifLeased continues a sentence about a grant with its end, if it is that of a lease.
+// ifLeased continues a sentence about a grant with its end, if it belongs to a lease.
 func ifLeased(x *client.Explanation, g *client.GrantInfo) string {
 	for i := range x.Sessions {
 		if s := &x.Sessions[i]; s.Session == g.Session && s.Lease {
@@ -59,8 +59,8 @@ func ifLeased(x *client.Explanation, g *client.GrantInfo) string {
 	return ""
 }
 
-// mayFreeLease answers the question of an operator who wants to free the lock of a lease.
-func mayFreeLease(g *client.GrantInfo, now client.LogTime) string {
+// leaseReleaseAdvice explains what happens if an operator frees the lock of a lease.
+func leaseReleaseAdvice(g *client.GrantInfo, now client.LogTime) string {
 	text := "The lease " + leaseEnds(g, now) + ". "
 	switch {
 	case g.Until == 0:

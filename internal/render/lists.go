@@ -28,7 +28,7 @@ type Sessions struct {
 	Read       client.ReadInfo `json:"read"`
 }
 
-// PrincipalSum is what the sessions and leases of a principal have together.
+// PrincipalSum has the totals of a principal's sessions and leases.
 type PrincipalSum struct {
 	Principal string  `json:"principal"`
 	Sessions  int     `json:"sessions"`
@@ -54,7 +54,9 @@ func (l *Sessions) Sum() {
 		} else {
 			p.Sessions++
 		}
-		p.Grants, p.Waiters, p.Requests = p.Grants+s.Grants, p.Waiters+s.Waiters, p.Requests+s.Requests
+		p.Grants += s.Grants
+		p.Waiters += s.Waiters
+		p.Requests += s.Requests
 	}
 	slices.SortStableFunc(l.Principals, func(a, b PrincipalSum) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), cmp.Compare(b.Sessions, a.Sessions), cmp.Compare(a.Principal, b.Principal))
@@ -74,11 +76,11 @@ type Waiters struct {
 // WriteLocks prints locks. prefix is the requested prefix.
 func WriteLocks(w io.Writer, f Format, l Locks, prefix string) error {
 	if f != Table {
-		l.Locks = listed(l.Locks)
-		return dated(w, f, l, l.Read.At)
+		l.Locks = nonNil(l.Locks)
+		return documentWithTimes(w, f, l, l.Read.At)
 	}
 	if len(l.Locks) == 0 {
-		return noneIn(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
+		return emptyRead(l.Read, "No lock is held or waited for%s. Take one:\n  lockstep lock %s -- sleep 60\n",
 			below(prefix), quote.Arg(example(prefix)))
 	}
 	t := newTable("PATH", "STATE", "MODE", "HOLDER", "TOKEN>", "FLOOR>", "HELD>", "ENDS", "WAITERS>", "VALUE")
@@ -135,11 +137,11 @@ func (l labels) holder(g *client.GrantInfo) string {
 // WriteSessions prints sessions and leases.
 func WriteSessions(w io.Writer, f Format, l Sessions) error {
 	if f != Table {
-		l.Sessions, l.Principals = listed(l.Sessions), listed(l.Principals)
-		return dated(w, f, l, l.Read.At)
+		l.Sessions, l.Principals = nonNil(l.Sessions), nonNil(l.Principals)
+		return documentWithTimes(w, f, l, l.Read.At)
 	}
 	if len(l.Sessions) == 0 {
-		return noneIn(l.Read, "No session is open. A client opens one when it takes a lock:\n  lockstep lock /demo -- sleep 60\n")
+		return emptyRead(l.Read, "No session is open. A client opens one when it takes a lock:\n  lockstep lock /demo -- sleep 60\n")
 	}
 	t := newTable("SESSION>", "STATE", "LABEL", "PRINCIPAL", "ADDRESS", "REQUESTS/S>", "TTL>", "GRACE>", "LOCKS>", "WAITING>", "SILENT>")
 	for i := range l.Sessions {
@@ -191,11 +193,11 @@ func perSecond(n float64) string {
 // WriteWaiters prints waiting requests in the order in which they will be served.
 func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 	if f != Table {
-		l.Waiters = listed(l.Waiters)
-		return dated(w, f, l, l.Read.At)
+		l.Waiters = nonNil(l.Waiters)
+		return documentWithTimes(w, f, l, l.Read.At)
 	}
 	if len(l.Waiters) == 0 {
-		return noneIn(l.Read, "No request is waiting for a lock%s.\n", below(prefix))
+		return emptyRead(l.Read, "No request is waiting for a lock%s.\n", below(prefix))
 	}
 	t := newTable("PATH", "AHEAD>", "MODE", "WHO", "WAITER>", "WAITING>", "GIVES UP", "TOGETHER WITH")
 	who := labelsOf(l.Sessions)
@@ -207,20 +209,20 @@ func WriteWaiters(w io.Writer, f Format, l Waiters, prefix string) error {
 		if q.Deadline == 0 {
 			ends = "never"
 		}
-		t.add(q.Path, number(q.Ahead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, together(q.And))
+		t.add(q.Path, number(q.Ahead), q.Mode.String(), who.of(q.Session), number(q.Waiter), waiting, ends, otherLocks(q.And))
 	}
 	t.column("TOGETHER WITH", slices.ContainsFunc(l.Waiters, func(q client.WaiterInfo) bool { return len(q.And) > 0 }))
 	return withAge(w, t, l.Read)
 }
 
-// together lists the other locks of a request for several locks.
-func together(and []client.LockRequest) string {
-	const most = 3
+// otherLocks lists the other locks of a request for several locks.
+func otherLocks(and []client.LockRequest) string {
+	const limit = 3
 	var names []string
-	for _, w := range and[:min(most, len(and))] {
+	for _, w := range and[:min(limit, len(and))] {
 		names = append(names, w.Path)
 	}
-	return strings.Join(names, ", ") + onlyIf(len(and) > most, fmt.Sprintf(", %d more", len(and)-most))
+	return strings.Join(names, ", ") + onlyIf(len(and) > limit, fmt.Sprintf(", %d more", len(and)-limit))
 }
 
 // until formats a log time relative to now.

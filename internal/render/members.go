@@ -14,7 +14,9 @@ func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
 	t := newTable("NODE", "ADDRESS", "VOTE", "DISK", "STATE")
 	var plans []string
 	for _, m := range members {
-		vote, disk, state := "no", "known", "not connected"
+		vote := "no"
+		disk := "known"
+		state := "not connected"
 		switch {
 		case m.Joining:
 			vote = "joining"
@@ -41,7 +43,7 @@ func WriteMembers(w io.Writer, f Format, members []admin.MemberInfo) error {
 	var p page
 	p.table(t)
 	for _, plan := range plans {
-		p.say("\n%s once it is running and has caught up.\n", plan)
+		p.printf("\n%s once it is running and has caught up.\n", plan)
 	}
 	return p.print(w)
 }

@@ -16,7 +16,7 @@ import (
 // PasswordState says whether nodes accept a password.
 type PasswordState string
 
-// A password that is listed as revoked is so together with the certificates of its principal.
+// The states of a password. A listed password is revoked if its principal's certificates are.
 const (
 	PasswordValid   PasswordState = "valid"
 	PasswordExpired PasswordState = "expired"
@@ -31,7 +31,7 @@ type Password struct {
 	State PasswordState `json:"state"`
 }
 
-// NewPassword returns what to print about a password.
+// NewPassword adds the current state to a password.
 func NewPassword(p admin.Password, list admin.ACL, now time.Time) Password {
 	state := PasswordValid
 	if access.RevokesPassword(list, p) {
@@ -48,7 +48,7 @@ func WritePassword(w io.Writer, f Format, p Password) error {
 	case f != Table:
 		return Document(w, f, p)
 	case p.Text != "":
-		return Say(w, "%s\n", quote.Text(p.Text))
+		return Fprintf(w, "%s\n", quote.Text(p.Text))
 	default:
 		return WritePasswords(w, f, Passwords{Passwords: []Password{p}})
 	}
@@ -78,7 +78,7 @@ func WritePasswords(w io.Writer, f Format, l Passwords) error {
 		return Document(w, f, l)
 	}
 	if len(l.Passwords) == 0 {
-		return noneIn(l.Read, "No password was found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
+		return emptyRead(l.Read, "No password was found. To issue one:\n  lockstep passwords issue PRINCIPAL\n")
 	}
 	t := newTable("ID", "PRINCIPAL", "STATE", "ISSUED", "EXPIRES", "FROM", "NOTE")
 	for _, p := range l.Passwords {

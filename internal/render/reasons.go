@@ -9,8 +9,8 @@ import (
 	"lockstep/internal/quote"
 )
 
-// teller builds the sentences of an explanation.
-type teller struct {
+// explainer builds the sentences of an explanation.
+type explainer struct {
 	*client.Explanation
 	path     string
 	around   []client.LockInfo
@@ -18,12 +18,12 @@ type teller struct {
 }
 
 // who returns a session's ID and label.
-func (t *teller) who(id client.SessionID) string {
+func (t *explainer) who(id client.SessionID) string {
 	return numbered(id, t.sessions[id].Lease, t.sessions[id].Label)
 }
 
-// way describes the mode or permits of a grant or request.
-func way(m client.Mode, permits, of uint32) string {
+// modeText describes the mode or permits of a grant or request.
+func modeText(m client.Mode, permits, of uint32) string {
 	switch {
 	case m == client.ModePermit && of > 0:
 		return fmt.Sprintf("%d of %d permits", permits, of)
@@ -34,7 +34,7 @@ func way(m client.Mode, permits, of uint32) string {
 	}
 }
 
-func (t *teller) ago(since client.LogTime) string { return ago(t.Explanation, since) }
+func (t *explainer) ago(since client.LogTime) string { return ago(t.Explanation, since) }
 
 // ago returns how much time has passed since a log time.
 func ago(x *client.Explanation, since client.LogTime) string {
@@ -42,7 +42,7 @@ func ago(x *client.Explanation, since client.LogTime) string {
 }
 
 // state describes the current state of the lock.
-func (t *teller) state() string {
+func (t *explainer) state() string {
 	var parts []string
 	if n := len(t.Lock.Holders); n == 1 {
 		parts = append(parts, "is "+t.holding(&t.Lock.Holders[0]))
@@ -77,7 +77,7 @@ func isClosed(l *client.LockInfo) bool  { return len(l.LockDelays) > 0 }
 func isAwaited(l *client.LockInfo) bool { return l.Waiters > 0 }
 
 // near returns the locks above and below that are in a certain state.
-func (t *teller) near(is func(*client.LockInfo) bool) []client.LockInfo {
+func (t *explainer) near(is func(*client.LockInfo) bool) []client.LockInfo {
 	return slices.DeleteFunc(slices.Clone(t.around), func(l client.LockInfo) bool { return !is(&l) })
 }
 
@@ -90,7 +90,7 @@ func subject(locks []client.LockInfo) string {
 }
 
 // notFree names the locks around a lock without a holder that keep others from taking it.
-func (t *teller) notFree() string {
+func (t *explainer) notFree() string {
 	var why []string
 	if held := t.near(isHeld); len(held) > 0 {
 		why = append(why, subject(held)+" held")
@@ -108,7 +108,7 @@ func (t *teller) notFree() string {
 }
 
 // order describes the order in which requests are served.
-func (t *teller) order() string {
+func (t *explainer) order() string {
 	first := map[client.Policy]string{
 		client.PolicyFIFO:     "Requests are served in order of arrival",
 		client.PolicyPriority: "Requests are served by priority, then in order of arrival",
@@ -119,8 +119,8 @@ func (t *teller) order() string {
 	return fmt.Sprintf("%s (queue %v, deadlocks %v)", first, t.Rules.Policy, t.Rules.Deadlocks)
 }
 
-func (t *teller) waits(at int, w *client.ExplainedWaiter) string {
-	what := fmt.Sprintf("for it (%s)", way(w.Mode, w.Permits, w.Of))
+func (t *explainer) waits(at int, w *client.ExplainedWaiter) string {
+	what := fmt.Sprintf("for it (%s)", modeText(w.Mode, w.Permits, w.Of))
 	if w.Converts != 0 {
 		what = fmt.Sprintf("to change the grant of token %v to %v", w.Converts, w.Mode)
 	}
@@ -136,7 +136,7 @@ func (t *teller) waits(at int, w *client.ExplainedWaiter) string {
 func upper(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
 // because describes one thing that blocks a request.
-func (t *teller) because(w *client.ExplainedWaiter, o *client.Blocker) string {
+func (t *explainer) because(w *client.ExplainedWaiter, o *client.Blocker) string {
 	where := t.where(o)
 	switch {
 	case o.LockDelay != nil:
@@ -157,7 +157,7 @@ func (t *teller) because(w *client.ExplainedWaiter, o *client.Blocker) string {
 }
 
 // where names the lock that blocks the request, and its relation to the requested lock.
-func (t *teller) where(o *client.Blocker) string {
+func (t *explainer) where(o *client.Blocker) string {
 	switch {
 	case o.Path == t.path:
 		return "it"
@@ -171,12 +171,12 @@ func (t *teller) where(o *client.Blocker) string {
 }
 
 // holding describes a grant: its holder, its age, its end, and what delays that end.
-func (t *teller) holding(g *client.GrantInfo) string {
+func (t *explainer) holding(g *client.GrantInfo) string {
 	if g.Session == 0 {
 		return fmt.Sprintf("held (%s) for %s by a persistent grant whose session has ended: an operator must clear it",
-			way(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
+			modeText(g.Mode, g.Permits, 0), t.ago(g.SinceTime))
 	}
-	s := fmt.Sprintf("held (%s) by %s for %s, token %v", way(g.Mode, g.Permits, 0), t.who(g.Session), t.ago(g.SinceTime), g.Token)
+	s := fmt.Sprintf("held (%s) by %s for %s, token %v", modeText(g.Mode, g.Permits, 0), t.who(g.Session), t.ago(g.SinceTime), g.Token)
 	if t.sessions[g.Session].Lease {
 		return s + ifLeased(t.Explanation, g)
 	}
@@ -195,13 +195,13 @@ func (t *teller) holding(g *client.GrantInfo) string {
 	return s
 }
 
-func (t *teller) closed(c *client.LockDelayInfo) string {
+func (t *explainer) closed(c *client.LockDelayInfo) string {
 	return fmt.Sprintf("closed (%s) by a lock delay that ends %s: the holder of token %v was lost before it released the lock",
-		way(c.Mode, c.Permits, 0), until(c.Until, t.Lock.Now), c.Token)
+		modeText(c.Mode, c.Permits, 0), until(c.Until, t.Lock.Now), c.Token)
 }
 
 // behind explains why another request is served first.
-func (t *teller) behind(w *client.ExplainedWaiter, o *client.Blocker) string {
+func (t *explainer) behind(w *client.ExplainedWaiter, o *client.Blocker) string {
 	a := o.Ahead
 	why := "it arrived first"
 	switch {
@@ -216,11 +216,11 @@ func (t *teller) behind(w *client.ExplainedWaiter, o *client.Blocker) string {
 		why = "the order is random"
 	}
 	wants := onlyIf(a.Path != t.path, ", which waits for "+a.Path+",")
-	return fmt.Sprintf("%s%s is ahead of it (%s): %s", t.who(a.Session), wants, way(a.Mode, a.Permits, a.Of), why)
+	return fmt.Sprintf("%s%s is ahead of it (%s): %s", t.who(a.Session), wants, modeText(a.Mode, a.Permits, a.Of), why)
 }
 
 // advice returns what an operator can do about the blocking holders, without duplicates.
-func (t *teller) advice() []Advice {
+func (t *explainer) advice() []Advice {
 	var all []Advice
 	add := func(does, command string, args ...any) {
 		command = fmt.Sprintf(command, args...)
@@ -241,12 +241,12 @@ func (t *teller) advice() []Advice {
 			does = "refuse further extensions, so that the lease ends " + until(g.Until, t.Lock.Now)
 		case t.sessions[g.Session].Left:
 			does, now = "free it, if the pipeline that took it has ended", " --now"
-		case gone(new(t.sessions[g.Session])):
+		case probablyDead(new(t.sessions[g.Session])):
 			does, now = "free it now, after making sure that its program has ended", " --now"
 		}
 		add(does, `lockstep release %s --force%s --token %v --reason "..."`, quote.Arg(path), now, g.Token)
 	}
-	circle := false
+	cycle := false
 	for i := range t.Waiters {
 		for k := range t.Waiters[i].Blockers {
 			o := &t.Waiters[i].Blockers[k]
@@ -256,7 +256,7 @@ func (t *teller) advice() []Advice {
 			if o.WaitsFor != "" && o.WaitsFor != t.path {
 				add("see why "+t.who(o.Holder.Session)+" is waiting", "lockstep explain %s", quote.Arg(o.WaitsFor))
 			}
-			circle = circle || o.WaitsFor != ""
+			cycle = cycle || o.WaitsFor != ""
 		}
 	}
 	for _, g := range t.grants() {
@@ -265,7 +265,7 @@ func (t *teller) advice() []Advice {
 	if near := t.near(isAwaited); len(near) > 0 {
 		add("see who waits for that lock, and why", "lockstep explain %s", quote.Arg(near[0].Path))
 	}
-	if circle && t.Rules.Deadlocks == client.DeadlocksTimeout {
+	if cycle && t.Rules.Deadlocks == client.DeadlocksTimeout {
 		add("detect deadlocks, and refuse one request of each", "lockstep policy %s --deadlocks detect", quote.Arg(namespace(t.path)))
 	}
 	return all

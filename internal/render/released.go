@@ -32,10 +32,10 @@ func AwaitsLease(r *Released) string {
 // WriteReleased prints the result of `lockstep release`.
 func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 	if f != Table {
-		return Document(w, f, map[string][]Released{"released": listed(all)})
+		return Document(w, f, map[string][]Released{"released": nonNil(all)})
 	}
 	if len(all) == 0 {
-		return nothing("Nobody holds %s.\n", path)
+		return emptyResult("Nobody holds %s.\n", path)
 	}
 	var p page
 	for _, r := range all {
@@ -54,10 +54,10 @@ func WriteReleased(w io.Writer, f Format, all []Released, path string) error {
 		default:
 			ends = "has not ended yet: its holder has been asked to release it, and loses it when its session expires at the latest"
 		}
-		p.say("%s: the grant %s (%v, token %v) %s.\n", path, whose, r.Grant.Mode, r.Grant.Token, ends)
+		p.printf("%s: the grant %s (%v, token %v) %s.\n", path, whose, r.Grant.Mode, r.Grant.Token, ends)
 	}
 	if slices.ContainsFunc(all, func(r Released) bool { return !r.Ended }) {
-		p.say("If the holder is gone, as after a pipeline that did not release its lock, do not ask it: "+
+		p.printf("If the holder is gone, as after a pipeline that did not release its lock, do not ask it: "+
 			"lockstep release %s --force --now --reason \"...\"\n", quote.Arg(path))
 	}
 	return p.print(w)

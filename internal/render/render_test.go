@@ -216,7 +216,7 @@ func TestGolden(t *testing.T) {
 		{"usage", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&rights)) }},
 		{"usage_none", func(w io.Writer, f Format) error { return WriteUsage(w, f, NewUsage(&admin.Access{})) }},
 		{"left", func(w io.Writer, f Format) error {
-			return WriteLeft(w, f, Left{Left: []LeftThing{
+			return WriteLeft(w, f, Left{Left: []Leftover{
 				{Left: admin.Left{Path: "/a", Kind: admin.LeftLock, Token: 7, Principal: "team-a"}, Freed: true},
 				{Left: admin.Left{Path: "/a", Kind: admin.LeftLockDelay, Token: 8, Principal: "team-a"}},
 				{Left: admin.Left{Path: "/b", Kind: admin.LeftValue, Principal: "team-a"}, Problem: "the lock is not free"},
@@ -313,7 +313,7 @@ func TestGolden(t *testing.T) {
 			t.Run(c.name+"/"+format, func(t *testing.T) {
 				var b bytes.Buffer
 				err := c.write(&b, Format(format))
-				if nothing := new(NothingError); errors.As(err, &nothing) {
+				if nothing := new(EmptyError); errors.As(err, &nothing) {
 					require.Empty(t, b.String(), "scripts take it for an entry")
 					b.WriteString("on standard error: " + nothing.Error())
 				} else {

@@ -19,11 +19,11 @@ type Rules struct {
 // WriteRules prints the rules of namespaces.
 func WriteRules(w io.Writer, f Format, l Rules) error {
 	if f != Table {
-		l.Rules = listed(l.Rules)
-		return dated(w, f, l, l.Read.At)
+		l.Rules = nonNil(l.Rules)
+		return documentWithTimes(w, f, l, l.Read.At)
 	}
 	if len(l.Rules) == 0 {
-		return noneIn(l.Read, "No namespace has its own rules. To see the rules that apply to one, or to change them:\n"+
+		return emptyRead(l.Read, "No namespace has its own rules. To see the rules that apply to one, or to change them:\n"+
 			"  lockstep policy /demo\n  lockstep policy /demo --queue hybrid\n")
 	}
 	t := newTable("SET AT", "QUEUE", "HIERARCHY", "DEADLOCKS", "STEP>")
@@ -45,11 +45,11 @@ type Deadlocks struct {
 // WriteDeadlocks prints the cycle of requests of each deadlock.
 func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 	if f != Table {
-		l.Deadlocks = listed(l.Deadlocks)
-		return dated(w, f, l, l.Read.At)
+		l.Deadlocks = nonNil(l.Deadlocks)
+		return documentWithTimes(w, f, l, l.Read.At)
 	}
 	if len(l.Deadlocks) == 0 {
-		return noneIn(l.Read, "No deadlock was found. Namespaces detect deadlocks unless their rules say otherwise:\n  lockstep policy\n")
+		return emptyRead(l.Read, "No deadlock was found. Namespaces detect deadlocks unless their rules say otherwise:\n  lockstep policy\n")
 	}
 	var p page
 	for _, d := range l.Deadlocks {
@@ -61,18 +61,18 @@ func WriteDeadlocks(w io.Writer, f Format, l Deadlocks) error {
 		if d.Length == 1 {
 			what = "a request waited for a lock under which its own command ran. It was refused"
 		}
-		p.say("%s: %s.\n", when, what)
+		p.printf("%s: %s.\n", when, what)
 		for i, link := range d.Links {
-			p.say("  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, inTheWay(d, i))
+			p.printf("  %d. %s waited for %s, %s\n", i+1, labels(l.Clients).of(link.Session), link.Path, blockerOf(d, i))
 		}
 	}
 	p.age(l.Read)
 	return p.print(w)
 }
 
-// inTheWay says what kept a request of a deadlock waiting. The lock may be held by the command of the next request, or by one
+// blockerOf says what kept a request of a deadlock waiting. The lock may be held by the command of the next request, or by one
 // around that: both stay while the request waits.
-func inTheWay(d admin.Deadlock, i int) string {
+func blockerOf(d admin.Deadlock, i int) string {
 	next, token := fmt.Sprintf("number %d", (i+1)%int(max(d.Length, 1))+1), d.Links[i].Token
 	switch {
 	case token == 0:
@@ -87,16 +87,16 @@ func inTheWay(d admin.Deadlock, i int) string {
 // owner that blocks it.
 func DeadlocksDOT(w io.Writer, l Deadlocks) error {
 	var p page
-	p.say("digraph deadlocks {\n  node [shape=box fontname=\"sans-serif\"];\n  edge [fontname=\"sans-serif\"];\n")
+	p.printf("digraph deadlocks {\n  node [shape=box fontname=\"sans-serif\"];\n  edge [fontname=\"sans-serif\"];\n")
 	for i, d := range l.Deadlocks {
-		p.say("  subgraph cluster_%d {\n    label=%q;\n", i, d.Position.String())
+		p.printf("  subgraph cluster_%d {\n    label=%q;\n", i, d.Position.String())
 		for k, link := range d.Links {
 			style := onlyIf(k == 0, " style=dashed")
-			p.say("    d%d_%d [label=\"session %d\\nowner %d\"%s];\n", i, k, link.Session, link.Owner, style)
-			p.say("    d%d_%d -> d%d_%d [label=%q];\n", i, k, i, (k+1)%len(d.Links), link.Path)
+			p.printf("    d%d_%d [label=\"session %d\\nowner %d\"%s];\n", i, k, link.Session, link.Owner, style)
+			p.printf("    d%d_%d -> d%d_%d [label=%q];\n", i, k, i, (k+1)%len(d.Links), link.Path)
 		}
-		p.say("  }\n")
+		p.printf("  }\n")
 	}
-	p.say("}\n")
+	p.printf("}\n")
 	return p.print(w)
 }

@@ -66,7 +66,9 @@ func NewCluster(nodes []Node) Cluster {
 		}
 		// A deposed leader may not know it yet, so the leader with the highest term counts.
 		if n.Status.Serving && n.Status.Quorum && n.Status.Term >= term {
-			c.Quorum, c.Leader, term = true, n.Node, n.Status.Term
+			c.Quorum = true
+			c.Leader = n.Node
+			term = n.Status.Term
 		}
 	}
 	members, replicas := make(map[string]bool), make(map[string]bool)
@@ -139,49 +141,49 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	}
 	var p page
 	p.table(t)
-	p.say("\n")
+	p.printf("\n")
 	for _, n := range c.Nodes {
 		if problem := onlyIf(n.Status == nil, n.Node+": ") + n.Problem; problem != "" {
-			p.say("%s\n", problem)
+			p.printf("%s\n", problem)
 		}
 		if n.Status != nil && n.Status.Backups != nil {
-			p.say("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
+			p.printf("%s\n", backupState(n.Node, n.Status.Backups, time.Now()))
 		}
 	}
 	p.certificates(c)
 	switch {
 	case leader != nil && leader.CountsHidden:
-		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. "+
+		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. "+
 			"How much is locked is only shown to those who may read everything.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case leader != nil:
-		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
+		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader, counted(leader.Sessions, "session")+andLeases(", ", leader.Leases),
 			counted(leader.Locks, "lock"), counted(leader.Waiters, "waiter"), leader.LastToken)
 	case c.Quorum:
-		p.say("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
+		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
-		p.say("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
+		p.printf("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
 			"and start them all with the newer version. See \"Upgrading\" in docs/run.md before you go back instead.\n")
 	case c.Cluster == "":
-		p.say("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
+		p.printf("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")
 	case c.ClusterID == "":
-		p.say("Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
+		p.printf("Cluster %s has not been formed yet: %d of %d nodes answer.\n", c.Cluster, answering, voters)
 	case 2*answering > voters && c.tooFar() != "":
-		p.say("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. "+
+		p.printf("No leader, although %d of %d voters answer: they are too far apart for their timeouts, as the warning says. "+
 			"Until that is changed,\nlocks can be neither taken nor released.\n",
 			answering, voters)
 	case 2*answering > voters && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.Waits != "" }):
-		p.say("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
+		p.printf("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
 	case 2*answering > voters:
-		p.say("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\n"+
+		p.printf("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\n"+
 			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n"+
 			"If this lasts, the nodes do not reach each other: "+checkPorts+".\n",
 			answering, voters)
 	default:
-		p.say("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+
+		p.printf("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+
 			"and holders lose theirs when their validity ends. Start a majority of the nodes, each with its own disk,\n"+
 			"or let them reach each other again.\n",
 			answering, voters)

@@ -15,7 +15,7 @@ import (
 // none is the text of an empty cell.
 const none = "-"
 
-// table has rows of cells below a head. A title that ends in > aligns its column to the right, as numbers need.
+// table has rows of cells below a header. A title that ends in > aligns its column to the right, as numbers need.
 type table struct {
 	head []string
 	rows [][]string
@@ -47,7 +47,7 @@ func (t *table) column(title string, needed bool) {
 	}
 }
 
-// section prints a text and a table, unless the table has no rows.
+// section prints a heading and a table, unless the table has no rows.
 func (p *page) section(before string, t *table) {
 	if len(t.rows) > 0 {
 		p.WriteString(before)
@@ -76,7 +76,7 @@ func (p *page) table(t *table) {
 	}
 }
 
-// onlyIf returns the text if the condition holds, and otherwise nothing.
+// onlyIf returns text if the condition holds, and otherwise "".
 func onlyIf(condition bool, text string) string {
 	if condition {
 		return text
@@ -89,7 +89,7 @@ type integer interface{ ~int | ~uint32 | ~uint64 }
 
 func number[N integer](n N) string { return strconv.FormatUint(uint64(n), 10) }
 
-// unlessZero formats a number for which 0 means that there is none.
+// unlessZero formats n, or returns "" if it is 0.
 func unlessZero[N integer](n N) string { return onlyIf(n != 0, number(n)) }
 
 func counted[N integer](n N, noun string) string { return number(n) + " " + noun + onlyIf(n != 1, "s") }

@@ -51,7 +51,7 @@ type Top struct {
 	Requests map[string]float64 `json:"requests_per_second"`
 	Locks    []TopLock          `json:"locks"`
 	Sessions []TopSession       `json:"sessions"`
-	// Principals are those that use most. A client that is no operator sees itself.
+	// Principals are those that use most. A client that is not an operator sees only itself.
 	Principals []PrincipalUsage `json:"principals"`
 	// Jeopardy is the number of sessions in jeopardy.
 	Jeopardy int `json:"sessions_in_jeopardy"`
@@ -72,12 +72,12 @@ type TopLock struct {
 	Holders int           `json:"holders"`
 	Held    time.Duration `json:"held_ns"`
 	Holder  string        `json:"holder,omitempty"`
-	// Ends says when that holder's grant ends, if it is that of a lease.
+	// Ends says when that holder's grant ends, if it belongs to a lease.
 	Ends string `json:"ends,omitempty"`
 }
 
-// once is the rate from which on a session is shown although it has no lock.
-const once = 0.1
+// minShownRate is the lowest request rate at which a session without locks is shown.
+const minShownRate = 0.1
 
 // TopSession is a session with locks, waiting requests, or other requests.
 type TopSession struct {
@@ -88,7 +88,7 @@ type TopSession struct {
 	Grants    uint32           `json:"grants"`
 	Waiters   uint32           `json:"waiters"`
 	Silence   time.Duration    `json:"silence_ns,omitempty"`
-	// Requests is how many requests arrived in a second lately, and Address where they come from.
+	// Requests is the recent number of requests per second, and Address where they come from.
 	Requests float64 `json:"requests_per_second"`
 	Address  string  `json:"address,omitempty"`
 }
@@ -110,7 +110,9 @@ func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, ses
 		row := TopLock{Path: l.Path, Waiters: l.Waiters, Holders: len(l.Holders)}
 		for _, h := range l.Holders {
 			if held := t.Read.Passed(h.SinceTime, now); row.Holder == "" || held > row.Held {
-				row.Held, row.Holder, row.Mode = max(held, 0), who.holder(&h), h.Mode
+				row.Held = max(held, 0)
+				row.Holder = who.holder(&h)
+				row.Mode = h.Mode
 				row.Ends = onlyIf(h.Lease, endOf(&h, now))
 			}
 		}
@@ -125,9 +127,9 @@ func (t *Top) SetLocks(locks []client.LockInfo, waiters []client.WaiterInfo, ses
 			t.Jeopardy++
 		}
 		if s.Left {
-			s.Silence = 0 // as it should be
+			s.Silence = 0 // such a session sends no heartbeats
 		}
-		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= once) {
+		if !s.Lease && (s.Grants+s.Waiters > 0 || s.Requests >= minShownRate) {
 			t.Sessions = append(t.Sessions, TopSession{
 				Session: s.Session, State: s.State, Label: quote.Text(s.Label), Principal: s.Principal,
 				Grants: s.Grants, Waiters: s.Waiters, Silence: s.Silence, Requests: s.Requests, Address: s.Address,
@@ -160,11 +162,11 @@ func (t *Top) Sort(by TopOrder) {
 	}
 }
 
-// Cut keeps the first locks and sessions, at most most of each.
-func (t *Top) Cut(most int) {
-	t.Locks = t.Locks[:min(most, len(t.Locks))]
-	t.Sessions = t.Sessions[:min(most, len(t.Sessions))]
-	t.Principals = t.Principals[:min(most, len(t.Principals))]
+// Cut keeps the first locks and sessions, at most limit of each.
+func (t *Top) Cut(limit int) {
+	t.Locks = t.Locks[:min(limit, len(t.Locks))]
+	t.Sessions = t.Sessions[:min(limit, len(t.Sessions))]
+	t.Principals = t.Principals[:min(limit, len(t.Principals))]
 }
 
 // WriteTop prints a sample.
@@ -173,7 +175,7 @@ func WriteTop(w io.Writer, f Format, t Top, by TopOrder) error {
 		return Document(w, f, t)
 	}
 	var p page
-	p.say("%s\n\n", t.headline())
+	p.printf("%s\n\n", t.headline())
 	nodes := newTable("NODE", "ROLE", "LAG>", "CLIENTS>", "REQUESTS/S>", "UP>", "VERSION")
 	for _, n := range t.Cluster.Nodes {
 		if n.Status == nil {

@@ -38,7 +38,7 @@ func WriteUsage(w io.Writer, f Format, u Usage) error {
 		return Document(w, f, u)
 	}
 	if len(u.Principals) == 0 {
-		return noneIn(u.Read, "No principal has an open session or has left anything behind.\n")
+		return emptyRead(u.Read, "No principal has an open session or has left anything behind.\n")
 	}
 	return withAge(w, usageTable(u.Principals), u.Read)
 }
@@ -59,12 +59,12 @@ func ofQuota(n, quota uint32) string { return number(n) + onlyIf(quota != 0, " o
 
 // Left is the output of `lockstep acl left`.
 type Left struct {
-	Left []LeftThing     `json:"left"`
+	Left []Leftover      `json:"left"`
 	Read client.ReadInfo `json:"read"`
 }
 
-// LeftThing is something that outlives its session.
-type LeftThing struct {
+// Leftover is something that outlives its session.
+type Leftover struct {
 	admin.Left
 	// Freed is set if it was removed, and Problem says why it could not be.
 	Freed   bool   `json:"freed,omitempty"`
@@ -74,11 +74,11 @@ type LeftThing struct {
 // WriteLeft prints what outlives its session.
 func WriteLeft(w io.Writer, f Format, l Left) error {
 	if f != Table {
-		l.Left = listed(l.Left)
+		l.Left = nonNil(l.Left)
 		return Document(w, f, l)
 	}
 	if len(l.Left) == 0 {
-		return noneIn(l.Read, "Nothing was left behind.\n")
+		return emptyRead(l.Read, "Nothing was left behind.\n")
 	}
 	t := newTable("PATH", "WHAT", "TOKEN>", "PRINCIPAL", "")
 	for _, x := range l.Left {

@@ -1,4 +1,4 @@
-// Package span reads durations as people write them, with days and weeks, too.
+// Package span parses durations that may include days and weeks.
 package span
 
 import (
@@ -10,17 +10,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// long matches the parts that time.ParseDuration does not know.
-var long = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
+// daysOrWeeks matches the parts that time.ParseDuration does not know.
+var daysOrWeeks = regexp.MustCompile(`(\d+(?:\.\d+)?)([dw])`)
 
 // Parse is like time.ParseDuration, and also reads days and weeks, such as 1d, 1d12h or 2w. A day has 24 hours.
 func Parse(s string) (time.Duration, error) {
-	return time.ParseDuration(long.ReplaceAllStringFunc(s, func(part string) string {
+	return time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(s, func(part string) string {
 		hours := 24.0
 		if part[len(part)-1] == 'w' {
 			hours = 7 * 24
 		}
-		n, _ := strconv.ParseFloat(part[:len(part)-1], 64) // it matches
+		n, _ := strconv.ParseFloat(part[:len(part)-1], 64) // the pattern guarantees a number
 		return strconv.FormatFloat(n*hours, 'f', -1, 64) + "h"
 	}))
 }
@@ -32,13 +32,13 @@ type value struct{ pflag.Value }
 func (v value) Set(s string) error {
 	d, err := Parse(s)
 	if err != nil {
-		return v.Value.Set(s) // it says what is wrong
+		return v.Value.Set(s) // return pflag's own error
 	}
 	return v.Value.Set(d.String())
 }
 
-// Everywhere lets all flags for durations of a command, and of those below it, read days and weeks.
-func Everywhere(cmd *cobra.Command) {
+// ExtendFlags makes all duration flags of cmd and its subcommands accept days and weeks.
+func ExtendFlags(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.Flags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
 			if _, already := f.Value.(value); !already && f.Value.Type() == "duration" {
@@ -50,6 +50,6 @@ func Everywhere(cmd *cobra.Command) {
 		})
 	}
 	for _, below := range cmd.Commands() {
-		Everywhere(below)
+		ExtendFlags(below)
 	}
 }

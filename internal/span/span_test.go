@@ -29,7 +29,7 @@ func TestEveryFlagReadsDays(t *testing.T) {
 	root, below := &cobra.Command{Use: "root"}, &cobra.Command{Use: "below", Run: func(*cobra.Command, []string) {}}
 	root.AddCommand(below)
 	below.Flags().DurationVar(&got, "ttl", time.Second, "")
-	Everywhere(root)
+	ExtendFlags(root)
 	root.SetArgs([]string{"below", "--ttl", "2d"})
 	require.NoError(t, root.Execute())
 	assert.Equal(t, 48*time.Hour, got)
@@ -41,7 +41,7 @@ func TestHelpNamesNoDefaultOfZero(t *testing.T) {
 	cmd := &cobra.Command{Use: "root"}
 	cmd.Flags().Duration("wait", 0, "")
 	cmd.Flags().Duration("ttl", 30*time.Second, "")
-	Everywhere(cmd)
+	ExtendFlags(cmd)
 	assert.NotContains(t, cmd.Flags().FlagUsages(), "default 0")
 	assert.Contains(t, cmd.Flags().FlagUsages(), "default 30s")
 }

@@ -47,13 +47,13 @@ func ask(near string) string {
 	return fmt.Sprintf(" (did you mean %q?)", near)
 }
 
-// UsageError reports a wrong command line. Its message begins with the command.
+// UsageError reports an invalid command line. Its message begins with the command.
 type UsageError struct{ Err error }
 
 func (e UsageError) Error() string { return e.Err.Error() }
 func (e UsageError) Unwrap() error { return e.Err }
 
-// Root completes the root command of a program that reports errors itself. Without arguments, it prints its help.
+// Root configures the root command of a program that reports errors itself. Without arguments, it prints its help.
 func Root(root *cobra.Command, stdout, stderr io.Writer) {
 	root.Args, root.SilenceErrors, root.SilenceUsage = NoSubcommand, true, true
 	root.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }

@@ -26,7 +26,7 @@ func String() string {
 // Agent returns the name by which a program identifies itself to nodes, such as "lockstep/1.2.0".
 func Agent(program string) string { return program + "/" + String() }
 
-// AddTo gives a program the flag --version and the command version, which has this help text and checks its arguments with args.
+// AddTo adds the flag --version and the subcommand version to root. help and args configure the subcommand.
 func AddTo(root *cobra.Command, help string, args cobra.PositionalArgs) {
 	root.Version = String()
 	root.SetVersionTemplate(Line(root.Name()) + "\n")

@@ -43,7 +43,7 @@ func PrefixArg(cmd *cobra.Command, args []string) error {
 	return MinArgs(0, "PREFIX")(cmd, args)
 }
 
-// Prefix returns the requested prefix without a slash at its end, or "/" for all paths.
+// Prefix returns the requested prefix without a trailing slash, or "/" for all paths.
 func Prefix(args []string) string {
 	return cmp.Or(strings.TrimSuffix(OptionalArg(args, 0), "/"), "/")
 }

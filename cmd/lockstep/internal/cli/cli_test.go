@@ -102,18 +102,18 @@ func TestStatusIsNotItsOwnAdvice(t *testing.T) {
 }
 
 // The certificate may be the right one, and lack a right: `lockstep backup save` is only for operators.
-func TestWhoIsNotPermittedLearnsWhereToLook(t *testing.T) {
+func TestHintForMissingPermission(t *testing.T) {
 	var out bytes.Buffer
 	Report(Output{Stderr: &out}, &client.Error{Op: "backup", Err: client.ErrNotPermitted})
 	assert.Contains(t, out.String(), "lockstep config")
 	assert.Contains(t, out.String(), "lockstep acl")
 }
 
-func TestFolder(t *testing.T) {
-	for _, c := range []struct{ begun, want string }{
+func TestListPrefix(t *testing.T) {
+	for _, c := range []struct{ partial, want string }{
 		{"", "/"}, {"/", "/"}, {"/ord", "/"}, {"/orders/", "/orders"}, {"/orders/eu/4", "/orders/eu"},
 	} {
-		t.Run(c.begun, func(t *testing.T) { assert.Equal(t, c.want, folder(c.begun)) })
+		t.Run(c.partial, func(t *testing.T) { assert.Equal(t, c.want, listPrefix(c.partial)) })
 	}
 }
 

@@ -13,35 +13,35 @@ import (
 )
 
 const (
-	// completionPatience bounds how long shell completion waits for the paths.
-	completionPatience = time.Second
+	// completionTimeout bounds how long shell completion waits for the paths.
+	completionTimeout = time.Second
 	// maxCompletions bounds how many paths shell completion offers.
 	maxCompletions = 200
 )
 
 // CompletePath completes the first argument as the path of a lock.
 func CompletePath(conn *Connector) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) >= 1 {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
-		return CompletePaths(conn)(cmd, args, begun)
+		return CompletePaths(conn)(cmd, args, partial)
 	}
 }
 
 // CompletePaths completes arguments as paths of locks, up to the "--" before a command.
 func CompletePaths(conn *Connector) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 && dash < len(args) {
 			return nil, cobra.ShellCompDirectiveDefault
 		}
 		return Complete(conn, cmd, func(ctx context.Context, c *client.Client) (paths []cobra.Completion) {
 			// Stale reads are good enough for completion.
-			for l, err := range c.ListLocks(ctx, folder(begun), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
+			for l, err := range c.ListLocks(ctx, listPrefix(partial), client.ReadStale(-1), client.ReadPageSize(maxCompletions)).All() {
 				if err != nil || len(paths) == maxCompletions {
 					break
 				}
-				if strings.HasPrefix(l.Path, begun) {
+				if strings.HasPrefix(l.Path, partial) {
 					paths = append(paths, cobra.CompletionWithDesc(l.Path, strings.ToLower(l.State.String())))
 				}
 			}
@@ -50,16 +50,16 @@ func CompletePaths(conn *Connector) cobra.CompletionFunc {
 	}
 }
 
-// folder returns the deepest path that contains every path beginning with begun.
-func folder(begun string) string { return cmp.Or(ParentPath(begun), "/") }
+// listPrefix returns the deepest path that contains every path beginning with begun.
+func listPrefix(partial string) string { return cmp.Or(ParentPath(partial), "/") }
 
-// Complete returns what find finds in the cluster, or nothing if the cluster does not answer soon.
+// Complete returns the completions of find, or none if the cluster does not answer within completionTimeout.
 func Complete(
 	conn *Connector, cmd *cobra.Command, find func(context.Context, *client.Client) []cobra.Completion,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), completionPatience)
+	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
-	conn.Timeout = completionPatience
+	conn.Timeout = completionTimeout
 	c, err := conn.Open(ctx)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
@@ -70,14 +70,15 @@ func Complete(
 
 // FirstOnly completes the first argument, and no other.
 func FirstOnly(complete cobra.CompletionFunc) cobra.CompletionFunc {
-	return func(cmd *cobra.Command, args []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return func(cmd *cobra.Command, args []string, partial string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return complete(cmd, args, begun)
+		return complete(cmd, args, partial)
 	}
 }
 
+// OneOf completes one of a fixed set of words.
 func OneOf(choices ...string) cobra.CompletionFunc {
 	return cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)
 }

@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/version"
 )
 
-// DefaultTimeout is that of --timeout.
+// DefaultTimeout is the default of --timeout.
 const DefaultTimeout = 10 * time.Second
 
 // Connector connects to the cluster that the global flags select. Its fields are valid once the flags are parsed, and a
@@ -104,19 +104,20 @@ func (conn *Connector) Do(ctx context.Context, fn func(context.Context, *client.
 	defer cancel()
 	err = fn(ctx, c)
 	if conn.upToDate && errors.Is(err, client.ErrUnavailable) {
-		return fmt.Errorf("%w: %w", errUpToDate, err)
+		return fmt.Errorf("%w: %w", errNeedsQuorum, err)
 	}
 	return err
 }
 
-// RunE returns the function of a command that only talks to the cluster, as with does.
+// RunE adapts fn to a cobra command, which connects as [Connector.Do] does.
 func (conn *Connector) RunE(fn func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error { return fn(ctx, c, args) })
 	}
 }
 
-// Locate returns where commands find the cluster, or nothing. A command that has connected says nothing about errors here.
+// Locate returns the endpoints and certificates in use. It ignores errors, which Open reports, and then returns an empty
+// result.
 func (conn *Connector) Locate() *locate.Found {
 	found, _ := locate.Find(conn.Target)
 	return cmp.Or(found, new(locate.Found))

@@ -37,7 +37,7 @@ const (
 	ExitSignal        = 128
 )
 
-// Usagef reports a wrong command line. The message begins with the command.
+// Usagef returns the error for an invalid command line. The message must begin with the command's name.
 func Usagef(format string, args ...any) error {
 	return suggest.UsageError{Err: fmt.Errorf(format, args...)}
 }
@@ -47,8 +47,8 @@ type SignalError struct{ Signal syscall.Signal }
 
 func (e SignalError) Error() string { return "stopped by signal: " + e.Signal.String() }
 
-// ExitError sets the exit code and prints nothing: either the message was already printed, or the
-// code is that of the user's command.
+// ExitError sets the exit code and prints nothing: either the message was already printed, or the code comes from the
+// user's command.
 type ExitError int
 
 func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
@@ -122,7 +122,7 @@ var generalExits = []exitRule{
 		"run the command again"},
 	{client.ErrOutcomeUnknown, ExitUnavailable, "see what is held: lockstep locks; " +
 		"locks that this process took are freed when its session expires"},
-	{errUpToDate, ExitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
+	{errNeedsQuorum, ExitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
 	{ErrNoStatus, ExitUnavailable, "start the nodes, or mend the network; to see which endpoints are used, and why: lockstep config"},
 	{client.ErrUnavailable, ExitUnavailable, "start the nodes, or mend the network; to see which nodes answer: lockstep status"},
 	{context.DeadlineExceeded, ExitUnavailable, "see which nodes answer: lockstep status; or allow more time with --timeout"},
@@ -132,7 +132,7 @@ var generalExits = []exitRule{
 func Report(out Output, err error) int {
 	var code ExitError
 	var signal SignalError
-	var nothing *render.NothingError
+	var nothing *render.EmptyError
 	var wrong suggest.UsageError
 	var missing holding.NotFoundError
 	switch {
@@ -141,7 +141,7 @@ func Report(out Output, err error) int {
 	case errors.As(err, &code):
 		return int(code)
 	case errors.As(err, &nothing):
-		_ = render.Say(out.Stderr, "%s", render.Lines(nothing.Error())) // nobody would read about the failure
+		_ = render.Fprintf(out.Stderr, "%s", render.Lines(nothing.Error())) // there is nowhere to report the failure
 		return ExitOK
 	case errors.As(err, &signal):
 		return ExitSignal + int(signal.Signal)
@@ -183,8 +183,8 @@ func Report(out Output, err error) int {
 	return ExitFailure
 }
 
-// Message returns the error's text without the names of packages and of the function Open, which mean nothing to users of the command.
-// If the service is not available, people want to know why, and not which request noticed it when.
+// Message formats an error for the user. It removes package names. If the service is unavailable, it keeps the cause and
+// drops the name of the request.
 func Message(err error) string {
 	text := strings.ReplaceAll(packages.ReplaceAllString(err.Error(), "$1"), ": "+context.DeadlineExceeded.Error(), "")
 	if before, after, found := strings.Cut(text, ": "+unknownOutcome); found { // the request matters here, and comes first
@@ -192,18 +192,19 @@ func Message(err error) string {
 	}
 	parts := strings.Split(unavailable.ReplaceAllString(text, "$1"), ": ")
 	for i := len(parts) - 2; i > 0; i-- {
-		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part says the same, and more
+		if strings.Contains(parts[i], " ") && strings.HasPrefix(parts[i+1], parts[i]+" ") { // the next part repeats this one
 			parts = slices.Delete(parts, i, i+1)
 		}
 	}
 	return strings.Join(parts, ": ")
 }
 
-// unknownOutcome is what the client says about a request that may have taken effect.
+// unknownOutcome is the client's message for a request that may have taken effect.
 var unknownOutcome = strings.TrimPrefix(client.ErrOutcomeUnknown.Error(), "lockstep: ")
 
-// unavailable finds what the client says before the reason: "list locks /: the service is not available: ".
+// unavailable matches the client's prefix before the cause: "list locks /: the service is not available: ".
 var unavailable = regexp.MustCompile(`(^|: )(?:[^:]+: )?the service is not available: `)
 
-// packages finds names of packages where a message begins, and not the same words at the end of a sentence, a path or a key.
+// packages matches package names at the start of a message, but not the same words at the end of a sentence, a path or a
+// key.
 var packages = regexp.MustCompile(`(?m)(^|[^\w\s/.]\s?|\.\s)(?:(?:lockstep|open|engine|transport|disk|epoch|raftwire): )+`)

@@ -11,11 +11,10 @@ import (
 	"lockstep/engine"
 )
 
-// maxShown is how many characters of a wrong path an error message repeats.
-const maxShown = 80
+// maxQuoted is how many characters of an invalid argument an error message repeats.
+const maxQuoted = 80
 
-// CheckPath refuses what cannot be the path of a lock. It asks nobody, so a wrong path is refused at
-// once, also when no node answers. command begins the message.
+// CheckPath returns a usage error, prefixed with command, unless name is a valid lock path. It needs no cluster.
 func CheckPath(command, name string) error {
 	err := engine.CheckPath(name)
 	if err == nil {
@@ -29,9 +28,10 @@ func CheckPath(command, name string) error {
 	return Usagef("%s: %s is not a lock path: %s%s", command, Quote(name), why, hint)
 }
 
-// WarnOfRedisKeys warns of arguments that look like the lock of a Redis key, and are another lock. That one would exclude nobody.
+// WarnOfRedisKeys warns about arguments that resemble the lock of a Redis key but name a different lock, which would
+// exclude no Redis client.
 func WarnOfRedisKeys(out Output, cmd *cobra.Command, args []string) {
-	if cmd.Hidden { // a shell completes a word
+	if cmd.Hidden { // shell completion
 		return
 	}
 	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
@@ -51,13 +51,13 @@ func WarnOfRedisKeys(out Output, cmd *cobra.Command, args []string) {
 	}
 }
 
-// Quote returns the text in quotes, so that it cannot control the terminal, and shortened.
+// Quote quotes and shortens user input for an error message, so that it cannot control the terminal.
 func Quote(text string) string {
-	if runes := []rune(text); len(runes) > maxShown {
-		return strconv.Quote(string(runes[:maxShown])) + "..."
+	if runes := []rune(text); len(runes) > maxQuoted {
+		return strconv.Quote(string(runes[:maxQuoted])) + "..."
 	}
 	return strconv.Quote(text)
 }
 
-// ParentPath returns the path above, or "".
+// ParentPath returns the parent of a lock path, or "" for a top-level path.
 func ParentPath(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }

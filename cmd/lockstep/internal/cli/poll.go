@@ -8,7 +8,7 @@ import (
 // PollInterval is the polling interval for changes of holders and members.
 const PollInterval = 200 * time.Millisecond
 
-// Sleep returns false if ctx ends before the time has passed.
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

@@ -10,6 +10,7 @@ import (
 	"lockstep/internal/render"
 )
 
+// StaleHelp ends the help of commands that have --stale.
 const StaleHelp = `
 
 The answer is up to date unless --stale allows an older one. Any node can give a stale answer,
@@ -22,6 +23,7 @@ type ReadFlags struct {
 	cmd    *cobra.Command
 }
 
+// AddReadFlags adds --output and --stale to cmd. It sets cmd.PreRun, which configures conn for the chosen kind of read.
 func AddReadFlags(conn *Connector, cmd *cobra.Command) *ReadFlags {
 	r := &ReadFlags{Format: render.OutputFlag(cmd), cmd: cmd}
 	cmd.Flags().DurationVar(&r.stale, "stale", 0,
@@ -41,8 +43,8 @@ func (r *ReadFlags) Options() []client.ReadOption {
 	return []client.ReadOption{client.ReadStale(max(r.stale, client.AnyAge))} // every negative time means any age
 }
 
-// Paged returns the context and the options for a listing that may be long. --timeout then bounds each page, and not their sum:
-// nodes slow down clients that are no operators.
+// Paged returns the context and the options for a long listing. The timeout applies to each page and not to the whole
+// listing, because nodes throttle clients that are not operators.
 func (r *ReadFlags) Paged(timeout time.Duration) (context.Context, []client.ReadOption) {
 	return r.cmd.Context(), append(r.Options(), client.ReadPageTimeout(timeout))
 }

@@ -52,8 +52,8 @@ func EndSession(out Output, session *client.Session) {
 }
 
 // EndSessionWithin ends a session, and returns an error if the session may still exist.
-func EndSessionWithin(session *client.Session, patience time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func EndSessionWithin(session *client.Session, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := session.End(ctx); !errors.Is(err, client.ErrSessionExpired) && !errors.Is(err, client.ReasonClosed) {
 		return err

@@ -13,6 +13,7 @@ import (
 	"lockstep/internal/suggest"
 )
 
+// Command returns the command "lockstep config".
 func Command(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "config",
@@ -43,10 +44,10 @@ LOCKSTEP_CONFIG names one file that is read instead of both.`,
 	return cmd
 }
 
-// configuration returns what other commands use, and the first reason why they cannot connect.
+// configuration returns the effective configuration, and the first error that would prevent a connection.
 func configuration(conn *cli.Connector, now time.Time) (render.Config, error) {
 	config := render.Config{Clusters: []render.ConfiguredCluster{}}
-	if all, err := locate.Clusters(conn.Target); err == nil { // otherwise Find has the error, if it needs the files
+	if all, err := locate.Clusters(conn.Target); err == nil { // otherwise Find reports the error, if it needs the files
 		for _, c := range all.All {
 			certificate, _ := cli.CheckCertificate(
 				&locate.Found{CA: locate.Value{Value: c.CA}, Cert: locate.Value{Value: c.Cert}, Key: locate.Value{Value: c.Key}}, now)

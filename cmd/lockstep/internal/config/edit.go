@@ -59,7 +59,7 @@ func addCluster(conn *cli.Connector, out cli.Output, name string, replace bool) 
 		return err
 	}
 	before, err := readClusters(conn)
-	if errors.Is(err, fs.ErrPermission) { // a user who may not read the system's file can have another
+	if errors.Is(err, fs.ErrPermission) { // a user who may not read the system's file can still have their own
 		before, err = &clientfile.Clusters{}, nil
 	}
 	if err != nil {
@@ -121,7 +121,7 @@ func readClusters(conn *cli.Connector) (*clientfile.Clusters, error) {
 	return all, nil
 }
 
-// editFile changes the configuration file, and reports what change has done.
+// editFile applies change to the configuration file, and prints the summary that it returns.
 func editFile(conn *cli.Connector, out cli.Output, change func(*clientfile.Edit) (done string, err error)) error {
 	name := cmp.Or(conn.Target.ConfigFile, os.Getenv(client.EnvConfig), clientfile.User())
 	if name == "" {
@@ -138,5 +138,5 @@ func editFile(conn *cli.Connector, out cli.Output, change func(*clientfile.Edit)
 	if err := edit.Save(); err != nil {
 		return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 	}
-	return render.Say(out.Stdout, "%s\nWrote %s.\n", done, name)
+	return render.Fprintf(out.Stdout, "%s\nWrote %s.\n", done, name)
 }

@@ -7,7 +7,7 @@ import "syscall"
 const (
 	// needed is how many files are opened during initialization: the program itself, and two for the runtime's poller.
 	needed = 3
-	// exitSystem is the exit code for too many open files, as in package main.
+	// exitSystem is the exit code for too many open files, as in package cli.
 	exitSystem = 71
 )
 

@@ -15,17 +15,19 @@ const adoptName = "lockstep-adopt"
 
 func adopt(path string, args []string) {
 	_ = os.Setenv(listenPID, strconv.Itoa(os.Getpid()))
-	_ = Become(path, args, os.Environ())
+	_ = Exec(path, args, os.Environ())
 	os.Exit(126) // as a shell does when it cannot run a file
 }
 
-// self returns the path of this program, also where /proc is not mounted.
+// self returns the path of this program, even if /proc is not mounted.
 func self() string {
 	const link = "/proc/self/exe"
 	if _, err := os.Stat(link); err == nil {
 		return link
 	}
-	name, path, begins := os.Args[0], os.Getenv("PATH")+":", 0
+	name := os.Args[0]
+	path := os.Getenv("PATH") + ":"
+	begins := 0
 	for i := range path {
 		if path[i] == ':' {
 			if file := path[begins:i] + "/" + name; !slices.Contains([]byte(name), '/') && isFile(file) {

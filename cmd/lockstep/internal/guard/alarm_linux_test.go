@@ -12,12 +12,12 @@ func TestAlarmRingsAtTheLastTimeThatWasSet(t *testing.T) {
 	a := newAlarm()
 	require.NotNil(t, a)
 	now := clock(clockBootTime)
-	require.True(t, a.at(now+int64(time.Hour)))
+	require.True(t, a.set(now+int64(time.Hour)))
 	sooner := now + int64(50*time.Millisecond)
-	require.True(t, a.at(sooner))
-	<-a.rings
+	require.True(t, a.set(sooner))
+	<-a.fired
 	assert.GreaterOrEqual(t, clock(clockBootTime), sooner)
-	require.True(t, a.at(now)) // a machine that wakes up finds the time in the past
-	<-a.rings
-	assert.False(t, (*alarm)(nil).at(now))
+	require.True(t, a.set(now)) // a machine that wakes up finds the time in the past
+	<-a.fired
+	assert.False(t, (*alarm)(nil).set(now))
 }

@@ -23,7 +23,7 @@ type Spec struct {
 	// Grace is how long the command's other processes may take to stop after its first one has ended
 	// because of a request to stop.
 	Grace time.Duration
-	// Scratch is a folder that is removed if this process is killed, or empty.
+	// Scratch is a directory that is removed if this process is killed, or empty.
 	Scratch string
 }
 
@@ -50,8 +50,8 @@ func reap(pid int) (ws syscall.WaitStatus, err error) {
 	}
 }
 
-// Become replaces this process by a program, which it finds like start. It returns only if that fails.
-func Become(path string, args, env []string) error {
+// Exec replaces this process by a program, which it finds like start. It returns only if that fails.
+func Exec(path string, args, env []string) error {
 	err := syscall.Exec(path, args, env)
 	if errors.Is(err, syscall.ENOEXEC) {
 		return syscall.Exec(shellPath, asScript(path, args), env)
@@ -64,15 +64,15 @@ func asScript(path string, args []string) []string {
 	return append([]string{shellPath, path}, args[1:]...)
 }
 
-// Heeded returns the signals that lockstep passes on to its command: those that this process does not
+// ForwardedSignals returns the signals that lockstep passes on to its command: those that this process does not
 // ignore.
-func Heeded() (heeded []os.Signal) {
+func ForwardedSignals() (signals []os.Signal) {
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
 		if !signal.Ignored(s) {
-			heeded = append(heeded, s)
+			signals = append(signals, s)
 		}
 	}
-	return heeded
+	return signals
 }
 
 // Status is how a command ended.
@@ -80,8 +80,8 @@ type Status struct {
 	syscall.WaitStatus
 	// Overdue: the guard killed the command at the deadline.
 	Overdue bool
-	// Told: Signal asked the command to stop while its first process was running.
-	Told bool
+	// StopRequested: Signal asked the command to stop while its first process was running.
+	StopRequested bool
 	// Unguarded: the guard was killed, and the command with it.
 	Unguarded bool
 }

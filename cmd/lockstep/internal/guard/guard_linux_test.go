@@ -184,7 +184,7 @@ func TestSignalReachesTheCommandOnce(t *testing.T) {
 			p, out := shell(t, long, script)
 			child(t, out)
 			c.send(p)
-			time.Sleep(4 * together) // a second signal, which must not come, would have come by now
+			time.Sleep(4 * signalWindow) // a second signal, which must not come, would have come by now
 			p.Signal(syscall.SIGTERM)
 			assert.Equal(t, c.want, child(t, out))
 			assert.Equal(t, 7, end(t, p).Code())
@@ -239,7 +239,7 @@ func TestCommandGetsItsCallersFiles(t *testing.T) {
 func TestProcessOfAnotherUserIsNoticed(t *testing.T) {
 	p, out := shell(t, long, "echo $$; exec sleep 600")
 	child(t, out)
-	assert.False(t, p.Beyond())
+	assert.False(t, p.HasForeignProcess())
 	if os.Geteuid() != 0 {
 		return // only root can become another user
 	}
@@ -252,7 +252,7 @@ func TestProcessOfAnotherUserIsNoticed(t *testing.T) {
 			close(asNobody)
 			return
 		}
-		asNobody <- p.Beyond()
+		asNobody <- p.HasForeignProcess()
 	}()
 	assert.True(t, <-asNobody)
 }
@@ -266,7 +266,7 @@ func TestEarlierClockDecides(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p, _ := shell(t, long, "sleep 600")
 			now := time.Now()
-			require.NoError(t, order{until: until(at(now.Add(500*time.Millisecond)), at(now.Add(long)))}.send(p.orders))
+			require.NoError(t, request{until: until(at(now.Add(500*time.Millisecond)), at(now.Add(long)))}.send(p.requests))
 			assert.True(t, end(t, p).Overdue)
 		})
 	}
@@ -274,12 +274,12 @@ func TestEarlierClockDecides(t *testing.T) {
 
 // A process that relies on the locks ends with the command, although it becomes a daemon.
 func TestProcessThatStaysEndsWithTheCommand(t *testing.T) {
-	for _, stays := range []bool{false, true} {
+	for _, keep := range []bool{false, true} {
 		p, out := shell(t, long, `setsid sh -c 'echo $$; exec sleep 600' & sleep 0.5; exit 3`)
 		daemon := child(t, out)
-		require.True(t, p.Has(daemon, stays))
+		require.True(t, p.Has(daemon, keep))
 		assert.Equal(t, 3, end(t, p).Code())
-		if stays {
+		if keep {
 			gone(t, daemon)
 			continue
 		}

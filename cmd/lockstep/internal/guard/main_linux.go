@@ -18,18 +18,18 @@ import (
 const guardName = "lockstep-guard"
 
 const (
-	// lookEvery is how often the guard reads the clocks where it has no alarm.
-	lookEvery = 100 * time.Millisecond
-	// together is within which time lockstep and the guard receive a signal that was sent to all
-	// processes of a terminal or service.
-	together = 50 * time.Millisecond
+	// pollInterval is how often the guard reads the clocks if it has no alarm.
+	pollInterval = 100 * time.Millisecond
+	// signalWindow is the time within which lockstep and the guard both receive a signal that was sent to all processes of a
+	// terminal or service.
+	signalWindow = 50 * time.Millisecond
 )
 
 // init does the guard's work in a process that Start has started, and does not return there. Elsewhere it does nothing.
 //
-// The guard needs nothing else of the program, whose start costs more than all that the guard does. Go initializes
+// Initializing the rest of the program would cost more than all of the guard's work. Go initializes
 // packages by their imports, and then by their paths. So this package comes before nearly all others, as long as it
-// imports only packages that need little themselves.
+// imports only packages with few dependencies.
 func init() {
 	switch {
 	case len(os.Args) < 3:
@@ -44,12 +44,12 @@ func init() {
 
 // setup is what lockstep tells the guard before it starts the command.
 type setup struct {
-	// orders and reports are file descriptors. They are high, so that the command gets all files that
+	// requests and reports are file descriptors. They are high, so that the command gets all files that
 	// lockstep's caller has opened for it.
-	orders, reports int
+	requests, reports int
 	// grace is how long the command's other processes may take to stop after its first one has.
 	grace time.Duration
-	// scratch is a folder to remove if lockstep is killed, or empty.
+	// scratch is a directory to remove if lockstep is killed, or empty.
 	scratch string
 	// program is the path of this program.
 	program string
@@ -58,7 +58,7 @@ type setup struct {
 // arguments returns the guard's arguments before those of the command at path.
 func (s setup) arguments(path string) []string {
 	return []string{
-		guardName, strconv.Itoa(s.orders), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program, path,
+		guardName, strconv.Itoa(s.requests), strconv.Itoa(s.reports), strconv.Itoa(int(s.grace / time.Millisecond)), s.scratch, s.program, path,
 	}
 }
 
@@ -68,13 +68,15 @@ func (s *setup) parse(arguments []string) (rest []string, err error) {
 		return nil, syscall.EINVAL
 	}
 	var grace int
-	for i, n := range []*int{&s.orders, &s.reports, &grace} {
+	for i, n := range []*int{&s.requests, &s.reports, &grace} {
 		*n, err = strconv.Atoi(arguments[i])
 		if err != nil {
 			return nil, err
 		}
 	}
-	s.grace, s.scratch, s.program = time.Duration(grace)*time.Millisecond, arguments[3], arguments[4]
+	s.grace = time.Duration(grace) * time.Millisecond
+	s.scratch = arguments[3]
+	s.program = arguments[4]
 	return arguments[5:], nil
 }
 
@@ -87,19 +89,19 @@ func guard(arguments []string) int {
 	if err != nil {
 		return 1
 	}
-	syscall.CloseOnExec(s.orders)
+	syscall.CloseOnExec(s.requests)
 	syscall.CloseOnExec(s.reports)
-	orders, reports := os.NewFile(uintptr(s.orders), "orders"), os.NewFile(uintptr(s.reports), "reports")
-	g := &guarding{setup: s, reports: reports, orders: make(chan order), exits: make(chan struct{}), signals: make(chan os.Signal, 16)}
+	requests, reports := os.NewFile(uintptr(s.requests), "orders"), os.NewFile(uintptr(s.reports), "reports")
+	g := &supervisor{setup: s, reports: reports, requests: make(chan request), exits: make(chan struct{}), signals: make(chan os.Signal, 16)}
 	// A caught signal has its usual effect on the command; an ignored one stays ignored.
-	signal.Notify(g.signals, Heeded()...)
+	signal.Notify(g.signals, ForwardedSignals()...)
 	// The guard is never suspended with its terminal's job, or it could not kill the command at the deadline.
 	for _, s := range suspending {
 		if !signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	first, err := receiveOrder(orders)
+	first, err := receiveRequest(requests)
 	if err != nil {
 		return 1 // lockstep ended before the command started
 	}
@@ -112,41 +114,42 @@ func guard(arguments []string) int {
 	}
 	g.detach()
 	_ = report{started, uint32(g.command.first)}.send(reports) // if lockstep is gone, listen notices it as well
-	go g.listen(orders)
+	go g.listen(requests)
 	go g.wait()
 	return g.run()
 }
 
-// stops reports whether a signal asks the command to stop.
-func stops(sig syscall.Signal) bool { return sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 }
+// isStopSignal reports whether a signal asks the command to stop.
+func isStopSignal(sig syscall.Signal) bool { return sig != syscall.SIGUSR1 && sig != syscall.SIGUSR2 }
 
-type guarding struct {
+// supervisor is the state of the guard process. Only the goroutine of run changes it.
+type supervisor struct {
 	setup
 	command tree
 	until   deadline
 	alarm   *alarm
-	// killed: the deadline passed, and the guard killed what was left of the command. told: lockstep told the command to
+	// killed: the deadline passed, and the guard killed what was left of the command. stopRequested: lockstep told the command to
 	// stop before its first process had ended.
-	killed  bool
-	told    bool
-	reports io.Writer
-	// orders delivers what lockstep says, and is closed when lockstep is gone.
-	orders chan order
+	killed        bool
+	stopRequested bool
+	reports       io.Writer
+	// requests delivers the requests of lockstep, and is closed when lockstep is gone.
+	requests chan request
 	// exits is closed when the command's first process has ended.
 	exits   chan struct{}
 	signals chan os.Signal
 
-	// heard is when the guard itself last received each signal. relays has the signals that only
+	// received is when the guard itself last received each signal. relays has the signals that only
 	// lockstep has received so far, with the time at which the command gets them.
-	heard, relays [32]time.Time
-	// asked is the last signal that asked the command to stop, or 0.
-	asked syscall.Signal
+	received, relays [32]time.Time
+	// stopSignal is the last signal that asked the command to stop, or 0.
+	stopSignal syscall.Signal
 	// ended is when the command's first process ended.
 	ended time.Time
 }
 
 // start starts the command's first process.
-func (g *guarding) start(path string, args []string) error {
+func (g *supervisor) start(path string, args []string) error {
 	prctl(prSetChildSubreaper, 1)
 	session, err := getsid()
 	if err != nil {
@@ -169,7 +172,7 @@ func (g *guarding) start(path string, args []string) error {
 var suspending = []os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}
 
 // detach isolates the guard: it uses no terminal, and keeps no file open that the command may close.
-func (g *guarding) detach() {
+func (g *supervisor) detach() {
 	signal.Ignore(append(suspending, syscall.SIGPIPE)...)
 	null, err := syscall.Open(os.DevNull, syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -186,20 +189,20 @@ func (g *guarding) detach() {
 	}
 }
 
-func (g *guarding) listen(orders io.Reader) {
-	defer close(g.orders)
+func (g *supervisor) listen(requests io.Reader) {
+	defer close(g.requests)
 	for {
-		o, err := receiveOrder(orders)
+		o, err := receiveRequest(requests)
 		if err != nil {
 			return
 		}
-		g.orders <- o
+		g.requests <- o
 	}
 }
 
 // wait waits for the command's first process without reaping it, and reaps all others. Until the first
 // one is reaped, its process ID cannot be reused.
-func (g *guarding) wait() {
+func (g *supervisor) wait() {
 	defer close(g.exits)
 	for {
 		pid, err := anyEnded()
@@ -213,80 +216,80 @@ func (g *guarding) wait() {
 	}
 }
 
-func (g *guarding) run() int {
-	var rings chan struct{}
+func (g *supervisor) run() int {
+	var fired chan struct{}
 	g.alarm = newAlarm()
 	if g.alarm != nil {
-		rings = g.alarm.rings
+		fired = g.alarm.fired
 	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	exits := g.exits
 	for {
 		select {
-		case o, ok := <-g.orders:
+		case o, ok := <-g.requests:
 			if !ok {
 				g.command.kill()
 				_ = os.RemoveAll(g.scratch) // what is left is harmless
 				return 1
 			}
-			g.obey(o)
+			g.handleRequest(o)
 		case sig := <-g.signals:
-			g.hear(sig.(syscall.Signal))
+			g.handleSignal(sig.(syscall.Signal))
 		case <-exits:
 			exits = nil
 			g.ended = time.Now()
-		case <-rings:
+		case <-fired:
 		case <-timer.C:
 		}
-		if exits == nil && g.over() {
+		if exits == nil && g.mayFinish() {
 			return g.finish()
 		}
-		timer.Reset(g.look())
+		timer.Reset(g.check())
 	}
 }
 
-// obey does what lockstep says.
-func (g *guarding) obey(o order) {
+// handleRequest executes a request from lockstep.
+func (g *supervisor) handleRequest(o request) {
 	switch {
 	case o.keep != 0:
 		g.command.keep(o.keep)
 	case o.signal == 0:
 		g.until = o.until
 	case !o.relayed:
-		g.told = g.told || stops(o.signal) && g.command.running()
+		g.stopRequested = g.stopRequested || isStopSignal(o.signal) && g.command.running()
 		g.send(o.signal)
-	case time.Since(g.heard[o.signal]) > 2*together:
-		g.relays[o.signal] = time.Now().Add(together)
+	case time.Since(g.received[o.signal]) > 2*signalWindow:
+		g.relays[o.signal] = time.Now().Add(signalWindow)
 	}
 }
 
-// hear notes a signal that the guard has received. The guard receives a signal from the terminal, or one
+// handleSignal records a signal that the guard has received. The guard receives a signal from the terminal, or one
 // that was sent to a whole group or service, together with the command.
-func (g *guarding) hear(sig syscall.Signal) {
-	g.heard[sig], g.relays[sig] = time.Now(), time.Time{}
-	if stops(sig) {
-		g.ask(sig)
+func (g *supervisor) handleSignal(sig syscall.Signal) {
+	g.received[sig], g.relays[sig] = time.Now(), time.Time{}
+	if isStopSignal(sig) {
+		g.beginStop(sig)
 	}
 }
 
 // send sends a signal to the command.
-func (g *guarding) send(sig syscall.Signal) {
+func (g *supervisor) send(sig syscall.Signal) {
 	told := g.command.signal(sig)
-	if stops(sig) {
-		g.command.keep(told...) // one whose parent dies of the signal would pass for a daemon
-		g.ask(sig)
+	if isStopSignal(sig) {
+		g.command.keep(told...) // one whose parent dies of the signal would look like a daemon
+		g.beginStop(sig)
 	}
 }
 
-// ask notes that the command has been asked to stop. A suspended process continues, so that it can act on that.
-func (g *guarding) ask(sig syscall.Signal) {
-	g.asked = sig
+// beginStop records that the command has been asked to stop. A suspended process continues, so that it can act on that.
+func (g *supervisor) beginStop(sig syscall.Signal) {
+	g.stopSignal = sig
 	g.command.signal(syscall.SIGCONT)
 }
 
-// look does what is due, and returns how long to wait before the next look.
-func (g *guarding) look() time.Duration {
+// check relays due signals and enforces the deadline. It returns the time until the next check.
+func (g *supervisor) check() time.Duration {
 	next := time.Hour
 	for sig, at := range g.relays {
 		if at.IsZero() {
@@ -300,7 +303,7 @@ func (g *guarding) look() time.Duration {
 		g.send(syscall.Signal(sig))
 	}
 	if !g.ended.IsZero() {
-		next = min(next, together/5)
+		next = min(next, signalWindow/5)
 	}
 	if g.killed {
 		return next
@@ -312,35 +315,35 @@ func (g *guarding) look() time.Duration {
 		return next
 	}
 	next = min(next, mono) // the timer that waits for next follows the monotonic clock
-	if !g.alarm.at(g.until.boot) {
-		next = min(next, boot, lookEvery)
+	if !g.alarm.set(g.until.boot) {
+		next = min(next, boot, pollInterval)
 	}
 	return max(next, time.Millisecond)
 }
 
-// over reports, after the command's first process has ended, whether the others need no more time. They
-// have some after a request to stop, as long as one of them may be handling it. The first process may
-// have died of a request that the guard is about to hear.
-func (g *guarding) over() bool {
-	if alone(g.command.first) {
+// mayFinish reports whether the remaining processes may be killed, now that the first one has ended. After a request to
+// stop, they get the grace period while one of them may be handling it. The first process may have died of a signal that
+// the guard is about to receive.
+func (g *supervisor) mayFinish() bool {
+	if isOnlyChild(g.command.first) {
 		return true
 	}
 	others := g.command.members()
-	if len(others) == 0 && time.Since(g.ended) < together/2 {
+	if len(others) == 0 && time.Since(g.ended) < signalWindow/2 {
 		return false // lockstep may be about to say which processes it keeps
 	}
-	if len(others) == 0 || g.killed || time.Since(g.ended) > max(g.grace, together) {
+	if len(others) == 0 || g.killed || time.Since(g.ended) > max(g.grace, signalWindow) {
 		return true
 	}
-	if g.asked == 0 {
-		return time.Since(g.ended) > together
+	if g.stopSignal == 0 {
+		return time.Since(g.ended) > signalWindow
 	}
-	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && handles(pid, g.asked) })
+	return !slices.ContainsFunc(others, func(pid int) bool { return pid > 0 && handles(pid, g.stopSignal) })
 }
 
 // finish kills what the command left running, and reports how the command ended.
-func (g *guarding) finish() int {
-	if !alone(g.command.first) {
+func (g *supervisor) finish() int {
+	if !isOnlyChild(g.command.first) {
 		g.command.kill()
 	}
 	ws, err := reap(g.command.first)
@@ -349,11 +352,11 @@ func (g *guarding) finish() int {
 	}
 	last := report{ended, uint32(ws)}
 	switch {
-	// On a busy machine, the guard may look after the deadline although the command has ended long before.
+	// On a busy machine, the guard may wake after the deadline although the command has ended long before.
 	case g.killed && ws.Signaled() && ws.Signal() == syscall.SIGKILL:
-		last.news = overdue
-	case g.told:
-		last.news = told
+		last.kind = overdue
+	case g.stopRequested:
+		last.kind = stoppedOnRequest
 	}
 	_ = last.send(g.reports)
 	// lockstep may be suspended, and its shell gone. It has to continue to release the lock.

@@ -15,11 +15,11 @@ const firstOwnFD = 256
 
 // Process is a command that runs under a guard. Its methods are safe for concurrent use.
 type Process struct {
-	guard   int
-	command tree
-	orders  *os.File
-	reports *os.File
-	ended   chan Status
+	guard    int
+	command  tree
+	requests *os.File
+	reports  *os.File
+	ended    chan Status
 
 	mu sync.Mutex
 	// until is the deadline that the guard knows.
@@ -34,25 +34,25 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 	// If the guard is killed, this process adopts what the command leaves behind.
 	prctl(prSetChildSubreaper, 1)
 	p := &Process{ended: make(chan Status, 1)}
-	theirOrders, orders, err := os.Pipe()
+	theirRequests, requests, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer theirOrders.Close()
+	defer theirRequests.Close()
 	reports, theirReports, err := os.Pipe()
 	if err != nil {
-		orders.Close()
+		requests.Close()
 		return nil, err
 	}
 	defer theirReports.Close()
-	p.orders, p.reports = orders, reports
-	if err := p.begin(spec, theirOrders, theirReports); err != nil {
+	p.requests, p.reports = requests, reports
+	if err := p.begin(spec, theirRequests, theirReports); err != nil {
 		p.close()
 		return nil, err
 	}
 	// From here on, only the guard holds the other ends of the pipes, so they close when it ends.
 	theirReports.Close()
-	theirOrders.Close()
+	theirRequests.Close()
 	p.Renew(until) // the guard waits for a deadline before it starts the command
 	if err := p.started(spec.Path); err != nil {
 		p.close()
@@ -64,12 +64,12 @@ func Start(spec Spec, until time.Time) (*Process, error) {
 }
 
 // begin starts the guard process.
-func (p *Process) begin(spec Spec, theirOrders, theirReports *os.File) error {
+func (p *Process) begin(spec Spec, theirRequests, theirReports *os.File) error {
 	s := setup{program: self(), grace: spec.Grace, scratch: spec.Scratch}
 	for _, pipe := range []struct {
 		from *os.File
 		to   *int
-	}{{theirOrders, &s.orders}, {theirReports, &s.reports}} {
+	}{{theirRequests, &s.requests}, {theirReports, &s.reports}} {
 		fd, err := fcntl(int(pipe.from.Fd()), syscall.F_DUPFD, firstOwnFD)
 		if err != nil {
 			fd, err = fcntl(int(pipe.from.Fd()), syscall.F_DUPFD, 3)
@@ -96,10 +96,10 @@ func (p *Process) started(path string) error {
 	switch {
 	case err != nil:
 		return os.NewSyscallError("the guard process ended before it started the command", err)
-	case first.news == failed:
+	case first.kind == failed:
 		return &os.PathError{Op: "start", Path: path, Err: syscall.Errno(first.value)}
-	case first.news != started:
-		return errors.New("the guard process sent an unexpected first message, " + strconv.Itoa(int(first.news)))
+	case first.kind != started:
+		return errors.New("the guard process sent an unexpected first message, " + strconv.Itoa(int(first.kind)))
 	}
 	p.command = tree{adopter: p.guard, first: int(first.value)}
 	p.command.group = !hasTable()
@@ -124,13 +124,14 @@ func (p *Process) follow() {
 	p.over = true
 	p.mu.Unlock()
 	p.ended <- Status{
-		WaitStatus: syscall.WaitStatus(last.value), Overdue: last.news == overdue, Told: last.news == told, Unguarded: err != nil,
+		WaitStatus: syscall.WaitStatus(last.value), Overdue: last.kind == overdue, StopRequested: last.kind == stoppedOnRequest,
+		Unguarded: err != nil,
 	}
 	close(p.ended)
 }
 
 func (p *Process) close() {
-	p.orders.Close()
+	p.requests.Close()
 	p.reports.Close()
 }
 
@@ -144,7 +145,7 @@ func (p *Process) Renew(until time.Time) {
 	// Clocks that differ in rate change the deadline a little all the time, and each message wakes the guard.
 	if !d.near(p.until) {
 		p.until = d
-		_ = order{until: d}.send(p.orders)
+		_ = request{until: d}.send(p.requests)
 	}
 }
 
@@ -155,15 +156,15 @@ func (p *Process) Ended() <-chan Status { return p.ended }
 func (p *Process) Signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if stops(sig) && !p.over {
+	if isStopSignal(sig) && !p.over {
 		p.command.keep(p.command.members()...)
 	}
-	_ = order{signal: sig}.send(p.orders)
+	_ = request{signal: sig}.send(p.requests)
 }
 
 // Relay passes a signal that this process has received to the command, unless the command has received
 // it, too: a terminal and a service manager send signals to all processes.
-func (p *Process) Relay(sig syscall.Signal) { _ = order{signal: sig, relayed: true}.send(p.orders) }
+func (p *Process) Relay(sig syscall.Signal) { _ = request{signal: sig, relayed: true}.send(p.requests) }
 
 // Kill ends every process of the command at once, including stopped ones.
 func (p *Process) Kill() {
@@ -181,24 +182,24 @@ func (p *Process) Running() bool {
 	return !p.over && p.command.running()
 }
 
-// Has reports whether a process belongs to the command. Daemons that the command has started do not. A process that stays ends
-// with the command, also if it becomes a daemon meanwhile.
-func (p *Process) Has(pid int, stays bool) bool {
+// Has reports whether a process belongs to the command. Daemons that the command has started do not. If keep is set, the
+// process is killed with the command even if it becomes a daemon later.
+func (p *Process) Has(pid int, keep bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.over || !p.command.has(pid) {
 		return false
 	}
-	if !stays {
+	if !keep {
 		return true
 	}
 	p.command.keep(pid)
-	return order{keep: pid}.send(p.orders) == nil
+	return request{keep: pid}.send(p.requests) == nil
 }
 
-// Beyond reports whether the command has a process of another user, which this one may not stop.
-func (p *Process) Beyond() bool {
+// HasForeignProcess reports whether the command has a process of another user, which this one may not stop.
+func (p *Process) HasForeignProcess() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.over && p.command.beyond()
+	return !p.over && p.command.hasForeignProcess()
 }

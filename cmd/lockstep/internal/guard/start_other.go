@@ -14,8 +14,8 @@ import (
 type Process struct {
 	command tree
 	ended   chan Status
-	// told: Signal asked the command to stop while its first process was running.
-	told atomic.Bool
+	// stopRequested: Signal asked the command to stop while its first process was running.
+	stopRequested atomic.Bool
 }
 
 // Start starts the command in the process group of this process.
@@ -33,7 +33,7 @@ func Start(spec Spec, _ time.Time) (*Process, error) {
 
 func (p *Process) wait() {
 	ws, _ := reap(p.command.first)
-	p.ended <- Status{WaitStatus: ws, Told: p.told.Load()}
+	p.ended <- Status{WaitStatus: ws, StopRequested: p.stopRequested.Load()}
 	close(p.ended)
 }
 
@@ -46,7 +46,7 @@ func (p *Process) Ended() <-chan Status { return p.ended }
 // Signal sends sig to every process of the command.
 func (p *Process) Signal(sig syscall.Signal) {
 	if p.command.running() {
-		p.told.Store(true)
+		p.stopRequested.Store(true)
 	}
 	p.command.signal(sig)
 }
@@ -68,8 +68,8 @@ func (p *Process) Relay(sig syscall.Signal) {
 // Kill ends every process of the command at once, including stopped ones.
 func (p *Process) Kill() { p.command.kill() }
 
-// Beyond reports whether the command has a process of another user, which this one may not stop.
-func (p *Process) Beyond() bool { return p.command.beyond() }
+// HasForeignProcess reports whether the command has a process of another user, which this one may not stop.
+func (p *Process) HasForeignProcess() bool { return p.command.hasForeignProcess() }
 
 // Scratch returns nothing, because there is no guard to ask.
 func Scratch() string { return "" }

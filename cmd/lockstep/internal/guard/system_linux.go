@@ -18,7 +18,7 @@ const (
 )
 
 func prctl(option, value uintptr) {
-	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, option, value, 0, 0, 0, 0) // works without, only worse
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, option, value, 0, 0, 0, 0) // best effort
 }
 
 func getsid() (int, error) {

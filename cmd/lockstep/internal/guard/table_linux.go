@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// errNoTable means that /proc is not mounted, or is that of another PID namespace.
+// errNoTable means that /proc is not mounted, or belongs to another PID namespace.
 var errNoTable = errors.New("guard: the system shows no process table")
 
 // hasTable reports whether processTable works here.
@@ -60,10 +60,10 @@ func parseStat(pid int, stat []byte) (process, bool) {
 	}
 	parent, err1 := strconv.Atoi(fields[1])
 	session, err2 := strconv.Atoi(fields[3])
-	return process{pid: pid, parent: parent, session: session, over: fields[0][0] == 'Z' || fields[0][0] == 'X'}, err1 == nil && err2 == nil
+	return process{pid: pid, parent: parent, session: session, zombie: fields[0][0] == 'Z' || fields[0][0] == 'X'}, err1 == nil && err2 == nil
 }
 
-// handles reports whether a process has a handler for the signal, and so may still be at work on it.
+// handles reports whether a process has a handler for the signal, and so may still be handling it.
 func handles(pid int, sig syscall.Signal) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	fields := afterName(stat)
@@ -95,9 +95,9 @@ func afterName(stat []byte) (fields []string) {
 	return fields
 }
 
-// alone reports whether this process has no other child, and so no other descendant: it adopts those whose parents
-// have ended. That is the usual case, and costs less than reading the table. It returns false if the system does not tell.
-func alone(child int) bool {
+// isOnlyChild reports whether this process has no other child, and so no other descendant: it adopts those whose parents
+// have ended. That is the usual case, and costs less than reading the table. It returns false if /proc lacks this information.
+func isOnlyChild(child int) bool {
 	threads, err := os.ReadDir("/proc/self/task")
 	for _, t := range threads {
 		children, unknown := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
@@ -113,7 +113,7 @@ func alone(child int) bool {
 func Scratch() string {
 	for pid := os.Getppid(); pid > 1 && hasTable(); {
 		dir := "/proc/" + strconv.Itoa(pid)
-		line, _ := os.ReadFile(dir + "/cmdline") // if it cannot be read, it is no guard's
+		line, _ := os.ReadFile(dir + "/cmdline") // if it cannot be read, it is not a guard
 		var arguments []string
 		for end := slices.Index(line, 0); end >= 0; end = slices.Index(line, 0) {
 			arguments, line = append(arguments, string(line[:end])), line[end+1:]

@@ -20,7 +20,7 @@ func processTable() ([]process, error) {
 		var p process
 		var state string
 		if _, err := fmt.Sscan(line, &p.pid, &p.parent, &state); err == nil {
-			p.over = strings.HasPrefix(state, "Z")
+			p.zombie = strings.HasPrefix(state, "Z")
 			table = append(table, p)
 		}
 	}

@@ -11,13 +11,13 @@ import (
 // process is an entry of the system's process table.
 type process struct {
 	pid, parent, session int
-	// over: the process has ended, and its parent has not yet been told.
-	over bool
+	// zombie: the process has ended, and has not been reaped.
+	zombie bool
 }
 
 // commandOf returns the processes that belong to the command: its first process, all descendants, and
 // those whose parents have ended. Daemons do not belong to it: a daemon is a process that has begun a
-// session of its own and whose parent has ended. The kept ones do nevertheless, with their descendants and the
+// session of its own and whose parent has ended. The processes in kept always belong to it, with their descendants and the
 // sessions that they have begun.
 //
 // adopter is the process to which the kernel gives children whose parent has ended, and session the
@@ -31,7 +31,7 @@ func commandOf(table []process, adopter, first, session int, kept ...int) []int 
 	var add func(p process, belongs bool)
 	add = func(p process, belongs bool) {
 		belongs = belongs || slices.Contains(kept, p.pid) || slices.Contains(kept, p.session)
-		if belongs && !p.over {
+		if belongs && !p.zombie {
 			found = append(found, p.pid)
 		}
 		for _, child := range children[p.pid] {
@@ -44,7 +44,7 @@ func commandOf(table []process, adopter, first, session int, kept ...int) []int 
 	return found
 }
 
-// tree reaches the processes of one command.
+// tree finds and signals the processes of one command.
 type tree struct {
 	adopter, first, session int
 	// group is set if the system has no process table. The command then has a process group of its
@@ -102,9 +102,9 @@ func (t tree) signal(sig syscall.Signal) []int {
 	return members
 }
 
-// beyond reports whether one of the command's processes cannot be signalled, because it belongs to another
+// hasForeignProcess reports whether one of the command's processes cannot be signalled, because it belongs to another
 // user: sudo(8) starts such processes.
-func (t tree) beyond() bool {
+func (t tree) hasForeignProcess() bool {
 	return slices.ContainsFunc(t.members(), func(pid int) bool { return errors.Is(syscall.Kill(pid, 0), syscall.EPERM) })
 }
 

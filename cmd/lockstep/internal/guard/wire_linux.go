@@ -52,8 +52,8 @@ func (d deadline) left() (mono, boot time.Duration) {
 	return time.Duration(d.mono - clock(clockMonotonic)), time.Duration(d.boot - clock(clockBootTime))
 }
 
-// order is what lockstep tells the guard: a new deadline, a signal for the command, or a process to keep.
-type order struct {
+// request is a message from lockstep to the guard: a new deadline, a signal for the command, or a process to keep.
+type request struct {
 	until  deadline
 	signal syscall.Signal
 	// relayed: lockstep has received the signal. The command may have received it, too.
@@ -62,7 +62,7 @@ type order struct {
 	keep int
 }
 
-func (o order) send(w io.Writer) error {
+func (o request) send(w io.Writer) error {
 	signal := uint64(o.signal)
 	if o.relayed {
 		signal |= 1 << 32
@@ -71,39 +71,39 @@ func (o order) send(w io.Writer) error {
 	return send(w, uint64(o.until.mono), uint64(o.until.boot), signal)
 }
 
-func receiveOrder(r io.Reader) (order, error) {
+func receiveRequest(r io.Reader) (request, error) {
 	var mono, boot, signal uint64
 	err := receive(r, &mono, &boot, &signal)
-	return order{
+	return request{
 		until: deadline{int64(mono), int64(boot)}, signal: syscall.Signal(signal & 0xff), relayed: signal>>32&1 != 0, keep: int(signal >> 33),
 	}, err
 }
 
-// news is the kind of a report from the guard.
-type news uint32
+// reportKind is the kind of a report from the guard.
+type reportKind uint32
 
 const (
 	// started: the command is running; the value is its process ID.
-	started news = 1
+	started reportKind = 1
 	// failed: the command could not be started; the value is the errno.
-	failed news = 2
+	failed reportKind = 2
 	// ended: all processes of the command have ended; the value is the wait status of the first one.
-	ended news = 3
+	ended reportKind = 3
 	// overdue is like ended, but the guard had killed the command at the deadline.
-	overdue news = 4
-	// told is like ended, but lockstep had told the command to stop.
-	told news = 5
+	overdue reportKind = 4
+	// stoppedOnRequest is like ended, but lockstep had told the command to stop.
+	stoppedOnRequest reportKind = 5
 )
 
 type report struct {
-	news  news
+	kind  reportKind
 	value uint32
 }
 
-func (m report) send(w io.Writer) error { return send(w, uint64(m.news), uint64(m.value)) }
+func (m report) send(w io.Writer) error { return send(w, uint64(m.kind), uint64(m.value)) }
 
 func receiveReport(r io.Reader) (report, error) {
 	var kind, value uint64
 	err := receive(r, &kind, &value)
-	return report{news(kind), uint32(value)}, err
+	return report{reportKind(kind), uint32(value)}, err
 }

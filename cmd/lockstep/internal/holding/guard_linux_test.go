@@ -17,7 +17,7 @@ import (
 func TestKilledGuardIsNamed(t *testing.T) {
 	var said []string
 	say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
-	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Say: say},
+	r := runWith(t, validFor(t, time.Hour), Config{Window: time.Minute, Notef: say},
 		`trap 'kill -KILL $PPID' USR1; echo ready; while :; do sleep 0.05; done`)
 	r.ready(t)
 	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGUSR1)) // Run forwards it once it knows that the command runs
@@ -71,7 +71,7 @@ func TestOwnExitCodeCountsHoweverLate(t *testing.T) {
 			var said []string
 			say := func(format string, args ...any) { said = append(said, fmt.Sprintf(format, args...)) }
 			validity := &stoppable{fakeValidity: validFor(t, time.Hour)}
-			r := runWith(t, validity, Config{Window: time.Minute, Ending: func() string { return "time is up" }, Say: say},
+			r := runWith(t, validity, Config{Window: time.Minute, LossReason: func() string { return "time is up" }, Notef: say},
 				`echo $$ $PPID; kill -STOP $PPID; `+end.script)
 			line, err := r.out.ReadString('\n')
 			require.NoError(t, err)

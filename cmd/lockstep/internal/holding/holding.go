@@ -26,24 +26,24 @@ type Validity interface {
 	Context() context.Context
 }
 
-// Command is the command to run. Look finds its path, and Run sets its grace period to Config.Yield.
+// Command is the command to run. LookPath finds its path, and Run sets its grace period to Config.Yield.
 type Command = guard.Spec
 
 // Config controls how Run treats the command.
 type Config struct {
 	// Window is the duration of validity right after a renewal.
 	Window time.Duration
-	// Say prints a message for the user. Only Run calls it.
-	Say func(format string, args ...any)
-	// Ending returns why validity is about to end, for the message to the user.
-	Ending func() string
+	// Notef prints a message for the user. Only Run calls it.
+	Notef func(format string, args ...any)
+	// LossReason returns why validity is about to end, for the message to the user.
+	LossReason func() string
 	// Revoked, if not nil, is closed when the lock is revoked. Run then tells the command to stop,
 	// and kills it after Yield.
 	Revoked <-chan struct{}
 	Yield   time.Duration
 	// Started, if not nil, is called when the command runs. The function that it gets reports whether a process belongs
 	// to the command.
-	Started func(has func(pid int, stays bool) bool)
+	Started func(has func(pid int, keep bool) bool)
 }
 
 // Outcome is how the command ended.
@@ -56,8 +56,8 @@ type Outcome struct {
 	Lost bool
 }
 
-// Look finds an executable as a shell does. It returns a NotFoundError or ErrNotExecutable if it fails.
-func Look(name string) (string, error) {
+// LookPath finds an executable as a shell does. It returns a NotFoundError or ErrNotExecutable if it fails.
+func LookPath(name string) (string, error) {
 	path, err := exec.LookPath(name)
 	if _, set := os.LookupEnv("PATH"); err != nil && !set && name != "" && !strings.Contains(name, "/") {
 		for _, dir := range defaultPath {
@@ -83,7 +83,7 @@ func Look(name string) (string, error) {
 // commands without it, and does not pass it on.
 var defaultPath = []string{"/bin", "/usr/bin"}
 
-// ErrNotExecutable is returned by Look and Run if the file cannot be executed.
+// ErrNotExecutable is returned by LookPath and Run if the file cannot be executed.
 var ErrNotExecutable = errors.New("command is not executable")
 
 // NotFoundError is the name of a command that does not exist.
@@ -96,7 +96,7 @@ func (e NotFoundError) Error() string { return "command not found: " + string(e)
 // process, so only one Run may be active at a time.
 func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, append(guard.Heeded(), syscall.SIGCONT)...)
+	signal.Notify(signals, append(guard.ForwardedSignals(), syscall.SIGCONT)...)
 	defer signal.Stop(signals)
 
 	r := &runner{validity: validity, plan: planFor(cfg.Window), cfg: cfg, signals: signals}
@@ -109,7 +109,7 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	command.Grace = cfg.Yield
 	process, err := guard.Start(command, r.plan.guarded(validity.HeldUntil()))
 	if err != nil {
-		return Outcome{}, refused(command.Path, err)
+		return Outcome{}, startError(command.Path, err)
 	}
 	r.process = process
 	if cfg.Started != nil {
@@ -118,18 +118,18 @@ func Run(command Command, validity Validity, cfg Config) (Outcome, error) {
 	return r.watch(), nil
 }
 
-// Become replaces this process by the command, which runs under the locks of others. It returns only if that fails.
-func Become(path string, args, env []string) error {
-	return refused(path, &os.PathError{Op: "start", Path: path, Err: guard.Become(path, args, env)})
+// Exec replaces this process by the command, which runs under the locks of an outer command. It returns only if that fails.
+func Exec(path string, args, env []string) error {
+	return startError(path, &os.PathError{Op: "start", Path: path, Err: guard.Exec(path, args, env)})
 }
 
-// refused explains why the system did not start the command.
-func refused(path string, err error) error {
+// startError explains why the system did not start the command.
+func startError(path string, err error) error {
 	var start *os.PathError // an error of the command itself, and not of its guard
 	switch {
 	case !errors.As(err, &start):
 		return err
-	case errors.Is(err, syscall.ENOENT): // Look has found the file
+	case errors.Is(err, syscall.ENOENT): // LookPath has found the file
 		return fmt.Errorf("%w: %s needs an interpreter that does not exist: see its first line", ErrNotExecutable, path)
 	case errors.Is(err, syscall.ETXTBSY), errors.Is(err, os.ErrPermission):
 		return fmt.Errorf("%w: %w", ErrNotExecutable, err)
@@ -146,8 +146,8 @@ type runner struct {
 	process  *guard.Process
 
 	warned, killed bool
-	// yields is when to kill the command after a revocation; zero if the lock was not revoked.
-	yields time.Time
+	// yieldDeadline is when to kill the command after a revocation; zero if the lock was not revoked.
+	yieldDeadline time.Time
 }
 
 // awaitRenewal waits while too little validity is left to start the command, because it would be told to stop at once.
@@ -177,46 +177,46 @@ func (r *runner) watch() Outcome {
 		case status := <-r.process.Ended():
 			return r.outcome(status)
 		case sig := <-r.signals:
-			if sig != syscall.SIGCONT { // this process was stopped: look at once
+			if sig != syscall.SIGCONT { // this process was stopped: check at once
 				r.process.Relay(sig.(syscall.Signal))
 			}
 		case <-revoked:
 			revoked = nil
 			r.yield()
 		case <-done:
-			done = nil // stays closed; look checks validity below
+			done = nil // stays closed; check handles it below
 		case <-timer.C:
 		}
-		timer.Reset(r.look())
+		timer.Reset(r.check())
 	}
 }
 
-// outcome judges how the command ended. If nobody stopped it, its own exit code counts, however late this process learns
+// outcome determines how the command ended. If nobody stopped it, its own exit code counts, however late this process learns
 // of it: on a busy machine, that can be long after the lock has ended.
 func (r *runner) outcome(status guard.Status) Outcome {
 	killed := r.killed && status.Signaled() && status.Signal() == syscall.SIGKILL
-	outcome := Outcome{Code: status.Code(), Lost: killed || status.Told || status.Overdue || status.Unguarded}
+	outcome := Outcome{Code: status.Code(), Lost: killed || status.StopRequested || status.Overdue || status.Unguarded}
 	if status.Signaled() {
 		outcome.Signal = status.Signal()
 	}
 	switch {
 	case r.killed:
 	case status.Overdue:
-		r.cfg.Say("the lock was lost while lockstep was stopped: its guard process killed the command")
+		r.cfg.Notef("the lock was lost while lockstep was stopped: its guard process killed the command")
 	case status.Unguarded:
-		r.cfg.Say("the guard process of lockstep was killed, and the command with it")
+		r.cfg.Notef("the guard process of lockstep was killed, and the command with it")
 	case !outcome.Lost && !r.validity.Held():
-		r.cfg.Say("the command has ended by itself, but lockstep got no CPU time and learned of it only after the lock had ended: " +
+		r.cfg.Notef("the command has ended by itself, but lockstep got no CPU time and learned of it only after the lock had ended: " +
 			"another holder may have started before the end")
 	}
 	return outcome
 }
 
-// look checks validity and acts on it. It returns how long to wait before the next check.
-func (r *runner) look() time.Duration {
-	// Call HeldUntil first: validity may end between the two calls, but never returns.
+// check checks validity and acts on it. It returns how long to wait before the next check.
+func (r *runner) check() time.Duration {
+	// Call HeldUntil first: validity may end between the two calls, but never resumes.
 	until := r.validity.HeldUntil()
-	if end := r.yields.Add(r.plan.kill); !r.yields.IsZero() && end.Before(until) { // the plan kills that long before the end
+	if end := r.yieldDeadline.Add(r.plan.kill); !r.yieldDeadline.IsZero() && end.Before(until) { // the plan kills that long before the end
 		until = end
 	}
 	act, next := r.plan.decide(r.validity.Held(), time.Until(until), r.warned)
@@ -227,14 +227,14 @@ func (r *runner) look() time.Duration {
 			return next // its end is about to be reported
 		}
 		r.warned = true
-		r.tellToStop("the lock is about to be lost, because " + r.cfg.Ending() + ": telling the command to stop")
+		r.tellToStop("the lock is about to be lost, because " + r.cfg.LossReason() + ": telling the command to stop")
 	case actKill:
 		if !r.killed && r.process.Running() {
-			r.cfg.Say("the lock is lost: killing the command")
+			r.cfg.Notef("the lock is lost: killing the command")
 			r.killed = true
 		}
 		r.process.Kill()
-		return LookInterval
+		return CheckInterval
 	}
 	r.process.Renew(r.plan.guarded(until))
 	return next
@@ -242,7 +242,7 @@ func (r *runner) look() time.Duration {
 
 // yield tells the command to stop because the lock was revoked.
 func (r *runner) yield() {
-	r.yields = time.Now().Add(r.cfg.Yield)
+	r.yieldDeadline = time.Now().Add(r.cfg.Yield)
 	if !r.warned && r.process.Running() {
 		r.warned = true
 		r.tellToStop("the lock is revoked: telling the command to stop within %v", r.cfg.Yield)
@@ -251,10 +251,10 @@ func (r *runner) yield() {
 
 // tellToStop says why the command has to stop, and asks it to.
 func (r *runner) tellToStop(why string, args ...any) {
-	r.cfg.Say(why, args...)
+	r.cfg.Notef(why, args...)
 	r.process.Signal(syscall.SIGTERM) // first, because the command may have little time
-	if r.process.Beyond() {
-		r.cfg.Say("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; " +
+	if r.process.HasForeignProcess() {
+		r.cfg.Notef("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; " +
 			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
 	}
 }

@@ -60,12 +60,12 @@ type running struct {
 
 func run(t *testing.T, validity Validity, window time.Duration, script string) running {
 	t.Helper()
-	return runWith(t, validity, Config{Window: window, Ending: func() string { return "time is up" }, Say: t.Logf}, script)
+	return runWith(t, validity, Config{Window: window, LossReason: func() string { return "time is up" }, Notef: t.Logf}, script)
 }
 
 func runWith(t *testing.T, validity Validity, cfg Config, script string) running {
 	t.Helper()
-	path, err := Look("sh")
+	path, err := LookPath("sh")
 	require.NoError(t, err)
 	in, err := os.Open(os.DevNull)
 	require.NoError(t, err)
@@ -204,7 +204,8 @@ func TestRevokedCommandIsToldToStopThenKilled(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			revoked := make(chan struct{})
 			r := runWith(t, validFor(t, time.Hour),
-				Config{Window: time.Minute, Ending: func() string { return "time is up" }, Say: t.Logf, Revoked: revoked, Yield: c.yield}, c.script)
+				Config{Window: time.Minute, LossReason: func() string { return "time is up" }, Notef: t.Logf, Revoked: revoked, Yield: c.yield},
+				c.script)
 			r.ready(t)
 			began := time.Now()
 			close(revoked)
@@ -234,17 +235,17 @@ func TestSignalsAreForwarded(t *testing.T) {
 }
 
 func TestDoesNotStartWithoutValidity(t *testing.T) {
-	outcome, err := Run(Command{}, validFor(t, -time.Second), Config{Say: t.Logf})
+	outcome, err := Run(Command{}, validFor(t, -time.Second), Config{Notef: t.Logf})
 	require.Error(t, err)
 	assert.True(t, outcome.Lost)
 }
 
-func TestLook(t *testing.T) {
-	_, err := Look("no-such-command-anywhere")
+func TestLookPath(t *testing.T) {
+	_, err := LookPath("no-such-command-anywhere")
 	require.ErrorIs(t, err, NotFoundError("no-such-command-anywhere"))
 	file := t.TempDir() + "/plain"
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	_, err = Look(file)
+	_, err = LookPath(file)
 	require.ErrorIs(t, err, ErrNotExecutable)
 }
 
@@ -266,15 +267,15 @@ func TestDecide(t *testing.T) {
 		want      action
 		next      time.Duration
 	}{
-		{"fresh", true, 8 * time.Second, false, actWait, LookInterval},
+		{"fresh", true, 8 * time.Second, false, actWait, CheckInterval},
 		{"just above a quarter", true, 2*time.Second + time.Millisecond, false, actWait, time.Millisecond},
-		{"a quarter", true, 2 * time.Second, false, actWarn, LookInterval},
-		{"warned already", true, 1500 * time.Millisecond, true, actWait, LookInterval},
+		{"a quarter", true, 2 * time.Second, false, actWarn, CheckInterval},
+		{"warned already", true, 1500 * time.Millisecond, true, actWait, CheckInterval},
 		{"shortly before the kill", true, 1010 * time.Millisecond, true, actWait, 10 * time.Millisecond},
 		{"margin reached", true, time.Second, true, actKill, 0},
 		{"over", false, -time.Second, false, actKill, 0},
 		{"not held though time remains", false, 6 * time.Second, false, actKill, 0},
-		{"renewed after a warning", true, 6 * time.Second, true, actWait, LookInterval},
+		{"renewed after a warning", true, 6 * time.Second, true, actWait, CheckInterval},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			act, next := p.decide(c.held, c.remaining, c.warned)

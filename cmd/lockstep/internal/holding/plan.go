@@ -3,9 +3,9 @@ package holding
 import "time"
 
 const (
-	// LookInterval is how often Run checks validity even if nothing is due. Timers do not count the
+	// CheckInterval is how often Run checks validity even if nothing is due. Timers do not count the
 	// time during which the machine was suspended.
-	LookInterval = 250 * time.Millisecond
+	CheckInterval = 250 * time.Millisecond
 	// renewalPoll is how often Run checks validity before it starts the command.
 	renewalPoll = 5 * time.Millisecond
 	// MaxKillMargin bounds how long before the end of validity the group is killed.
@@ -48,10 +48,10 @@ func (p plan) decide(held bool, remaining time.Duration, warned bool) (action, t
 	case !held || remaining <= p.kill:
 		return actKill, 0
 	case remaining <= p.warn && !warned:
-		return actWarn, min(remaining-p.kill, LookInterval)
+		return actWarn, min(remaining-p.kill, CheckInterval)
 	case remaining <= p.warn:
-		return actWait, min(remaining-p.kill, LookInterval)
+		return actWait, min(remaining-p.kill, CheckInterval)
 	default:
-		return actWait, min(remaining-p.warn, LookInterval)
+		return actWait, min(remaining-p.warn, CheckInterval)
 	}
 }

@@ -32,12 +32,12 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 		var err error
 		l.Deadlocks, l.Read, err = admin.New(c).ListDeadlocks(ctx, read.Options()...)
 		if err == nil && len(l.Deadlocks) == 0 {
-			err = mayRead(ctx, c, read)
+			err = checkReadAccess(ctx, c, read)
 		}
 		if err != nil {
 			return err
 		}
-		l.Clients = whoWaited(ctx, c, l, read.Options())
+		l.Clients = sessionLabels(ctx, c, l, read.Options())
 		if dot {
 			return render.DeadlocksDOT(out.Stdout, l)
 		}
@@ -46,8 +46,8 @@ of the first owner was refused, so that the others could continue.` + cli.StaleH
 	return cmd
 }
 
-// whoWaited returns the labels of the sessions in deadlocks. Many have ended since, and only the audit log knows them.
-func whoWaited(ctx context.Context, c *client.Client, l render.Deadlocks, options []client.ReadOption) map[client.SessionID]string {
+// sessionLabels returns the labels of the sessions in deadlocks. Many have ended since, and only the audit log knows them.
+func sessionLabels(ctx context.Context, c *client.Client, l render.Deadlocks, options []client.ReadOption) map[client.SessionID]string {
 	clients := map[client.SessionID]string{}
 	if len(l.Deadlocks) == 0 {
 		return clients
@@ -66,10 +66,10 @@ func whoWaited(ctx context.Context, c *client.Client, l render.Deadlocks, option
 	for i := range open {
 		note(open[i].Session, render.Client(&open[i]))
 	}
-	ctx, cancel := context.WithTimeout(ctx, historyPatience)
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	ended, _ := admin.New(c).History(ctx, admin.HistoryQuery{ // without an answer, their numbers have to do
-		Prefix: "/", Actions: []string{"session-ended", "session-expired"}, Since: l.Read.At(l.Deadlocks[0].Time), Wait: awaitNode,
+	ended, _ := admin.New(c).History(ctx, admin.HistoryQuery{ // on failure, the output shows session IDs
+		Prefix: "/", Actions: []string{"session-ended", "session-expired"}, Since: l.Read.At(l.Deadlocks[0].Time), Wait: historyNodeWait,
 	})
 	if ended != nil {
 		for _, r := range ended.Records {

@@ -14,7 +14,7 @@ import (
 )
 
 func explainCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
-	var most int
+	var limit int
 	cmd := &cobra.Command{
 		Use:        "explain PATH",
 		SuggestFor: []string{"why", "blocked", "blockers"},
@@ -31,44 +31,44 @@ the last day, it also says who and why.` + cli.StaleHelp,
 		ValidArgsFunction: cli.CompletePath(conn),
 	}
 	read := cli.AddReadFlags(conn, cmd)
-	cmd.Flags().IntVar(&most, "waiters", 10, "how many waiting requests to explain, at most 100")
+	cmd.Flags().IntVar(&limit, "waiters", 10, "how many waiting requests to explain, at most 100")
 	cmd.RunE = conn.RunE(func(ctx context.Context, c *client.Client, args []string) error {
-		explained, err := query.Explain(ctx, out, c, args[0], most, read.Options())
+		explained, err := query.Explain(ctx, out, c, args[0], limit, read.Options())
 		if err != nil {
 			return err
 		}
-		explained.Taken, explained.Unknown = takenAway(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
+		explained.Taken, explained.Unknown = recentRevocations(ctx, c, args[0], !explained.Facts.Rules.Hierarchy)
 		return render.WriteExplained(out.Stdout, *read.Format, explained)
 	})
 	return cmd
 }
 
 const (
-	// lately is how far back explain looks for operators who took the lock away, and mostTaken how many it names.
-	lately    = 24 * time.Hour
-	mostTaken = 3
-	// historyPatience is how long explain waits for the audit logs. It explains the rest without them. One answer
-	// takes awaitNode at most, also if a node is down.
-	historyPatience = 6 * time.Second
-	awaitNode       = time.Second
+	// revocationWindow is how far back explain searches for revocations by operators. It lists at most maxRevocations of them.
+	revocationWindow = 24 * time.Hour
+	maxRevocations   = 3
+	// historyTimeout bounds the search of the audit logs; after it, the output omits the history. historyNodeWait bounds the
+	// wait for each node, which may be down.
+	historyTimeout  = 6 * time.Second
+	historyNodeWait = time.Second
 )
 
-// takenAway returns who took the lock away lately, as far as the audit logs know, and why they may not know it.
-// Unless exact is set, the locks below count, too.
-func takenAway(ctx context.Context, c *client.Client, path string, exact bool) (taken []admin.HistoryRecord, unknown string) {
-	ctx, cancel := context.WithTimeout(ctx, historyPatience)
+// recentRevocations returns recent revocations of the lock from the audit logs. unknown says why the result may be incomplete.
+// Unless exact is set, it includes the locks below.
+func recentRevocations(ctx context.Context, c *client.Client, path string, exact bool) (taken []admin.HistoryRecord, unknown string) {
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	h, err := admin.New(c).History(ctx, admin.HistoryQuery{
 		Prefix: path, Exact: exact, Actions: []string{"revoking", "revoked", "broken"},
-		Since: time.Now().Add(-lately), Limit: 2 * mostTaken, Wait: awaitNode,
+		Since: time.Now().Add(-revocationWindow), Limit: 2 * maxRevocations, Wait: historyNodeWait,
 	})
 	if err != nil && (h == nil || len(h.Records) == 0) {
 		return nil, cli.Message(err)
 	}
-	told := map[client.Token]bool{}
+	seen := map[client.Token]bool{}
 	for _, r := range h.Records {
-		if r.By != "" && !told[r.Token] && len(taken) < mostTaken { // a revocation has two records
-			told[r.Token] = true
+		if r.By != "" && !seen[r.Token] && len(taken) < maxRevocations { // a revocation has two records
+			seen[r.Token] = true
 			taken = append(taken, r)
 		}
 	}

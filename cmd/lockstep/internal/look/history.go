@@ -28,7 +28,7 @@ func historyActions() (names []string) {
 
 func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	q, actions := admin.HistoryQuery{}, historyActions()
-	since := moment{now: time.Now}
+	since := sinceFlag{now: time.Now}
 	cmd := &cobra.Command{
 		Use:        "history [PREFIX]",
 		SuggestFor: []string{"audit", "log", "last"},
@@ -88,8 +88,8 @@ Without --action, it shows all except session-opened and session-ended.`,
 		}
 		defer c.Close()
 		// The search may take longer than --timeout, which bounds each of its requests.
-		patience := time.AfterFunc(searchesLong, func() { out.Notef("still searching: the audit logs are large, or a node does not answer") })
-		defer patience.Stop()
+		notice := time.AfterFunc(slowSearch, func() { out.Notef("still searching: the audit logs are large, or a node does not answer") })
+		defer notice.Stop()
 		h, err := admin.New(c).History(cmd.Context(), q)
 		if err != nil && (h == nil || len(h.Records) == 0) {
 			return err
@@ -101,11 +101,11 @@ Without --action, it shows all except session-opened and session-ended.`,
 	return cmd
 }
 
-// searchesLong is after which time a person who waits for an answer is told why.
-const searchesLong = 3 * time.Second
+// slowSearch is how long a search runs before the command prints a progress message.
+const slowSearch = 3 * time.Second
 
-// errUnsearched means that a search has found nothing, and that there may be something.
-var errUnsearched error = &cli.Error{
+// errIncompleteSearch is returned if an incomplete search finds nothing.
+var errIncompleteSearch error = &cli.Error{
 	Text: "nothing was found, but that may be wrong",
 	Code: cli.ExitUnavailable,
 	Hint: "ask again when all nodes answer: lockstep status",
@@ -118,20 +118,20 @@ func writeHistory(out cli.Output, format render.Format, h *admin.History, v rend
 			return err
 		}
 	}
-	return fmt.Errorf("%w: %s", errUnsearched, unknown)
+	return fmt.Errorf("%w: %s", errIncompleteSearch, unknown)
 }
 
-// moment is a flag for a time in the past: an age, or a date.
-type moment struct {
+// sinceFlag is a flag for a time in the past: an age, or a date.
+type sinceFlag struct {
 	now  func() time.Time
 	text string
 	at   time.Time
 }
 
-var _ pflag.Value = (*moment)(nil)
+var _ pflag.Value = (*sinceFlag)(nil)
 
 // Set implements pflag.Value.
-func (m *moment) Set(s string) error {
+func (m *sinceFlag) Set(s string) error {
 	m.text = s
 	for _, layout := range []string{time.RFC3339, time.DateTime, time.DateOnly} {
 		if at, err := time.ParseInLocation(layout, s, time.Local); err == nil {
@@ -148,7 +148,7 @@ func (m *moment) Set(s string) error {
 }
 
 // String implements pflag.Value.
-func (m *moment) String() string { return m.text }
+func (m *sinceFlag) String() string { return m.text }
 
 // Type implements pflag.Value.
-func (m *moment) Type() string { return "time" }
+func (m *sinceFlag) Type() string { return "time" }

@@ -16,12 +16,12 @@ func TestSince(t *testing.T) {
 		"7d": now.AddDate(0, 0, -7), "1w": now.AddDate(0, 0, -7), "90m": now.Add(-90 * time.Minute), "1.5d": now.Add(-36 * time.Hour),
 		"2026-03-01": time.Date(2026, 3, 1, 0, 0, 0, 0, time.Local), "2026-03-01 08:30:00": time.Date(2026, 3, 1, 8, 30, 0, 0, time.Local),
 	} {
-		m := moment{now: func() time.Time { return now }}
+		m := sinceFlag{now: func() time.Time { return now }}
 		require.NoError(t, m.Set(text), text)
 		assert.True(t, want.Equal(m.at), "%s: %v", text, m.at)
 	}
 	for _, text := range []string{"", "7", "d", "-3h", "0s", "yesterday", "1e400d", "2026-13-01"} {
-		m := moment{now: func() time.Time { return now }}
+		m := sinceFlag{now: func() time.Time { return now }}
 		require.ErrorContains(t, m.Set(text), "write it like", text)
 	}
 }

@@ -87,7 +87,7 @@ the list are the sums of each principal. Only the leader knows these numbers.` +
 			}
 			l, err := sessionsAt(listing, c, cli.Prefix(args), options)
 			if err == nil && len(l.Sessions) == 0 {
-				err = mayRead(ctx, c, flags)
+				err = checkReadAccess(ctx, c, flags)
 			}
 			if err != nil {
 				return err
@@ -151,9 +151,9 @@ served. AHEAD is how many requests are served before this one.` + cli.StaleHelp,
 	return cmd
 }
 
-// mayRead returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
+// checkReadAccess returns an error if the client may read no path at all. Nodes send such a client empty lists of sessions and
 // deadlocks, but refuse to list locks.
-func mayRead(ctx context.Context, c *client.Client, flags *cli.ReadFlags) error {
+func checkReadAccess(ctx context.Context, c *client.Client, flags *cli.ReadFlags) error {
 	_, err := logTime(ctx, c, "/", flags)
 	return err
 }
@@ -163,6 +163,6 @@ func logTime(ctx context.Context, c *client.Client, prefix string, flags *cli.Re
 	for l, err := range c.ListLocks(ctx, prefix, append(flags.Options(), client.ReadPageSize(1))...).All() {
 		return l.Now, err
 	}
-	status, err := admin.New(c).Status(ctx, "") // only locks come with the time
+	status, err := admin.New(c).Status(ctx, "") // an empty listing has no log time
 	return status.LogTime, err
 }

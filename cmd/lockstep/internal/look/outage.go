@@ -9,21 +9,21 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// lookForOutage is how often a watch asks whether the service has a leader. An election takes less than two of these.
-const lookForOutage = 2 * time.Second
+// outageCheckInterval is how often a watch checks that the service has a leader. An election takes less than two intervals.
+const outageCheckInterval = 2 * time.Second
 
-// sayOutages says when the service has no leader any more, and when it has one again, until ctx ends. A watch would look
-// the same while nothing happens and while nothing can happen.
-func sayOutages(ctx context.Context, out cli.Output, serves func(context.Context) bool) {
+// reportOutages prints a message when the service loses its leader, and when it recovers, until ctx ends. Otherwise an outage
+// would look like an idle cluster.
+func reportOutages(ctx context.Context, out cli.Output, serves func(context.Context) bool) {
 	missed := 0
-	for cli.Sleep(ctx, lookForOutage) {
-		asking, cancel := context.WithTimeout(ctx, lookForOutage)
-		well := serves(asking)
+	for cli.Sleep(ctx, outageCheckInterval) {
+		asking, cancel := context.WithTimeout(ctx, outageCheckInterval)
+		healthy := serves(asking)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
-		case !well:
+		case !healthy:
 			missed++
 			if missed == 2 {
 				out.Notef(
@@ -38,8 +38,8 @@ func sayOutages(ctx context.Context, out cli.Output, serves func(context.Context
 	}
 }
 
-// led reports whether the node to which the client is connected knows a leader with a quorum.
-func led(c *client.Client) func(context.Context) bool {
+// hasQuorum reports whether the node to which the client is connected knows a leader with a quorum.
+func hasQuorum(c *client.Client) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		status, err := admin.New(c).Status(ctx, "")
 		return err == nil && status.Quorum

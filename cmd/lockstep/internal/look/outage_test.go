@@ -12,13 +12,13 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-func TestWatchSaysThatTheServiceIsAwayAndBack(t *testing.T) {
+func TestWatchReportsOutageAndRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var said strings.Builder
 		began := time.Now()
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		defer stop()
-		sayOutages(ctx, cli.Output{Stderr: &said}, func(context.Context) bool {
+		reportOutages(ctx, cli.Output{Stderr: &said}, func(context.Context) bool {
 			passed := time.Since(began)
 			election, outage := passed > 9*time.Second && passed < 11*time.Second, passed > 20*time.Second && passed < 40*time.Second
 			return !election && !outage

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// minEvery is the shortest time between two samples.
-	minEvery = 100 * time.Millisecond
-	// topPrinted is the number of locks and sessions that are printed without a terminal.
-	topPrinted = 20
+	// minInterval is the shortest time between two samples.
+	minInterval = 100 * time.Millisecond
+	// topRows is the number of locks and sessions that are printed without a terminal.
+	topRows = 20
 )
 
 func topCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -46,8 +46,8 @@ It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a l
 	cmd.Flags().DurationVar(&every, "interval", 2*time.Second, "time between two refreshes")
 	order := render.SortFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if every < minEvery {
-			return cli.Usagef("lockstep top: --interval %v is shorter than %v", every, minEvery)
+		if every < minInterval {
+			return cli.Usagef("lockstep top: --interval %v is shorter than %v", every, minInterval)
 		}
 		c, err := conn.Open(cmd.Context())
 		if err != nil {
@@ -56,7 +56,7 @@ It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a l
 		defer c.Close()
 		sampler := &top.Sampler{Client: c, Nodes: query.Nodes, Prefix: cli.Prefix(args)}
 		if !once && *format == render.Table && cli.IsTerminal(out.Stdout) {
-			return top.Run(cmd.Context(), top.Config{Every: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
+			return top.Run(cmd.Context(), top.Config{Interval: every, Order: *order, Sample: sampler.Sample, Explain: cli.Message}, out.Stdout)
 		}
 		return printTop(cmd.Context(), conn, out, sampler, every, *format, *order)
 	}
@@ -83,6 +83,6 @@ func printTop(
 		return err
 	}
 	t.Sort(by)
-	t.Cut(topPrinted)
+	t.Cut(topRows)
 	return render.WriteTop(out.Stdout, f, t, by)
 }

@@ -63,7 +63,7 @@ Every node can serve a watch. With --endpoints, the nodes given there do, such a
 func watch(
 	ctx context.Context, conn *cli.Connector, out cli.Output, prefix string, format render.Format, options []client.WatchOption,
 ) error {
-	ctx, stop := whileRead(ctx, out.Stdout)
+	ctx, stop := untilPipeCloses(ctx, out.Stdout)
 	defer stop()
 	conn.AnyNode = true
 	c, err := conn.Open(ctx)
@@ -71,16 +71,16 @@ func watch(
 		return err
 	}
 	defer c.Close()
-	go sayOutages(ctx, out, led(c))
+	go reportOutages(ctx, out, hasQuorum(c))
 	for event, err := range c.Watch(ctx, prefix, options...) {
 		var gap *client.CompactedError
 		switch {
 		case errors.As(err, &gap):
-			gap.Time, gap.Clock = timed(ctx, c, gap.Time, gap.Clock)
+			gap.Time, gap.Clock = listingTimes(ctx, c, gap.Time, gap.Clock)
 			err = render.WriteGap(out.Stdout, format, gap)
 		case err == nil:
 			if event.Kind == client.EventListing {
-				event.Time, event.Clock = timed(ctx, c, event.Time, event.Clock)
+				event.Time, event.Clock = listingTimes(ctx, c, event.Time, event.Clock)
 			}
 			err = render.WriteEvent(out.Stdout, format, event)
 		}
@@ -91,8 +91,8 @@ func watch(
 	return context.Cause(ctx)
 }
 
-// timed returns the times of a listing. One without locks has none, so it gets those of the node.
-func timed(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
+// listingTimes returns the timestamps of a listing. An empty listing has none, so the node's current time is used.
+func listingTimes(ctx context.Context, c *client.Client, log client.LogTime, clock time.Time) (client.LogTime, time.Time) {
 	if log == 0 {
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			return status.LogTime, status.LogClock

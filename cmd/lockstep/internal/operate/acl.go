@@ -87,13 +87,13 @@ func listACL(conn *cli.Connector, out cli.Output, cmd *cobra.Command) {
 	})
 }
 
-// aclFlags are those of all commands that change the access control list.
+// aclFlags holds the flags of all commands that change the access control list.
 type aclFlags struct {
 	format      *render.Format
 	dryRun, yes bool
 }
 
-func changesACL(cmd *cobra.Command) *aclFlags {
+func addACLFlags(cmd *cobra.Command) *aclFlags {
 	f := &aclFlags{format: render.OutputFlag(cmd)}
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose something, and change nothing")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "change it even if that takes away rights that are in use, or your own as an operator")
@@ -122,7 +122,7 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
   lockstep acl allow 'ci-*' /builds acquire,value`,
 		Args: cli.MinArgs(2, "PRINCIPAL", "PATH or /", "RIGHTS"),
 	}
-	flags := changesACL(cmd)
+	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		rule := admin.AccessRule{Principal: args[0], Path: args[1], Rights: admin.RightAdmin}
 		if err := checkRulePath(cmd, rule.Path); err != nil {
@@ -162,7 +162,7 @@ shows it.` + lossHelp,
   lockstep acl remove team-a`,
 		Args: cli.MinArgs(1, "PRINCIPAL", "PATH or /"),
 	}
-	flags := changesACL(cmd)
+	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		principal, path := args[0], cli.OptionalArg(args, 1)
 		if err := checkRulePath(cmd, path); err != nil && len(args) == 2 {
@@ -258,7 +258,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
   lockstep acl load rights.yaml`,
 		Args: cli.ExactArgs("FILE"),
 	}
-	flags := changesACL(cmd)
+	flags := addACLFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		next, version, err := readACL(args[0])
 		if err != nil {
@@ -276,7 +276,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
 				for _, r := range ended {
 					out.Notef("%s would be accepted again.", render.Certificates(r))
 				}
-				sayAffectedPasswords(out, now, next)
+				printAffectedPasswords(out, now, next)
 				return next, errReadmits
 			}
 			return next, nil
@@ -310,7 +310,7 @@ func checkRulePath(cmd *cobra.Command, path string) error {
 func changeACL(
 	ctx context.Context, conn *cli.Connector, out cli.Output, flags *aclFlags, change func(now *admin.Access) (admin.ACL, error),
 ) error {
-	conn.Label = cli.Label("acl") // several people may use the certificate of an operator
+	conn.Label = cli.Label("acl") // several people may share an operator's certificate
 	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		for {
 			now, err := accessAsOperator(ctx, c, "change rights")
@@ -321,10 +321,10 @@ func changeACL(
 			if err != nil {
 				return err
 			}
-			sayAffectedPasswords(out, now, next)
+			printAffectedPasswords(out, now, next)
 			result := render.AccessChange{
-				Added: missing(next.Rules, now.Rules), Removed: missing(now.Rules, next.Rules),
-				AddedQuotas: missing(next.Quotas, now.Quotas), RemovedQuotas: missing(now.Quotas, next.Quotas),
+				Added: difference(next.Rules, now.Rules), Removed: difference(now.Rules, next.Rules),
+				AddedQuotas: difference(next.Quotas, now.Quotas), RemovedQuotas: difference(now.Quotas, next.Quotas),
 				Revoked: access.Readmitted(next, now.ACL), Readmitted: access.Readmitted(now.ACL, next),
 			}
 			result.Losses, err = losses(ctx, c, now.ACL, next)
@@ -356,7 +356,7 @@ func changeACL(
 	})
 }
 
-// accessAsOperator returns the whole access control list, or an error for op if the client is no operator.
+// accessAsOperator returns the whole access control list, or an error for op if the client is not an operator.
 func accessAsOperator(ctx context.Context, c *client.Client, op string, options ...client.ReadOption) (*admin.Access, error) {
 	now, err := admin.New(c).Access(ctx, options...)
 	if err == nil && !now.Operator {
@@ -368,12 +368,12 @@ func accessAsOperator(ctx context.Context, c *client.Client, op string, options 
 	return now, err
 }
 
-// missing returns the entries of one list that another one does not have.
-func missing[T comparable](of, from []T) []T {
+// difference returns the entries of the first list that are not in the second.
+func difference[T comparable](of, from []T) []T {
 	return slices.DeleteFunc(append([]T{}, of...), func(r T) bool { return slices.Contains(from, r) })
 }
 
-// losses says who would lose the right to something that it uses now.
+// losses predicts which principals would lose a right that they are using.
 func losses(ctx context.Context, c *client.Client, before, after admin.ACL) ([]access.Loss, error) {
 	if slices.Equal(before.Rules, after.Rules) {
 		return nil, nil

@@ -11,14 +11,14 @@ import (
 	"lockstep/cmd/lockstep/internal/query"
 )
 
-// ofNodes is how the principals of nodes begin.
-const ofNodes = "node/"
+// nodePrefix is the prefix of the principals of nodes.
+const nodePrefix = "node/"
 
-// errUnused is returned if the command cannot tell which certificates of nodes are unused.
-var errUnused error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
+// errUnknownCertificate is returned if the command cannot tell which certificates of nodes are unused.
+var errUnknownCertificate error = &cli.Error{Text: "nothing has been revoked", Code: cli.ExitUnavailable}
 
-// unusedCertificates revokes the certificates of a node that it does not use. "*" stands for all members. If the node is
-// no member, it uses none.
+// unusedCertificates returns revocations for the certificates that a node no longer uses. "*" matches all members. If the
+// node is not a member, all its certificates count as unused.
 func unusedCertificates(
 	ctx context.Context, conn *cli.Connector, out cli.Output, node string,
 ) (unused []admin.RevokedCertificate, err error) {
@@ -29,15 +29,15 @@ func unusedCertificates(
 			}
 			if n.Status == nil || n.Status.Certificates == nil || n.Status.Certificates.Issued.IsZero() {
 				return fmt.Errorf("%w: %s does not say which certificate it uses; start it, or upgrade it, or name a time with --before",
-					errUnused, n.Node)
+					errUnknownCertificate, n.Node)
 			}
 			used := n.Status.Certificates
 			out.Notef("%s uses the certificate issued at %s, with serial number %s, which stays valid.",
 				n.Node, used.Issued.Format(time.RFC3339), used.Serial)
-			unused = append(unused, admin.RevokedCertificate{Principal: ofNodes + n.Node, Before: used.Issued})
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + n.Node, Before: used.Issued})
 		}
 		if len(unused) == 0 {
-			unused = append(unused, admin.RevokedCertificate{Principal: ofNodes + node, Before: time.Now().UTC().Truncate(time.Second)})
+			unused = append(unused, admin.RevokedCertificate{Principal: nodePrefix + node, Before: time.Now().UTC().Truncate(time.Second)})
 		}
 		return nil
 	})

@@ -37,8 +37,8 @@ Operators see the 1,000 principals that use most, and others themselves.` + cli.
 	return cmd
 }
 
-// freedAtOnce is how many things "acl left --free" removes at the same time.
-const freedAtOnce = 60
+// maxConcurrentFrees bounds the concurrent requests of "acl left --free".
+const maxConcurrentFrees = 60
 
 func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var prefix string
@@ -87,17 +87,17 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 				return err
 			}
 			for _, x := range all {
-				l.Left = append(l.Left, render.LeftThing{Left: x})
+				l.Left = append(l.Left, render.Leftover{Left: x})
 			}
 			if free {
-				if err := remove(ctx, admin.InSession(remover), l.Left); err != nil {
+				if err := freeLeftovers(ctx, admin.InSession(remover), l.Left); err != nil {
 					return err
 				}
 			}
 			if err := render.WriteLeft(out.Stdout, *read.Format, l); err != nil {
 				return err
 			}
-			if slices.ContainsFunc(l.Left, func(x render.LeftThing) bool { return x.Problem != "" }) {
+			if slices.ContainsFunc(l.Left, func(x render.Leftover) bool { return x.Problem != "" }) {
 				return cli.ExitError(cli.ExitNotAcquired)
 			}
 			return nil
@@ -106,12 +106,12 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 	return cmd
 }
 
-// remove removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
+// freeLeftovers removes what was left behind, and records what could not be removed. The order matters: the value of a held lock
 // cannot be cleared, and some rules cannot change while their namespace has locks.
-func remove(ctx context.Context, operator *admin.Client, all []render.LeftThing) error {
+func freeLeftovers(ctx context.Context, operator *admin.Client, all []render.Leftover) error {
 	for _, kind := range []admin.LeftKind{admin.LeftLock, admin.LeftValue, admin.LeftRules} {
 		var freeing errgroup.Group
-		freeing.SetLimit(freedAtOnce)
+		freeing.SetLimit(maxConcurrentFrees)
 		for i := range all {
 			if x := &all[i]; x.Kind == kind {
 				freeing.Go(func() error {

@@ -24,7 +24,7 @@ import (
 func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "backup",
-		Aliases:    []string{"snapshot"}, // its first name, and that of etcdctl
+		Aliases:    []string{"snapshot"}, // as in etcdctl
 		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
 		Short:      "Back up the cluster, look into a backup, or restore one",
 		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
@@ -91,7 +91,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		var cluster string
 		var write func(io.Writer) error
 		if f.from != "" {
-			cluster, write, err = stoppedNode(f.from)
+			cluster, write, err = readStoppedNode(f.from)
 			if err != nil {
 				return err
 			}
@@ -102,7 +102,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 			}
 			defer c.Close()
 			cluster, write = c.Cluster(), func(w io.Writer) error {
-				progress := &progress{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
+				progress := &progressWriter{to: w, out: out, terminal: cli.IsTerminal(out.Stderr), began: time.Now()}
 				defer progress.end()
 				return admin.New(c).Backup(cmd.Context(), progress)
 			}
@@ -126,7 +126,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		if *format != render.Table {
 			err = render.Document(out.Stdout, *format, saved)
 		} else {
-			err = render.Say(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
+			err = render.Fprintf(out.Stdout, "Saved %s\n", render.BackupLine(saved.File, saved.Bytes, saved.Backup, time.Now()))
 		}
 		if f.keep > 0 && err == nil {
 			_, err = backups.Prune(to, cluster, f.keep, now)
@@ -136,8 +136,8 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 	return cmd
 }
 
-// stoppedNode reads the data directory of a stopped node. write writes it as a backup.
-func stoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
+// readStoppedNode reads the data directory of a stopped node. write writes it as a backup.
+func readStoppedNode(directory string) (cluster string, write func(io.Writer) error, err error) {
 	have, err := offline.Read(directory, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return "", nil, directoryError(err)
@@ -154,26 +154,26 @@ func stoppedNode(directory string) (cluster string, write func(io.Writer) error,
 	return h.Cluster, func(w io.Writer) error { return backup.Write(w, h, view) }, nil
 }
 
-// progress passes data on, and says from time to time how much that was.
-type progress struct {
+// progressWriter is a writer that periodically prints how many bytes have been written.
+type progressWriter struct {
 	to       io.Writer
 	out      cli.Output
 	terminal bool
 	began    time.Time
-	said     time.Time
+	printed  time.Time
 	bytes    int64
 }
 
 // Write implements io.Writer.
-func (p *progress) Write(data []byte) (int, error) {
+func (p *progressWriter) Write(data []byte) (int, error) {
 	n, err := p.to.Write(data)
 	p.bytes += int64(n)
 	every := 10 * time.Second
 	if p.terminal {
 		every = 200 * time.Millisecond
 	}
-	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.said) >= every {
-		p.said = now
+	if now := time.Now(); now.Sub(p.began) >= every && now.Sub(p.printed) >= every {
+		p.printed = now
 		if p.terminal {
 			fmt.Fprintf(p.out.Stderr, "\r%s ", render.Size(p.bytes))
 		} else {
@@ -183,8 +183,8 @@ func (p *progress) Write(data []byte) (int, error) {
 	return n, err
 }
 
-func (p *progress) end() {
-	if p.terminal && !p.said.IsZero() {
+func (p *progressWriter) end() {
+	if p.terminal && !p.printed.IsZero() {
 		fmt.Fprint(p.out.Stderr, "\r\033[K")
 	}
 }

@@ -38,7 +38,7 @@ import (
 // errDirectory is returned if the data directory of a node cannot be used.
 var errDirectory = errors.New("the data directory cannot be used")
 
-// errOldCluster is returned if nodes run that a restored cluster would replace.
+// errOldCluster is returned if nodes of the cluster that a restore would replace are still running.
 var errOldCluster = errors.New("nodes of the old cluster still run")
 
 // inspectRows is how many rows of each kind `lockstep backup inspect` prints.
@@ -86,7 +86,7 @@ func readBackup(file string) (saved backups.Saved, s epoch.State, err error) {
 		}
 		defer in.Close()
 	}
-	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe does not tell its size
+	counted := &io.LimitedReader{R: bufio.NewReaderSize(in, 256<<10), N: math.MaxInt64} // a pipe has no size
 	h, state, err := backup.Read(counted)
 	if err != nil {
 		return saved, s, fmt.Errorf("%s: %w", file, err)
@@ -108,7 +108,7 @@ const (
 )
 
 // membersOf returns the members of the restored cluster. The configuration lists the members with which the
-// cluster was formed, perhaps years ago, so nobody can guess which list is meant if the two differ.
+// cluster was formed, perhaps years ago, so the user must choose if it differs from the backup.
 func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[string]string, error) {
 	configured, saved := s.Members, make(map[string]string)
 	if len(configured) == 0 {
@@ -189,9 +189,9 @@ data directory. Then name the highest token that any resource has seen with --ab
 		if err := s.Validate(); err != nil {
 			return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 		}
-		if nodeRuns(s.Data) {
+		if isNodeRunning(s.Data) {
 			return fmt.Errorf("%w: %w: a node runs on %s, so its data is not lost: %s; to go back to the backup nevertheless, stop all nodes first",
-				errDirectory, disk.ErrNotEmpty, s.Data, oneNode)
+				errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
 		}
 		if err := disk.CheckEmpty(s.Data); err != nil { // before a long file is read
 			return directoryError(err)
@@ -211,7 +211,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return err
 		}
 		if h.Cluster == s.Cluster {
-			if err := nobodyRuns(cmd.Context(), out, s, h, members); err != nil {
+			if err := checkClusterStopped(cmd.Context(), out, s, h, members); err != nil {
 				return err
 			}
 		}
@@ -232,17 +232,17 @@ data directory. Then name the highest token that any resource has seen with --ab
 				Backup    backup.Header `json:"backup"`
 			}{begun, s.Node, s.Data, h})
 		}
-		err = render.Say(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, members)))
+		err = render.Fprintf(out.Stdout, "%s", render.Lines(restoredText(s, h, begun, members)))
 		if err == nil && missing != nil && os.Geteuid() == 0 {
-			err = render.Say(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
+			err = render.Fprintf(out.Stdout, "\n%s is new and belongs to root. If the node runs as another user: chown -R USER %s\n", s.Data, s.Data)
 		}
 		return err
 	}
 	return cmd
 }
 
-// nobodyRuns returns an error if a node still runs with data of the cluster. Clients would go on with it.
-func nobodyRuns(ctx context.Context, out cli.Output, s *settings.Loaded, h backup.Header, members map[string]string) error {
+// checkClusterStopped returns an error if a node of the old cluster is still running, because clients would keep using it.
+func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded, h backup.Header, members map[string]string) error {
 	addresses := maps.Clone(members)
 	for _, m := range h.Members {
 		addresses[m.Node] = m.Address
@@ -291,11 +291,11 @@ func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, member
 `, strings.Join(others, ", "), s.Node, len(members)/2+1)
 }
 
-// oneNode says what to do instead of a restore if only one node is lost.
-const oneNode = "if only one node has lost its disk, restore nothing, and run \"lockstep members replace\""
+// replaceHint says what to do instead of a restore if only one node is lost.
+const replaceHint = "if only one node has lost its disk, restore nothing, and run \"lockstep members replace\""
 
-// nodeRuns reports whether a process uses the data directory of a node.
-func nodeRuns(directory string) bool {
+// isNodeRunning reports whether a process uses the data directory of a node.
+func isNodeRunning(directory string) bool {
 	f, err := os.Open(filepath.Join(directory, "lock"))
 	if err != nil {
 		return false
@@ -309,7 +309,7 @@ func directoryError(err error) error {
 	next := ""
 	switch {
 	case errors.Is(err, disk.ErrNotEmpty):
-		next = ": a restore needs an empty one; move the old data away, except audit/, and keep it until the cluster works again; " + oneNode
+		next = ": a restore needs an empty one; move the old data away, except audit/, and keep it until the cluster works again; " + replaceHint
 	case errors.Is(err, disk.ErrLocked):
 		next = ": stop the node first"
 	case errors.Is(err, fs.ErrNotExist):

@@ -25,8 +25,8 @@ import (
 // startTimeout bounds how long a cluster started for a measurement may take to elect a leader.
 const startTimeout = 60 * time.Second
 
-// brokenDown is the number of acquires whose latency is broken down.
-const brokenDown = 1000
+// breakdownAcquires is the number of acquires whose latency is broken down.
+const breakdownAcquires = 1000
 
 type benchFlags struct {
 	clients     []int
@@ -128,7 +128,7 @@ func breakDown(ctx context.Context, conn *cli.Connector, out cli.Output, prefix 
 	}
 	fmt.Fprintf(out.Stderr, "1 client, latency breakdown ...\n")
 	r, err := latency.Measure(ctx, latency.Config{
-		Data: data, Path: prefix + "/latency", Acquires: brokenDown, Warmup: brokenDown / 4, Agent: version.Agent("lockstep"),
+		Data: data, Path: prefix + "/latency", Acquires: breakdownAcquires, Warmup: breakdownAcquires / 4, Agent: version.Agent("lockstep"),
 	})
 	if err != nil {
 		return nil, err
@@ -170,14 +170,16 @@ func startCluster(ctx context.Context, conn *cli.Connector, out cli.Output, bina
 		_ = log.Close()
 		_ = os.RemoveAll(dir)
 	}
-	conn.Target = locate.Request{DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport}
+	conn.Target = locate.Request{
+		DataDir: data, Cluster: conn.Target.Cluster, ConfigFile: conn.Target.ConfigFile, Transport: conn.Target.Transport,
+	}
 	for _, name := range []string{client.EnvEndpoints, client.EnvCA, client.EnvCert, client.EnvKey} {
 		_ = os.Unsetenv(name) // they point to another cluster
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		err := conn.Do(ctx, works)
+		err := conn.Do(ctx, checkReady)
 		if err == nil {
 			return stop, nil
 		}
@@ -200,8 +202,8 @@ func startDaemon(binary, data string, log *os.File) (*procgroup.Process, error) 
 	})
 }
 
-// works returns an error unless a session can be opened and ended.
-func works(ctx context.Context, c *client.Client) error {
+// checkReady returns an error unless a session can be opened and ended.
+func checkReady(ctx context.Context, c *client.Client) error {
 	s, err := c.NewSession(ctx)
 	if err != nil {
 		return err

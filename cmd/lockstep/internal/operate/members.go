@@ -63,7 +63,7 @@ refuses the change.`,
 		replaceMemberCommand(conn, out),
 		setAddressCommand(conn, out), transferCommand(conn, out), removeMemberCommand(conn, out))
 	for _, change := range cmd.Commands() {
-		if change != list { // several people may use the certificate of an operator
+		if change != list { // several people may share an operator's certificate
 			change.PreRun = func(*cobra.Command, []string) { conn.Label = cli.Label("members") }
 		}
 	}

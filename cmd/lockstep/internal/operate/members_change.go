@@ -33,29 +33,31 @@ example in another region. "lockstep members promote" gives it a vote later.` + 
   lockstepd serve --config n4.yaml      # on the machine of n4`,
 		Args: cli.ExactArgs("NODE", "ADDRESS"),
 	}
-	noWait := waiting(cmd)
+	noWait := addNoWaitFlag(cmd)
 	replica := cmd.Flags().Bool("replica", false, "add the node without a vote")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		node, address := args[0], args[1]
 		if err := errors.Join(settings.CheckID(node), settings.CheckAddress(address)); err != nil {
 			return cli.Usagef("lockstep members add: %w", err)
 		}
-		goal, add := vote, (*admin.Client).AddMember
+		goal, add := goalVoter, (*admin.Client).AddMember
+		vote := "without a vote yet"
 		if *replica {
-			goal, add = copies, (*admin.Client).AddReplica
+			vote = "without a vote"
+			goal, add = goalReplica, (*admin.Client).AddReplica
 		}
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := add(admin.New(c), ctx, node, address)
 			return members, node + " is now a member of cluster " + c.Cluster() +
-				", without a vote" + map[bool]string{false: " yet"}[*replica] + ". " + start(c, node, address), err
+				", " + vote + ". " + startInstructions(c, node, address), err
 		}
 		return changeAndWait(cmd.Context(), conn, out, node, goal, *noWait, change)
 	}
 	return cmd
 }
 
-// start says how to start a new node.
-func start(c *client.Client, node, address string) string {
+// startInstructions returns instructions for starting a new node.
+func startInstructions(c *client.Client, node, address string) string {
 	return fmt.Sprintf(`Start it on an empty data directory, without --members:
   lockstepd serve --node %[1]s --cluster %[2]s --listen %[3]s --data DIR \
     --tls-ca ca.pem --tls-certificate node.pem --tls-key node-key.pem
@@ -72,13 +74,13 @@ demote" takes the vote back.` + waitHelp,
 		Args:              cli.ExactArgs("NODE"),
 		ValidArgsFunction: completeMember(conn),
 	}
-	noWait := waiting(cmd)
+	noWait := addNoWaitFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
 			members, err := admin.New(c).PromoteMember(ctx, args[0])
 			return members, args[0] + " gets a vote as soon as it has caught up.", err
 		}
-		return changeAndWait(cmd.Context(), conn, out, args[0], vote, *noWait, change)
+		return changeAndWait(cmd.Context(), conn, out, args[0], goalVoter, *noWait, change)
 	}
 	return cmd
 }
@@ -125,7 +127,7 @@ func changeCommand(
 		if err != nil {
 			return changeError(err)
 		}
-		err = render.Say(out.Stdout, done, args[0], c.Cluster())
+		err = render.Fprintf(out.Stdout, done, args[0], c.Cluster())
 		if err != nil {
 			return err
 		}
@@ -152,7 +154,7 @@ out ADDRESS.` + waitHelp,
 		Args:              cli.MinArgs(1, "NODE", "NEW", "ADDRESS"),
 		ValidArgsFunction: completeMember(conn),
 	}
-	noWait := waiting(cmd)
+	noWait := addNoWaitFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 1 {
 			change := func(ctx context.Context, c *client.Client) ([]admin.MemberInfo, string, error) {
@@ -160,7 +162,7 @@ out ADDRESS.` + waitHelp,
 				return members, args[0] + " may return with a new disk. " +
 					"If it is not running, start it on an empty data directory with its old configuration.", err
 			}
-			return changeAndWait(cmd.Context(), conn, out, args[0], back, *noWait, change)
+			return changeAndWait(cmd.Context(), conn, out, args[0], goalRejoined, *noWait, change)
 		}
 		old, node, address := args[0], args[1], cli.OptionalArg(args, 2)
 		if len(args) == 3 {
@@ -172,11 +174,11 @@ out ADDRESS.` + waitHelp,
 			members, err := admin.New(c).ReplaceMemberBy(ctx, old, node, address)
 			next := fmt.Sprintf("%s takes the place of %s as soon as it has caught up.", node, old)
 			if m, _ := memberOf(members, node); !m.Connected {
-				next += " " + start(c, node, m.Address)
+				next += " " + startInstructions(c, node, m.Address)
 			}
 			return members, next, err
 		}
-		return changeAndWait(cmd.Context(), conn, out, node, vote, *noWait, change)
+		return changeAndWait(cmd.Context(), conn, out, node, goalVoter, *noWait, change)
 	}
 	return cmd
 }
@@ -214,7 +216,7 @@ wrong. If these nodes are down on purpose, add --force.`,
 				if _, err := set(ctx, node, address); err != nil {
 					return changeError(err)
 				}
-				return render.Say(out.Stdout,
+				return render.Fprintf(out.Stdout,
 					`Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
 Correct the endpoints in the configuration of clients, too. Clients that are running find it by themselves.
 `, c.Cluster(), node, address)
@@ -242,7 +244,7 @@ returns when the new leader serves. Locks, waiting requests and sessions are not
 			}
 			for _, m := range members {
 				if m.Leader {
-					err = render.Say(out.Stdout, "%s leads cluster %s.\n", m.Node, c.Cluster())
+					err = render.Fprintf(out.Stdout, "%s leads cluster %s.\n", m.Node, c.Cluster())
 				}
 			}
 			return err

@@ -17,28 +17,27 @@ import (
 	"lockstep/internal/render"
 )
 
-// goal is the state of a member that a command waits for. reached is what the command then prints, with
-// the member's name.
+// goal is the state of a member that a command waits for. reached is the format of the final message, with %s for the
+// member's name.
 type goal struct {
 	met     func(admin.MemberInfo) bool
 	reached string
-	// applied is set if the node's state must also have everything that the cluster had when the command
-	// began.
+	// applied is set if the node must also catch up to the log position at which the command began.
 	applied bool
 }
 
 var (
-	vote = goal{met: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, reached: "%s has a vote."}
-	// copies is the goal for a replica.
-	copies = goal{met: admin.MemberInfo.Replica, reached: "%s has all data, and serves watches and stale reads.", applied: true}
-	// back is the goal for a member that returns with a new disk, with or without a vote.
-	back = goal{
+	goalVoter = goal{met: func(m admin.MemberInfo) bool { return m.Voter && !m.Joining && m.Replaces == "" }, reached: "%s has a vote."}
+	// goalReplica is the goal for a replica.
+	goalReplica = goal{met: admin.MemberInfo.Replica, reached: "%s has all data, and serves watches and stale reads.", applied: true}
+	// goalRejoined is the goal for a member that returns with a new disk, with or without a vote.
+	goalRejoined = goal{
 		met: func(m admin.MemberInfo) bool { return !m.Joining && m.Disk != "" }, reached: "%s is back with its new disk.", applied: true,
 	}
 )
 
-// waiting adds the flag --no-wait to the command and returns its value.
-func waiting(cmd *cobra.Command) *bool {
+// addNoWaitFlag adds the flag --no-wait to the command and returns its value.
+func addNoWaitFlag(cmd *cobra.Command) *bool {
 	return cmd.Flags().Bool("no-wait", false, "do not wait until the change is complete")
 }
 
@@ -57,19 +56,19 @@ func changeAndWait(
 		return changeError(err)
 	}
 	if m, _ := memberOf(members, node); !g.met(m) || !m.Connected {
-		if err := render.Say(out.Stdout, "%s\n", render.Lines(next)); err != nil || noWait {
+		if err := render.Fprintf(out.Stdout, "%s\n", render.Lines(next)); err != nil || noWait {
 			return err
 		}
 	}
-	err = await(ctx, out, c, node, g, members)
+	err = awaitGoal(ctx, out, c, node, g, members)
 	if err != nil && !errors.Is(err, client.ReasonMembership) {
 		out.Notef("the change goes on without this command, once %s is running; to see it: lockstep members", node)
 	}
 	return err
 }
 
-// await waits until a node meets the goal, and prints its progress.
-func await(ctx context.Context, out cli.Output, c *client.Client, node string, g goal, members []admin.MemberInfo) error {
+// awaitGoal waits until a node meets the goal, and prints its progress.
+func awaitGoal(ctx context.Context, out cli.Output, c *client.Client, node string, g goal, members []admin.MemberInfo) error {
 	var begun client.Position
 	if g.applied {
 		status, err := admin.New(c).Status(ctx, "")
@@ -78,7 +77,7 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 		}
 		begun = status.Position
 	}
-	for told := ""; ; {
+	for printed := ""; ; {
 		m, found := memberOf(members, node)
 		met := found && g.met(m)
 		if met && g.applied {
@@ -101,9 +100,9 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 				now = fmt.Sprintf("%s runs, but cannot join: %s", node, cli.Message(why))
 			}
 		}
-		if now != told {
-			told = now
-			if err := render.Say(out.Stdout, "%s\n", now); err != nil {
+		if now != printed {
+			printed = now
+			if err := render.Fprintf(out.Stdout, "%s\n", now); err != nil {
 				return err
 			}
 		}
@@ -121,8 +120,8 @@ func await(ctx context.Context, out cli.Output, c *client.Client, node string, g
 	}
 }
 
-// checkTrust asks the node at an address whether it belongs to another certificate authority. The cluster cannot say
-// so, because it knows only that it has no connection to the node.
+// checkTrust returns an error if the node at address uses another certificate authority. The cluster cannot report that:
+// it only knows that it has no connection to the node.
 func checkTrust(ctx context.Context, c *client.Client, address string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -132,7 +131,7 @@ func checkTrust(ctx context.Context, c *client.Client, address string) error {
 	return nil
 }
 
-// adviseOnVoters says what the number of voters means, if it is even.
+// adviseOnVoters points out that an even number of voters adds no fault tolerance.
 func adviseOnVoters(out cli.Output, members []admin.MemberInfo) error {
 	voters := 0
 	for _, m := range members {
@@ -143,6 +142,7 @@ func adviseOnVoters(out cli.Output, members []admin.MemberInfo) error {
 	if voters == 0 || voters%2 == 1 {
 		return nil
 	}
-	return render.Say(out.Stdout, "The cluster has %d voters, and can lose %s of them, as if it had %d. With %d voters, it could lose %d.\n",
+	return render.Fprintf(out.Stdout, "The cluster has %d voters, and can lose %s of them, as if it had %d. With %d voters, "+
+		"it could lose %d.\n",
 		voters, cmp.Or(strings.TrimPrefix(strconv.Itoa(voters/2-1), "0"), "none"), voters-1, voters+1, voters/2)
 }

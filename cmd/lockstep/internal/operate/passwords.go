@@ -72,7 +72,7 @@ no caller uses it any more.`,
     https://n1.example.com:7411/lockstep.v1.LeaseService/Acquire`,
 		Args: cli.ExactArgs("PRINCIPAL"), ValidArgsFunction: completeAccess(conn, principals),
 	}
-	format, limits := render.OutputFlag(cmd), limitsPassword(cmd)
+	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
 	note := cmd.Flags().String("note", "", "what the password is for, or who has it")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		wanted, err := limits.parse(time.Now())
@@ -93,7 +93,7 @@ no caller uses it any more.`,
 	return cmd
 }
 
-// adviseOnPassword says if a new password opens more or less than the operator may think.
+// adviseOnPassword warns if a new password grants more or less than the operator may expect.
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := quote.Arg(p.Principal)
 	if cli.IsTerminal(out.Stderr) {
@@ -124,9 +124,9 @@ What a caller may do, and how much, depends on its principal: see "lockstep acl 
 		Example: `  lockstep passwords limit 3f9a0c51d27e --expires 1h
   lockstep passwords limit 3f9a0c51d27e --from 10.1.0.0/16,192.0.2.7
   lockstep passwords limit 3f9a0c51d27e --expires never --from anywhere`,
-		Args: cobra.MatchAll(cli.ExactArgs("ID"), namesPassword), ValidArgsFunction: completeAccess(conn, passwordIDs),
+		Args: cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
 	}
-	format, limits := render.OutputFlag(cmd), limitsPassword(cmd)
+	format, limits := render.OutputFlag(cmd), addPasswordFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		edit, err := limits.edit(time.Now())
 		if err != nil {
@@ -154,7 +154,7 @@ refuses new ones. Their locks stay until their time is over; "lockstep release -
 If you have found a password where it should not be, you may give all of it instead of its ID.
 "lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
-		Args:    cobra.MatchAll(cli.ExactArgs("ID"), namesPassword), ValidArgsFunction: completeAccess(conn, passwordIDs),
+		Args:    cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),
 	}
 	format := render.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -170,7 +170,7 @@ If you have found a password where it should not be, you may give all of it inst
 }
 
 func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(context.Context, *admin.Client, admin.ACL) error) error {
-	conn.Label = cli.Label("passwords") // several people may use the certificate of an operator
+	conn.Label = cli.Label("passwords") // several people may share an operator's certificate
 	return conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
 		now, err := accessAsOperator(ctx, c, cmd.Name()+" password")
 		if err != nil {
@@ -180,8 +180,8 @@ func changePasswords(conn *cli.Connector, cmd *cobra.Command, change func(contex
 	})
 }
 
-// sayAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
-func sayAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
+// printAffectedPasswords names the passwords that a new list revokes with the certificates of their principals, or accepts again.
+func printAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	for _, p := range now.Passwords {
 		which := fmt.Sprintf("the password %s of %s", p.ID, quote.Text(p.Principal))
 		switch before, after := access.RevokesPassword(now.ACL, p), access.RevokesPassword(next, p); {
@@ -193,7 +193,7 @@ func sayAffectedPasswords(out cli.Output, now *admin.Access, next admin.ACL) {
 	}
 }
 
-// passwordID returns the ID in a whole password, and otherwise the argument.
+// passwordID extracts the ID if arg is a complete password, and otherwise returns arg.
 func passwordID(arg string) string {
 	if id, whole := password.ID(arg); whole {
 		return id
@@ -201,8 +201,8 @@ func passwordID(arg string) string {
 	return arg
 }
 
-// namesPassword does not repeat a wrong argument, because it may be most of a password.
-func namesPassword(cmd *cobra.Command, args []string) error {
+// passwordIDArg validates the ID argument. The error does not repeat it, because it may be most of a password.
+func passwordIDArg(cmd *cobra.Command, args []string) error {
 	if !password.IsID(passwordID(args[0])) {
 		return cli.Usagef("%s: the ID of a password has 12 hexadecimal digits; to see them: lockstep passwords", cmd.CommandPath())
 	}

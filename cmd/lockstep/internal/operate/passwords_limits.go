@@ -19,7 +19,7 @@ type passwordFlags struct {
 	from    []string
 }
 
-func limitsPassword(cmd *cobra.Command) *passwordFlags {
+func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 	f := &passwordFlags{cmd: cmd}
 	cmd.Flags().StringVar(&f.expires, "expires", "", "`when` the password expires: such as 90d, 2030-01-31 (UTC), or never")
 	cmd.Flags().StringSliceVar(&f.from, "from", nil, "`networks` from which it may be used: such as 10.0.0.0/8,192.0.2.7, or anywhere")
@@ -31,7 +31,7 @@ func limitsPassword(cmd *cobra.Command) *passwordFlags {
 // parse returns the limits. It refuses an empty value, because a variable that is not set must not lift a limit.
 func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err error) {
 	if f.cmd.Flags().Changed("expires") && f.expires != "never" {
-		limits.Expires = expiryOf(f.expires, now)
+		limits.Expires = parseExpiry(f.expires, now)
 		if !limits.Expires.After(now) {
 			return limits, cli.Usagef("%s: --expires %s: want a time in the future, such as 90d, 2030-01-31 or 2030-01-31T12:00:00Z, or never",
 				f.cmd.CommandPath(), f.expires)
@@ -39,7 +39,7 @@ func (f *passwordFlags) parse(now time.Time) (limits admin.PasswordLimits, err e
 	}
 	if from := strings.Join(f.from, ","); f.cmd.Flags().Changed("from") && from != "anywhere" {
 		for text := range strings.SplitSeq(from, ",") {
-			network := networkOf(strings.TrimSpace(text))
+			network := parseNetwork(strings.TrimSpace(text))
 			if !network.IsValid() {
 				return limits, cli.Usagef("%s: --from %s: want networks or addresses such as 10.0.0.0/8,192.0.2.7, or only anywhere",
 					f.cmd.CommandPath(), text)
@@ -67,8 +67,8 @@ func (f *passwordFlags) edit(now time.Time) (func(*admin.PasswordLimits), error)
 	}, err
 }
 
-// expiryOf parses a duration from now, a date or a time. It returns the zero time for other texts.
-func expiryOf(text string, now time.Time) time.Time {
+// parseExpiry parses a duration from now, a date or a time. It returns the zero time for invalid input.
+func parseExpiry(text string, now time.Time) time.Time {
 	if d, err := span.Parse(text); err == nil {
 		return now.Add(d)
 	}
@@ -79,8 +79,8 @@ func expiryOf(text string, now time.Time) time.Time {
 	return at
 }
 
-// networkOf parses a network or one address. It returns an invalid network for other texts.
-func networkOf(text string) netip.Prefix {
+// parseNetwork parses a network or one address. It returns an invalid network for invalid input.
+func parseNetwork(text string) netip.Prefix {
 	if ip, err := netip.ParseAddr(text); err == nil {
 		return netip.PrefixFrom(ip.Unmap(), ip.Unmap().BitLen())
 	}

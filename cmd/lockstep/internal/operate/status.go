@@ -45,12 +45,12 @@ too far apart for their timeouts.`,
 		if *wait < 0 {
 			return cli.Usagef("lockstep status: --wait %v is negative", *wait)
 		}
-		patience := conn.Timeout - conn.Timeout/5 // the rest is for questions that follow from the answers
+		timeout := conn.Timeout - conn.Timeout/5 // leave time for follow-up requests
 		if *wait > 0 {
-			conn.Timeout = max(conn.Timeout, *wait+query.StatusTimeout+patience) // the last look takes time, too
+			conn.Timeout = max(conn.Timeout, *wait+query.StatusTimeout+timeout) // the last poll takes time, too
 		}
 		err := conn.Do(cmd.Context(), func(ctx context.Context, c *client.Client) error {
-			cluster, missing, err := settled(ctx, c, *wait, patience)
+			cluster, missing, err := awaitReady(ctx, c, *wait, timeout)
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ too far apart for their timeouts.`,
 			}
 			explainMoves(ctx, c, &cluster)
 			explainSilence(conn, cluster.Nodes)
-			cluster.Warnings = append(cluster.Troubles(), cluster.Expiries(time.Now())...)
+			cluster.Warnings = append(cluster.HealthWarnings(), cluster.Expiries(time.Now())...)
 			if own, _ := cli.CheckCertificate(conn.Locate(), time.Now()); own.Warning != "" {
 				cluster.Warnings = append(cluster.Warnings, own.Warning)
 			}
@@ -70,7 +70,7 @@ too far apart for their timeouts.`,
 				return cli.ExitError(cli.ExitUnavailable)
 			}
 			if len(missing) > 0 {
-				return fmt.Errorf("%w after %v: %s", errBehind, *wait, strings.Join(missing, ", "))
+				return fmt.Errorf("%w after %v: %s", errNotReady, *wait, strings.Join(missing, ", "))
 			}
 			return nil
 		})
@@ -82,14 +82,14 @@ too far apart for their timeouts.`,
 	return cmd
 }
 
-// explainMoves says which silent nodes run nevertheless. A node that has moved connects to the leader from its new address.
-// The leader itself may be silent here, and answer through another node.
+// explainMoves marks unreachable nodes that are still connected to the leader, for example from a new address. The leader
+// itself may be unreachable from here, and answer through another node.
 func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster) {
 	hasQuorum := func(n render.Node) bool { return n.Status != nil && n.Status.Quorum }
 	if !slices.ContainsFunc(cluster.Nodes, hasQuorum) || !slices.ContainsFunc(cluster.Nodes, query.Silent) {
 		return
 	}
-	members, _ := listed(ctx, c) // only a leader with a quorum answers this
+	members, _ := leaderMembers(ctx, c) // only a leader with a quorum answers this
 	for i, n := range cluster.Nodes {
 		m, _ := memberOf(members, n.Node)
 		if !n.Silent || !m.Connected {
@@ -97,14 +97,16 @@ func explainMoves(ctx context.Context, c *client.Client, cluster *render.Cluster
 		}
 		but := "it is connected to the leader"
 		if m.Leader {
-			but, cluster.Quorum, cluster.Leader = "it leads", true, n.Node
+			but = "it leads"
+			cluster.Quorum = true
+			cluster.Leader = n.Node
 		}
 		cluster.Nodes[i].Problem += fmt.Sprintf("; but %s: if it has moved, run `lockstep members set-address %s ADDRESS`, "+
 			"and otherwise check the network between here and %s", but, n.Node, n.Address)
 	}
 }
 
-// explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has given them up.
+// explainSilence says why nodes of a `lockstepd dev` cluster do not answer, if that command has stopped restarting them.
 func explainSilence(conn *cli.Connector, nodes []render.Node) {
 	layout := launch.Layout{Root: conn.Locate().DataDir}
 	for i, n := range nodes {

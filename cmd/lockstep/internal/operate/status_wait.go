@@ -12,26 +12,28 @@ import (
 	"lockstep/internal/render"
 )
 
-// errBehind is returned by status if the wait was not long enough.
-var errBehind error = &cli.Error{Text: "not all members take part and are up to date", Code: cli.ExitUnavailable}
+// errNotReady is returned by status if --wait expires.
+var errNotReady error = &cli.Error{Text: "not all members take part and are up to date", Code: cli.ExitUnavailable}
 
-// settled waits until every member takes part and has everything that the cluster had at first, but for no
-// longer than the given time. It returns the last status, and the members that are missing. The error says why the nodes refuse
-// this client. Each node has patience to answer. Without any time, it only asks all nodes.
-func settled(ctx context.Context, c *client.Client, within, patience time.Duration) (cluster render.Cluster, missing []string, err error) {
+// awaitReady waits at most within until every member has joined and reached the log position of the first poll. It returns
+// the last status and the members that are not ready, or an error if the nodes refuse this client. timeout bounds the wait
+// for each node. If within is 0, it polls all nodes once.
+func awaitReady(
+	ctx context.Context, c *client.Client, within, timeout time.Duration,
+) (cluster render.Cluster, missing []string, err error) {
 	var goal client.Position
 	for deadline := time.Now().Add(within); within > 0; {
-		members, err := listed(ctx, c)
+		members, err := leaderMembers(ctx, c)
 		if errors.Is(err, client.ErrNotPermitted) {
 			return cluster, nil, err
 		}
-		missing = absent(members)
-		if len(missing) == 0 { // otherwise a lost node would delay every look
-			cluster = render.NewCluster(query.Statuses(ctx, c, nodesOf(members), patience))
+		missing = absentMembers(members)
+		if len(missing) == 0 { // otherwise a lost node would delay every poll
+			cluster = render.NewCluster(query.Statuses(ctx, c, nodesOf(members), timeout))
 			if goal == (client.Position{}) {
 				goal = cluster.Position()
 			}
-			missing = behind(cluster, goal)
+			missing = laggingNodes(cluster, goal)
 			if cluster.Quorum && len(missing) == 0 {
 				return cluster, nil, nil
 			}
@@ -43,11 +45,11 @@ func settled(ctx context.Context, c *client.Client, within, patience time.Durati
 			return cluster, missing, nil
 		}
 	}
-	return render.NewCluster(query.NodesWithin(ctx, c, patience)), missing, nil
+	return render.NewCluster(query.NodesWithin(ctx, c, timeout)), missing, nil
 }
 
-// listed returns the members that the leader lists, or an error if no leader answers.
-func listed(ctx context.Context, c *client.Client) ([]admin.MemberInfo, error) {
+// leaderMembers returns the members that the leader lists, or an error if no leader answers.
+func leaderMembers(ctx context.Context, c *client.Client) ([]admin.MemberInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, query.StatusTimeout)
 	defer cancel()
 	return admin.New(c).ListMembers(ctx)
@@ -60,8 +62,8 @@ func nodesOf(members []admin.MemberInfo) (nodes []client.Member) {
 	return nodes
 }
 
-// absent returns the members that the leader does not reach, or that have not joined yet.
-func absent(members []admin.MemberInfo) (names []string) {
+// absentMembers returns the members that are disconnected from the leader, or have not joined yet.
+func absentMembers(members []admin.MemberInfo) (names []string) {
 	if len(members) == 0 {
 		return []string{"the leader"}
 	}
@@ -73,8 +75,8 @@ func absent(members []admin.MemberInfo) (names []string) {
 	return names
 }
 
-// behind returns the nodes that do not take part yet, or do not have everything up to the goal.
-func behind(cluster render.Cluster, goal client.Position) (names []string) {
+// laggingNodes returns the nodes that have not joined yet, or have not reached the position goal.
+func laggingNodes(cluster render.Cluster, goal client.Position) (names []string) {
 	for _, n := range cluster.Nodes {
 		if n.Status == nil || n.Status.Waits != "" || n.Status.Position.Compare(goal) < 0 {
 			names = append(names, n.Node)

@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// mostAround is how many held locks below the explained one are counted, and described how many of them are read
-	// with their sessions.
-	mostAround = 100
-	described  = 10
-	// mostLooked is how many locks below the explained one are listed. Most may only have values.
-	mostLooked = 2000
+	// maxRelated bounds how many held locks above and below are returned. maxDescribed bounds how many of them are read with
+	// their sessions.
+	maxRelated   = 100
+	maxDescribed = 10
+	// maxScanned bounds how many locks below are scanned. Most of them may hold only a value.
+	maxScanned = 2000
 )
 
 // Collect returns all items of a listing, and stores which node answered in read.
@@ -26,7 +26,7 @@ func Collect[T any](list *client.List[T], read *client.ReadInfo) ([]T, error) {
 	return all, err
 }
 
-// Lock returns the lock at a path, which is zero if nobody uses it, and which node answered.
+// Lock returns the lock at a path, or the zero value if it is unused, and which node answered.
 func Lock(ctx context.Context, c *client.Client, path string, options ...client.ReadOption) (client.LockInfo, client.ReadInfo, error) {
 	list := c.ListLocks(ctx, path, append(options, client.ReadPageSize(1))...)
 	for l, err := range list.All() {
@@ -46,23 +46,22 @@ func Explain(
 	if err != nil {
 		return render.Explained{}, err
 	}
-	near, whole, err := around(ctx, c, x, options)
+	near, complete, err := relatedLocks(ctx, c, x, options)
 	if err != nil {
 		return render.Explained{}, err
 	}
-	if !whole {
+	if !complete {
 		out.Notef(
-			"not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, mostLooked, path)
+			"not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, maxScanned, path)
 	}
 	return render.Explain(x, x.Read, near...), nil
 }
 
-// around returns the locks above and below that are in the way of an exclusive request: those that are held, and after them
-// those that are closed or waited for. It adds the sessions of the holders to x.
-// whole is false if there are so many locks below that it has not looked at all.
-func around(
+// relatedLocks returns the locks above and below that would block an exclusive request: first the held ones, then those with a
+// lock delay or waiters. It adds the holders' sessions to x. complete is false if it stopped at maxScanned.
+func relatedLocks(
 	ctx context.Context, c *client.Client, x *client.Explanation, options []client.ReadOption,
-) (all []client.LockInfo, whole bool, err error) {
+) (all []client.LockInfo, complete bool, err error) {
 	if !x.Rules.Hierarchy {
 		return nil, true, nil
 	}
@@ -80,39 +79,39 @@ func around(
 		if err != nil && !errors.Is(err, client.ErrNotPermitted) {
 			return nil, false, err
 		}
-		l.Holders = slices.DeleteFunc(l.Holders, func(h client.GrantInfo) bool { return intends(h.Mode) })
-		l.LockDelays = slices.DeleteFunc(l.LockDelays, func(d client.LockDelayInfo) bool { return intends(d.Mode) })
+		l.Holders = slices.DeleteFunc(l.Holders, func(h client.GrantInfo) bool { return isIntention(h.Mode) })
+		l.LockDelays = slices.DeleteFunc(l.LockDelays, func(d client.LockDelayInfo) bool { return isIntention(d.Mode) })
 		add(l)
 	}
-	whole = true
-	looked := 0
-	for l, err := range c.ListLocks(ctx, path, append(options, client.ReadPageSize(mostLooked))...).All() {
+	complete = true
+	scanned := 0
+	for l, err := range c.ListLocks(ctx, path, append(options, client.ReadPageSize(maxScanned))...).All() {
 		if err != nil {
 			return nil, false, err
 		}
 		if l.Path != path {
 			add(l)
 		}
-		if len(all) == mostAround {
+		if len(all) == maxRelated {
 			break
 		}
-		looked++
-		if looked == mostLooked {
-			whole = false
+		scanned++
+		if scanned == maxScanned {
+			complete = false
 			break
 		}
 	}
-	for _, l := range all[:min(len(all), described)] {
+	for _, l := range all[:min(len(all), maxDescribed)] {
 		y, err := c.Explain(ctx, l.Path, 1, options...)
 		if err != nil {
 			return nil, false, err
 		}
 		x.Sessions = append(x.Sessions, y.Sessions...)
 	}
-	return append(all, others...), whole, nil
+	return append(all, others...), complete, nil
 }
 
-// intends reports whether a mode leaves the locks below to others.
-func intends(m client.Mode) bool {
+// isIntention reports whether m is an intention mode.
+func isIntention(m client.Mode) bool {
 	return m == client.ModeIntentShared || m == client.ModeIntentExclusive
 }

@@ -16,7 +16,7 @@ import (
 	"lockstep/internal/render"
 )
 
-// StatusTimeout bounds how long status waits for the list of members, and top for the answer of one node.
+// StatusTimeout is the default wait for the status of one node, or for the list of members.
 const StatusTimeout = 4 * time.Second
 
 // Nodes requests the status of all nodes.
@@ -24,16 +24,16 @@ func Nodes(ctx context.Context, c *client.Client) []render.Node {
 	return NodesWithin(ctx, c, StatusTimeout)
 }
 
-// NodesWithin is like ask, and waits for each node for the given time.
-func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) []render.Node {
+// NodesWithin is like Nodes, with a timeout for each node.
+func NodesWithin(ctx context.Context, c *client.Client, timeout time.Duration) []render.Node {
 	members := c.Members()
 	if len(members) == 0 { // the node that answers knows no members
 		if status, err := admin.New(c).Status(ctx, ""); err == nil {
 			return []render.Node{{Node: status.Node, Status: &status}}
 		}
 	}
-	nodes := Statuses(ctx, c, members, patience)
-	askEndpoint(ctx, c, nodes, patience/8)
+	nodes := Statuses(ctx, c, members, timeout)
+	addEndpointStatus(ctx, c, nodes, timeout/8)
 	// The members may be the initial list of a node that has lost its disk. The node with the
 	// highest position has the current list.
 	newest := new(admin.Status)
@@ -48,7 +48,7 @@ func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) 
 	in := func(m client.Member) bool {
 		return slices.ContainsFunc(nodes, func(n render.Node) bool { return n.Node == m.Node })
 	}
-	nodes = append(nodes, Statuses(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in), patience)...)
+	nodes = append(nodes, Statuses(ctx, c, slices.DeleteFunc(slices.Clone(newest.Members), in), timeout)...)
 	nodes = slices.DeleteFunc(nodes, func(n render.Node) bool {
 		return n.Status == nil && !slices.ContainsFunc(newest.Members, func(m client.Member) bool { return n.Node == m.Node })
 	})
@@ -57,22 +57,22 @@ func NodesWithin(ctx context.Context, c *client.Client, patience time.Duration) 
 }
 
 // Statuses requests the status of the given members concurrently.
-func Statuses(ctx context.Context, c *client.Client, members []client.Member, patience time.Duration) []render.Node {
+func Statuses(ctx context.Context, c *client.Client, members []client.Member, timeout time.Duration) []render.Node {
 	nodes := make([]render.Node, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		nodes[i] = render.Node{Node: m.Node, Address: m.Address}
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			status, err := admin.New(c).Status(ctx, m.Address)
 			nodes[i].OtherProtocol = errors.Is(err, client.ReasonVersion)
 			nodes[i].Silent = err != nil && !errors.Is(err, client.ErrNotPermitted) && !nodes[i].OtherProtocol
 			switch {
 			case err == nil:
-				nodes[i] = answered(m, &status)
+				nodes[i] = memberStatus(m, &status)
 			case ctx.Err() != nil:
-				nodes[i].Problem = fmt.Sprintf("no answer within %v", patience)
+				nodes[i].Problem = fmt.Sprintf("no answer within %v", timeout)
 			default:
 				nodes[i].Problem = strings.TrimPrefix(cli.Message(err), m.Address+": ")
 			}
@@ -82,13 +82,13 @@ func Statuses(ctx context.Context, c *client.Client, members []client.Member, pa
 	return nodes
 }
 
-// askEndpoint adds the status of the node that the client is connected to, if that node is silent at its own address. The endpoint
+// addEndpointStatus adds the status of the node that the client is connected to, if that node is silent at its own address. The endpoint
 // may be a tunnel.
-func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, patience time.Duration) {
+func addEndpointStatus(ctx context.Context, c *client.Client, nodes []render.Node, timeout time.Duration) {
 	if !slices.ContainsFunc(nodes, Silent) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	status, err := admin.New(c).Status(ctx, "")
 	for i, n := range nodes {
@@ -98,9 +98,9 @@ func askEndpoint(ctx context.Context, c *client.Client, nodes []render.Node, pat
 	}
 }
 
-// answered combines a member with the status that came from its address. If another node answers there, its status
+// memberStatus combines a member with the status that came from its address. If another node answers there, its status
 // would mislead: it asks for a new disk, while the disks of both nodes may be fine.
-func answered(m client.Member, status *admin.Status) render.Node {
+func memberStatus(m client.Member, status *admin.Status) render.Node {
 	if status.Node == m.Node {
 		return render.Node{Node: m.Node, Address: m.Address, Status: status}
 	}
@@ -108,4 +108,5 @@ func answered(m client.Member, status *admin.Status) render.Node {
 		"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)}
 }
 
+// Silent reports whether nothing answered at the node's address.
 func Silent(n render.Node) bool { return n.Silent }

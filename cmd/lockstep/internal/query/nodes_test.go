@@ -9,12 +9,12 @@ import (
 	"lockstep/client/admin"
 )
 
-func TestStatusOfAnotherNodeIsNotThatOfTheMember(t *testing.T) {
+func TestWrongNodeAtMemberAddress(t *testing.T) {
 	m := client.Member{Node: "n3", Address: "10.0.0.3:7411"}
-	misled := answered(m, &admin.Status{Node: "n2", Waits: "run `lockstep members replace n2`"})
+	misled := memberStatus(m, &admin.Status{Node: "n2", Waits: "run `lockstep members replace n2`"})
 	assert.Nil(t, misled.Status)
 	assert.Contains(t, misled.Problem, "n2 answers at this address: if this is the machine of n3")
-	right := answered(m, &admin.Status{Node: "n3"})
+	right := memberStatus(m, &admin.Status{Node: "n3"})
 	assert.NotNil(t, right.Status)
 	assert.Empty(t, right.Problem)
 }

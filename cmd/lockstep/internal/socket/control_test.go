@@ -60,41 +60,41 @@ func serve(t *testing.T, grants ...*grant) *socket.Server {
 
 func TestConvertTellsWhatIsHeldThen(t *testing.T) {
 	serve(t, &grant{held: client.GrantState{Token: 6, Floor: 2, Mode: client.ModeShared}})
-	a, err := socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
+	a, err := socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
 	require.NoError(t, err)
-	assert.Equal(t, socket.Answer{HeldLock: socket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
+	assert.Equal(t, socket.Response{HeldLock: socket.HeldLock{Path: "/a", Token: 7, Floor: 2, Mode: "exclusive"}}, a)
 }
 
 func TestSeveralLocksAreToldApart(t *testing.T) {
 	a, b := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}},
 		&grant{path: "/b", held: client.GrantState{Token: 7, Mode: client.ModeShared}}
 	serve(t, b, a)
-	answer, err := socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/a"})
+	answer, err := socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/a"})
 	require.NoError(t, err)
-	assert.Equal(t, socket.Answer{
+	assert.Equal(t, socket.Response{
 		HeldLock: socket.HeldLock{Path: "/b", Token: 7, Mode: "shared"}, And: []socket.HeldLock{{Path: "/a", Token: 7, Mode: "exclusive"}},
 	}, answer, "in the order in which they were named")
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 	require.ErrorContains(t, err, "name the PATH")
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/c"})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X", Path: "/c"})
 	require.ErrorContains(t, err, "/c is not one of the locks")
 	a.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Validate})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Validate})
 	require.ErrorIs(t, err, client.ReasonNotHeld, "one that is lost is enough")
 }
 
 func TestErrorsKeepTheirKind(t *testing.T) {
 	g := &grant{fails: &client.Error{Err: client.ErrHeld, Reason: client.ReasonUpgradeConflict}}
 	serve(t, g)
-	_, err := socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
+	_, err := socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, client.ReasonUpgradeConflict)
 	g.fails = &client.Error{Err: client.ErrLost, Reason: client.ReasonNotHeld}
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Validate})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Validate})
 	require.ErrorIs(t, err, client.ReasonNotHeld)
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Convert, Mode: "Y"})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Convert, Mode: "Y"})
 	require.ErrorIs(t, err, client.ErrInvalid)
-	_, err = socket.Ask(t.Context(), socket.Request{Do: "fly"})
+	_, err = socket.Call(t.Context(), socket.Request{Do: "fly"})
 	require.ErrorIs(t, err, client.ErrInvalid)
 }
 
@@ -106,7 +106,7 @@ func TestRequestIsGivenUpWithItsAsker(t *testing.T) {
 		<-g.waits
 		cancel()
 	}()
-	_, err := socket.Ask(ctx, socket.Request{Do: socket.Convert, Mode: "X"})
+	_, err := socket.Call(ctx, socket.Request{Do: socket.Convert, Mode: "X"})
 	require.ErrorIs(t, err, context.Canceled)
 	select {
 	case <-g.gaveUp:
@@ -116,7 +116,7 @@ func TestRequestIsGivenUpWithItsAsker(t *testing.T) {
 }
 
 // say sends raw bytes and reads the response.
-func say(t *testing.T, s *socket.Server, data []byte) (socket.Answer, error) {
+func say(t *testing.T, s *socket.Server, data []byte) (socket.Response, error) {
 	t.Helper()
 	conn, err := net.Dial("unix", s.Path())
 	require.NoError(t, err)
@@ -124,9 +124,9 @@ func say(t *testing.T, s *socket.Server, data []byte) (socket.Answer, error) {
 	_, _ = conn.Write(data) // the server stops reading an endless request
 	line, err := bufio.NewReader(conn).ReadBytes('\n')
 	if err != nil {
-		return socket.Answer{}, err
+		return socket.Response{}, err
 	}
-	var a socket.Answer
+	var a socket.Response
 	require.NoError(t, json.Unmarshal(line, &a))
 	return a, nil
 }
@@ -159,12 +159,12 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		a.Above = nil
-		require.Equal(t, socket.Answer{HeldLock: socket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2, Mode: g.held.Mode.String()}}, a)
+		require.Equal(t, socket.Response{HeldLock: socket.HeldLock{Path: "/a", Token: g.held.Token, Floor: 2, Mode: g.held.Mode.String()}}, a)
 	})
 }
 
 // A daemon keeps the variables of the command that has started it.
-func TestStrangersGetNoAnswer(t *testing.T) {
+func TestOtherProcessesAreRefused(t *testing.T) {
 	g := &grant{held: client.GrantState{Token: 6, Mode: client.ModeShared}}
 	s, err := socket.Serve("c:1:7", g)
 	require.NoError(t, err)
@@ -172,7 +172,7 @@ func TestStrangersGetNoAnswer(t *testing.T) {
 	s.Admit(func(int, bool) bool { return false })
 	t.Setenv(socket.Variable, s.Path())
 	for _, do := range []socket.Verb{socket.Convert, socket.Validate, socket.Show, socket.Above} {
-		_, err := socket.Ask(t.Context(), socket.Request{Do: do, Mode: "X"})
+		_, err := socket.Call(t.Context(), socket.Request{Do: do, Mode: "X"})
 		require.ErrorIs(t, err, socket.ErrNoLock)
 	}
 	assert.Equal(t, client.ModeShared, g.held.Mode)
@@ -180,11 +180,11 @@ func TestStrangersGetNoAnswer(t *testing.T) {
 
 func TestWithoutALock(t *testing.T) {
 	t.Setenv(socket.Variable, "")
-	_, err := socket.Ask(t.Context(), socket.Request{Do: socket.Validate})
+	_, err := socket.Call(t.Context(), socket.Request{Do: socket.Validate})
 	require.ErrorIs(t, err, socket.ErrNoLock)
 	s := serve(t, new(grant))
 	s.Close()
-	_, err = socket.Ask(t.Context(), socket.Request{Do: socket.Validate})
+	_, err = socket.Call(t.Context(), socket.Request{Do: socket.Validate})
 	require.ErrorIs(t, err, socket.ErrNoLock)
 	assert.NoFileExists(t, s.Path())
 	_, err = os.Stat(s.Path())

@@ -7,11 +7,11 @@ import (
 )
 
 // peer returns the process at the other end, as this process sees it: the other one may live in another PID namespace.
-// said is what the process says itself.
-func peer(conn net.Conn, said int) int {
+// claimed is the ID that the process has sent.
+func peer(conn net.Conn, claimed int) int {
 	unixConn, is := conn.(*net.UnixConn)
 	if !is {
-		return said
+		return claimed
 	}
 	raw, err := unixConn.SyscallConn()
 	if err != nil {

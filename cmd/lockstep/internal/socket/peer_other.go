@@ -4,5 +4,5 @@ package socket
 
 import "net"
 
-// peer returns the process at the other end. These systems have no PID namespaces, so it is what the process says itself.
-func peer(_ net.Conn, said int) int { return said }
+// peer returns the process at the other end. These systems have no PID namespaces, so the ID that it has sent is used.
+func peer(_ net.Conn, claimed int) int { return claimed }

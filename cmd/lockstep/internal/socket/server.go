@@ -20,7 +20,7 @@ import (
 // Variable is the environment variable with the path of the socket.
 const Variable = "LOCKSTEP_CONTROL"
 
-// name is that of the socket in its folder.
+// name is the file name of the socket.
 const name = "control"
 
 // maxLine bounds a request and a response, in bytes. The server rejects longer requests.
@@ -41,11 +41,11 @@ type Server struct {
 	// session names the session of the grants, which are in the order of the command line.
 	session string
 	grants  []Grant
-	// numbers has those of the permits, by path.
+	// numbers has the permit numbers, by path.
 	numbers map[string]string
-	// admitted is closed when has is known, which reports whether a process belongs to the command.
+	// admitted is closed once has is set. has reports whether a process belongs to the command.
 	admitted chan struct{}
-	has      func(pid int, stays bool) bool
+	has      func(pid int, keep bool) bool
 	listener net.Listener
 	dir      string
 	ctx      context.Context
@@ -53,7 +53,7 @@ type Server struct {
 	serving  sync.WaitGroup
 }
 
-// Serve listens on a new socket. Answers wait for Admit. If no folder can hold the socket, Serve returns the error of the
+// Serve listens on a new socket. Answers wait for Admit. If no directory can hold the socket, Serve returns the error of the
 // system, and a Server that nobody can reach.
 func Serve[G Grant](session string, grants ...G) (*Server, error) {
 	s := &Server{session: session, admitted: make(chan struct{})}
@@ -70,12 +70,12 @@ func Serve[G Grant](session string, grants ...G) (*Server, error) {
 	return s, nil
 }
 
-// listen makes a folder for the socket in the first of the folders that can hold it. A folder may be
-// read-only, or its path too long for a socket.
-func listen(folders ...string) (net.Listener, string, error) {
+// listen creates the socket in a new directory below the first usable parent. A parent may be read-only, or its path too
+// long for a socket.
+func listen(parents ...string) (net.Listener, string, error) {
 	var problems []error
-	for _, folder := range folders {
-		dir, err := os.MkdirTemp(folder, "lockstep-")
+	for _, parent := range parents {
+		dir, err := os.MkdirTemp(parent, "lockstep-")
 		if err != nil {
 			problems = append(problems, err)
 			continue
@@ -89,18 +89,18 @@ func listen(folders ...string) (net.Listener, string, error) {
 	return nil, "", fmt.Errorf("no folder can hold the control socket: %w", errors.Join(problems...))
 }
 
-// Admit says which processes belong to the command, and lets those that stay end with it. Only they get answers. It may be called
+// Admit sets the function that decides which processes belong to the command. Only those get answers. Call it at most
 // once.
-func (s *Server) Admit(has func(pid int, stays bool) bool) {
+func (s *Server) Admit(has func(pid int, keep bool) bool) {
 	s.has = has
 	close(s.admitted)
 }
 
-// Number says which numbers the permits at each path have. Call it before Admit.
-func (s *Server) Number(numbers map[string]string) { s.numbers = numbers }
+// SetPermitNumbers sets the permit numbers, by path. Call it before Admit.
+func (s *Server) SetPermitNumbers(numbers map[string]string) { s.numbers = numbers }
 
-// Folder returns the folder that has nothing but the socket, or "" if there is no socket.
-func (s *Server) Folder() string { return s.dir }
+// Dir returns the socket's private directory, or "" if there is no socket.
+func (s *Server) Dir() string { return s.dir }
 
 // Path returns the path of the socket, or "" if there is none.
 func (s *Server) Path() string {
@@ -151,7 +151,7 @@ func (s *Server) serve(conn net.Conn) {
 	_ = json.NewEncoder(conn).Encode(s.answer(ctx, conn, line)) // the caller may have gone
 }
 
-func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer {
+func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Response {
 	var q Request
 	if err := json.Unmarshal(line, &q); err != nil {
 		return failed(fmt.Errorf("%w: request not understood: %w", client.ErrInvalid, err))
@@ -159,10 +159,10 @@ func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer 
 	select {
 	case <-s.admitted:
 	case <-ctx.Done():
-		return failed(errStranger)
+		return failed(errNotInCommand)
 	}
-	if !s.has(peer(conn, q.PID), q.Stays) {
-		return failed(errStranger)
+	if !s.has(peer(conn, q.PID), q.Keep) {
+		return failed(errNotInCommand)
 	}
 	var err error
 	switch q.Do {
@@ -183,12 +183,12 @@ func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Answer 
 }
 
 // held returns the current state of the held locks.
-func (s *Server) held() Answer {
+func (s *Server) held() Response {
 	all := make([]HeldLock, len(s.grants))
 	for i, g := range s.grants {
 		all[i] = s.heldLock(g, g.State())
 	}
-	return Answer{HeldLock: all[0], And: all[1:]}
+	return Response{HeldLock: all[0], And: all[1:]}
 }
 
 func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
@@ -197,18 +197,18 @@ func (s *Server) heldLock(g Grant, now client.GrantState) HeldLock {
 	}
 }
 
-// above returns the locks that this process still holds, and those of the ones that it runs under itself.
-func (s *Server) above(ctx context.Context, q Request) Answer {
-	level := Level{Session: s.session}
+// above returns the locks that this process and the enclosing ones still hold.
+func (s *Server) above(ctx context.Context, q Request) Response {
+	own := Outer{Session: s.session}
 	for _, g := range s.grants {
 		if now := g.State(); !now.HeldUntil.IsZero() {
-			level.Locks = append(level.Locks, s.heldLock(g, now))
+			own.Locks = append(own.Locks, s.heldLock(g, now))
 		}
 	}
 	now := s.held()
-	now.Above = []Level{level}
+	now.Above = []Outer{own}
 	// If nobody answers, this command runs under no other.
-	if outer, err := Ask(ctx, Request{Do: Above, Stays: q.Stays && q.Outers > 0, Outers: q.Outers - 1}); err == nil {
+	if outer, err := Call(ctx, Request{Do: Above, Keep: q.Keep && q.Outers > 0, Outers: q.Outers - 1}); err == nil {
 		now.Above = append(now.Above, outer.Above...)
 	}
 	return now
@@ -221,15 +221,15 @@ func (s *Server) validate(ctx context.Context, q Request) (err error) {
 		q.Paths = slices.DeleteFunc(q.Paths, func(path string) bool { return path == g.Path() })
 	}
 	if err == nil && len(q.Paths) > 0 {
-		if _, outer := Ask(ctx, q); !errors.Is(outer, ErrNoLock) && !errors.Is(outer, ErrOtherUser) {
+		if _, outer := Call(ctx, q); !errors.Is(outer, ErrNoLock) && !errors.Is(outer, ErrOtherUser) {
 			return outer
 		}
 	}
 	return err
 }
 
-// named returns the grant that a request refers to.
-func (s *Server) named(path string) (Grant, error) {
+// grantAt returns the grant that a request refers to.
+func (s *Server) grantAt(path string) (Grant, error) {
 	for _, g := range s.grants {
 		if g.Path() == path || path == "" && len(s.grants) == 1 {
 			return g, nil
@@ -242,7 +242,7 @@ func (s *Server) named(path string) (Grant, error) {
 }
 
 func (s *Server) convert(ctx context.Context, q Request) error {
-	grant, err := s.named(q.Path)
+	grant, err := s.grantAt(q.Path)
 	if err != nil {
 		return err
 	}

@@ -69,7 +69,7 @@ func (s *Sampler) Sample(ctx context.Context) (render.Top, error) {
 	return t, nil
 }
 
-// unlisted returns the numbers that a listing of sessions lacks, at most maxRead.
+// unlisted returns the IDs that are missing from a listing of sessions, at most maxRead.
 func unlisted(ids []client.SessionID, sessions []client.SessionInfo) []client.SessionID {
 	listed := make(map[client.SessionID]bool, len(sessions))
 	for i := range sessions {

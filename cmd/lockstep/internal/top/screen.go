@@ -15,13 +15,13 @@ import (
 	"lockstep/internal/render"
 )
 
-// patience bounds the time for one sample.
-const patience = 10 * time.Second
+// sampleTimeout bounds the time for one sample.
+const sampleTimeout = 10 * time.Second
 
 // Config configures a Screen.
 type Config struct {
-	Every time.Duration
-	Order render.TopOrder
+	Interval time.Duration
+	Order    render.TopOrder
 	// Sample returns the current state.
 	Sample func(ctx context.Context) (render.Top, error)
 	// Explain describes an error in one line.
@@ -75,7 +75,7 @@ func newScreen(ctx context.Context, cfg Config) screen {
 func (s screen) Init() tea.Cmd { return s.sample }
 
 func (s screen) sample() tea.Msg {
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, sampleTimeout)
 	defer cancel()
 	top, err := s.cfg.Sample(ctx)
 	return sampled{top, err}
@@ -107,7 +107,7 @@ func (s screen) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 		}
 		s.asked++
 		asked := s.asked
-		return s, tea.Tick(s.cfg.Every, func(time.Time) tea.Msg { return due(asked) })
+		return s, tea.Tick(s.cfg.Interval, func(time.Time) tea.Msg { return due(asked) })
 	}
 	return s, nil
 }
@@ -137,7 +137,7 @@ func (s screen) View() tea.View {
 }
 
 func (s screen) text() string {
-	help := fmt.Sprintf("q quit · s sort by %s · space refresh · every %v", s.cfg.Order.Next(), s.cfg.Every)
+	help := fmt.Sprintf("q quit · s sort by %s · space refresh · every %v", s.cfg.Order.Next(), s.cfg.Interval)
 	if s.problem != "" {
 		help = s.problem
 	}
@@ -148,15 +148,15 @@ func (s screen) text() string {
 	top.Locks, top.Sessions = slices.Clone(top.Locks), slices.Clone(top.Sessions)
 	top.Sort(s.cfg.Order)
 	top.Principals = top.Principals[:min(len(top.Principals), 3)]
-	// What the nodes and principals leave of the screen is for locks, two thirds, and sessions.
+	// Locks get two thirds of the remaining lines, and sessions the rest.
 	titles := 10 // the lines that are neither a node, a lock, a session nor a principal
 	if len(top.Principals) > 0 {
 		titles += 3
 	}
-	room := max(s.rows-titles-len(top.Cluster.Nodes)-len(top.Principals), 2)
-	sessions := min(len(top.Sessions), max(room/3, room-len(top.Locks)))
+	lines := max(s.rows-titles-len(top.Cluster.Nodes)-len(top.Principals), 2)
+	sessions := min(len(top.Sessions), max(lines/3, lines-len(top.Locks)))
 	top.Sessions = top.Sessions[:sessions]
-	top.Locks = top.Locks[:min(len(top.Locks), room-sessions)]
+	top.Locks = top.Locks[:min(len(top.Locks), lines-sessions)]
 	var b strings.Builder
 	b.WriteString(help + "\n")
 	_ = render.WriteTop(&b, render.Table, top, s.cfg.Order) // a strings.Builder never fails

@@ -83,7 +83,7 @@ func TestScreen(t *testing.T) {
 			render.TopLock{Path: fmt.Sprintf("/q%d", i), Waiters: uint32(i), Held: time.Duration(100 - i), Holders: 1})
 		busy.Sessions = append(busy.Sessions, render.TopSession{Session: client.SessionID(i), Grants: 1})
 	}
-	s := tea.Model(newScreen(t.Context(), Config{Every: time.Second, Order: render.ByQueue, Explain: error.Error}))
+	s := tea.Model(newScreen(t.Context(), Config{Interval: time.Second, Order: render.ByQueue, Explain: error.Error}))
 	s, next := press(s, tea.WindowSizeMsg{Width: 60, Height: 20}, sampled{top: busy})
 	require.NotNil(t, next, "the next sample is not scheduled")
 	text := func() string { return s.View().Content }

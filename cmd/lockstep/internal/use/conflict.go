@@ -10,7 +10,7 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// maxNearby bounds how many locks inUse looks at.
+// maxNearby bounds how many locks inUse examines.
 const maxNearby = 256
 
 // conflict is the error of a request that failed only because others hold the locks now, or wait for them.
@@ -18,11 +18,11 @@ type conflict struct{ error }
 
 func (c conflict) Unwrap() error { return c.error }
 
-// explainRefusal judges why a request for locks has failed, and says who holds them. With --skip it says nothing about a conflict:
-// somebody else runs the job.
+// explainRefusal classifies the error of a request for locks, and prints who holds them. With --skip it prints nothing
+// about a conflict, because another host is running the job.
 func explainRefusal(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error, f lockFlags) error {
 	if ctx.Err() != nil || !isTaken(err) {
-		tellHolder(ctx, out, c, paths, err)
+		printHolder(ctx, out, c, paths, err)
 		return err
 	}
 	if hint := handleHint(c, holderOf(err)); hint != "" { // also with --skip: the step might never run
@@ -35,13 +35,13 @@ func explainRefusal(ctx context.Context, out cli.Output, c *client.Client, paths
 	if used && f.skip {
 		return conflict{err}
 	}
-	told := tellHolder(ctx, out, c, paths, err)
+	printed := printHolder(ctx, out, c, paths, err)
 	switch {
-	case used && told && errors.Is(err, client.ErrHeld):
-		return conflict{cli.ExitError(cli.ExitNotAcquired)} // the holder is all that there is to say
+	case used && printed && errors.Is(err, client.ErrHeld):
+		return conflict{cli.ExitError(cli.ExitNotAcquired)} // the holder has been printed
 	case used:
 		return conflict{err}
-	case told: // what the service says is about holders and waiting, and would mislead
+	case printed: // the service's message would suggest waiting, which does not help
 		return cli.ExitError(cli.ExitNotAcquired)
 	default:
 		return err
@@ -54,9 +54,9 @@ func isTaken(err error) bool {
 	return is && e.Reason == "" && (errors.Is(err, client.ErrHeld) || errors.Is(err, client.ErrTimeout))
 }
 
-// inUse reports whether somebody uses the locks. A lock that a failed command has left locked is not in use, nor is one
-// that a lock delay closes: nobody does the work, and the caller has to know. Such a lock may also lie above or below, or
-// block a request that goes first. idle is its path. If the service does not tell, the locks do not count as used.
+// inUse reports whether a live session uses the locks. A lock that a failed command has left locked is not in use, nor is
+// one in its lock delay: no job is running, and the user must be told. Such a lock may also be above or below, or block an
+// earlier request. idle is its path. If the lookup fails, the locks do not count as used.
 func inUse(ctx context.Context, c *client.Client, paths []string, err error) (used bool, idle string) {
 	if holder := holderOf(err); holder != nil {
 		return holder.Session != 0, ""
@@ -67,7 +67,7 @@ func inUse(ctx context.Context, c *client.Client, paths []string, err error) (us
 	}
 	for i := 0; i < len(near); i++ { // near grows
 		x, err := c.Explain(ctx, near[i], client.MaxExplained)
-		if errors.Is(err, client.ReasonForbidden) { // what a principal may not read does not exist for it
+		if errors.Is(err, client.ReasonForbidden) { // ignore locks that this principal may not read
 			continue
 		}
 		if err != nil {
@@ -125,8 +125,8 @@ func nearby(ctx context.Context, c *client.Client, paths []string) ([]string, er
 	return near, nil
 }
 
-// conflicted returns the error with which "lockstep lock" ends if it got no lock.
-func conflicted(out cli.Output, err error, f lockFlags) error {
+// conflictExit applies --skip and --conflict-exit-code to the error of a failed acquire.
+func conflictExit(out cli.Output, err error, f lockFlags) error {
 	switch {
 	case !errors.As(err, new(conflict)), !f.skip && f.conflictCode == cli.ExitNotAcquired:
 		return err

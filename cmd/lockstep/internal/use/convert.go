@@ -59,7 +59,7 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		if bound := int64(wait); try || waits {
 			q.Wait = &bound
 		}
-		defer sayWhile(out, sayWaiting, "waiting for other holders, to change the lock to "+args[0])()
+		defer showProgress(out, progressDelay, "waiting for other holders, to change the lock to "+args[0])()
 		err := control(cmd.Context(), out, q, *format)
 		if errors.Is(err, client.ErrHeld) && errors.Is(err, client.Reason("")) { // no other reason is given
 			out.Notef("the lock cannot change to %s now, because others are in the way: lockstep locks", args[0])
@@ -90,7 +90,7 @@ statement that fails, such as "(exit 76)".`,
 
 // control sends a request to the process that holds the lock and prints the state of the grants.
 func control(ctx context.Context, out cli.Output, q socket.Request, format render.Format) error {
-	answer, err := socket.Ask(ctx, q)
+	answer, err := socket.Call(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -100,15 +100,15 @@ func control(ctx context.Context, out cli.Output, q socket.Request, format rende
 	words := make([]string, 0, 1+len(answer.And))
 	named := namedPaths()
 	for i, now := range append([]socket.HeldLock{answer.HeldLock}, answer.And...) {
-		if len(named) > 0 { // after --reentrant, the command has other locks than the process that answers
+		if len(named) > 0 { // after --reentrant, the command's locks may differ from the responder's
 			i = slices.Index(named, now.Path)
 			if i < 0 {
 				continue
 			}
 		}
-		behind := socket.Behind(i)
+		suffix := socket.VariableSuffix(i)
 		words = append(words,
-			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", behind, now.Token, behind, now.Floor, behind, now.Mode))
+			fmt.Sprintf("LOCKSTEP_TOKEN%s=%v LOCKSTEP_FLOOR%s=%v LOCKSTEP_MODE%s=%s", suffix, now.Token, suffix, now.Floor, suffix, now.Mode))
 	}
 	_, err = fmt.Fprintln(out.Stdout, strings.Join(words, " "))
 	return err

@@ -9,8 +9,8 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// elections is the path prefix of elections whose name does not begin with a slash.
-const elections = "/elections/"
+// electionPrefix is the path prefix of elections whose name does not begin with a slash.
+const electionPrefix = "/elections/"
 
 func electCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	var f lockFlags
@@ -50,10 +50,10 @@ slash. While there is a leader, the value of that lock names it.`,
 			if len(as) > client.MaxValue {
 				return cli.Usagef("lockstep elect: --as has %d bytes: at most %d are allowed", len(as), client.MaxValue)
 			}
-			f.proclaim = []byte(as)
+			f.value = []byte(as)
 			path := args[0]
 			if !strings.HasPrefix(path, "/") {
-				path = elections + path
+				path = electionPrefix + path
 			}
 			if err := cli.CheckPath("lockstep elect", path); err != nil {
 				return err

@@ -20,20 +20,20 @@ var lockVariable = regexp.MustCompile(`^LOCKSTEP_(CONTROL|SESSION|(PATH|TOKEN|FL
 // sessionVariable names the session of the innermost lockstep process that holds locks.
 const sessionVariable = "LOCKSTEP_SESSION"
 
-// quicVariable is what package transport/quic sets in this process, for quic-go alone.
+// quicVariable is a variable that package transport/quic sets for quic-go. Commands must not inherit it.
 const quicVariable = "QUIC_GO_DISABLE_RECEIVE_BUFFER_WARNING"
 
 // _ reports whether the caller of this process has set quicVariable.
 var _, quicGiven = os.LookupEnv(quicVariable)
 
 // environment returns the environment for every command that lockstep runs. It is the environment
-// of this process, with ofLocks in place of all variables that describe held locks. This process
+// of this process, with lockEnv in place of all variables that describe held locks. This process
 // may itself run under another lock, whose variables the new process must not see.
-func environment(ofLocks ...string) []string {
+func environment(lockEnv ...string) []string {
 	return append(slices.DeleteFunc(os.Environ(), func(v string) bool {
 		own := !quicGiven && strings.HasPrefix(v, quicVariable+"=") // this process has set it for itself
 		return own || lockVariable.MatchString(v)
-	}), ofLocks...)
+	}), lockEnv...)
 }
 
 // heldLocks returns the grants and the numbers of their permits, by path.
@@ -50,11 +50,11 @@ func heldLocks(all *client.Grants, numbers map[string]string) map[string]socket.
 // plain names; those of the others end in a number.
 func lockVariables(locks []client.LockRequest, held map[string]socket.HeldLock) (variables []string) {
 	for i, l := range locks {
-		now, behind := held[l.Path], socket.Behind(i)
+		now, suffix := held[l.Path], socket.VariableSuffix(i)
 		variables = append(variables,
-			"LOCKSTEP_PATH"+behind+"="+l.Path, "LOCKSTEP_TOKEN"+behind+"="+now.Token.String(), "LOCKSTEP_FLOOR"+behind+"="+now.Floor.String())
+			"LOCKSTEP_PATH"+suffix+"="+l.Path, "LOCKSTEP_TOKEN"+suffix+"="+now.Token.String(), "LOCKSTEP_FLOOR"+suffix+"="+now.Floor.String())
 		if now.Numbers != "" {
-			variables = append(variables, "LOCKSTEP_PERMIT"+behind+"="+now.Numbers)
+			variables = append(variables, "LOCKSTEP_PERMIT"+suffix+"="+now.Numbers)
 		}
 	}
 	return variables
@@ -63,7 +63,7 @@ func lockVariables(locks []client.LockRequest, held map[string]socket.HeldLock) 
 // namedPaths returns the paths that lockVariables has given to this process.
 func namedPaths() (paths []string) {
 	for {
-		path := os.Getenv("LOCKSTEP_PATH" + socket.Behind(len(paths)))
+		path := os.Getenv("LOCKSTEP_PATH" + socket.VariableSuffix(len(paths)))
 		if path == "" {
 			return paths
 		}
@@ -76,11 +76,11 @@ func namedPaths() (paths []string) {
 // outdated after a conversion.
 func inheritedToken(ctx context.Context, path string) client.Token {
 	for i := range client.MaxLocksAtOnce {
-		behind := socket.Behind(i)
-		if os.Getenv("LOCKSTEP_PATH"+behind) != path {
+		suffix := socket.VariableSuffix(i)
+		if os.Getenv("LOCKSTEP_PATH"+suffix) != path {
 			continue
 		}
-		now, err := socket.Ask(ctx, socket.Request{Do: socket.Show})
+		now, err := socket.Call(ctx, socket.Request{Do: socket.Show})
 		if os.Getenv(socket.Variable) != "" && (errors.Is(err, socket.ErrNoLock) || errors.Is(err, socket.ErrOtherUser)) {
 			return 0
 		}
@@ -88,7 +88,7 @@ func inheritedToken(ctx context.Context, path string) client.Token {
 		if at := slices.IndexFunc(locks, func(held socket.HeldLock) bool { return held.Path == path }); err == nil && at >= 0 {
 			return locks[at].Token
 		}
-		token, _ := strconv.ParseUint(os.Getenv("LOCKSTEP_TOKEN"+behind), 10, 64) // an invalid token counts as none
+		token, _ := strconv.ParseUint(os.Getenv("LOCKSTEP_TOKEN"+suffix), 10, 64) // an invalid token counts as none
 		return client.Token(token)
 	}
 	return 0

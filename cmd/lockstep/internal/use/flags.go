@@ -11,11 +11,10 @@ import (
 	"lockstep/internal/suggest"
 )
 
-// ofFlock maps flags of flock(1) to those of lockstep lock.
-var ofFlock = map[string]string{"n": "try", "s": "shared", "w": "wait"}
+// flockFlags maps flags of flock(1) to those of lockstep lock.
+var flockFlags = map[string]string{"n": "try", "s": "shared", "w": "wait"}
 
-// unknownFlag explains a wrong flag of a command that runs another command. The flag may be one of that
-// other command, if -- is missing before it.
+// unknownFlag explains an invalid flag of a command that runs CMD. The flag may belong to CMD, if -- is missing.
 func unknownFlag(cmd *cobra.Command, err error) error {
 	unknown, is := errors.AsType[*pflag.NotExistError](err)
 	if !is {
@@ -25,7 +24,7 @@ func unknownFlag(cmd *cobra.Command, err error) error {
 		return cli.Usagef("%s: write -- before the command: %s %s -- %s ...", cmd.CommandPath(), cmd.CommandPath(), before[0], before[1])
 	}
 	name := unknown.GetSpecifiedName()
-	if known := ofFlock[name]; known != "" && cmd.Flags().Lookup(known) != nil {
+	if known := flockFlags[name]; known != "" && cmd.Flags().Lookup(known) != nil {
 		return cli.Usagef("%s: no such flag: -%s (did you mean %q?); %s --help lists all flags",
 			cmd.CommandPath(), name, "--"+known, cmd.CommandPath())
 	}

@@ -26,10 +26,10 @@ import (
 // handleVariable names the handle that renew and release use if none is given.
 const handleVariable = "LOCKSTEP_HANDLE"
 
-// handleStart begins every handle, so that a handle is not mistaken for anything else.
-const handleStart = "lockstep1."
+// handlePrefix is the prefix of every handle.
+const handlePrefix = "lockstep1."
 
-// handle is what a later process needs to renew or release locks. It contains the session's secret.
+// handle lets a later process renew or release locks. It contains the session's secret.
 type handle struct {
 	Paths   []string          `json:"paths"`
 	TTL     time.Duration     `json:"ttl"`
@@ -41,17 +41,17 @@ func (h handle) String() string {
 	if err != nil {
 		panic("lockstep: a handle can always be encoded: " + err.Error())
 	}
-	return handleStart + base64.RawURLEncoding.EncodeToString(text)
+	return handlePrefix + base64.RawURLEncoding.EncodeToString(text)
 }
 
 func parseHandle(text string) (h handle, err error) {
-	encoded, found := strings.CutPrefix(strings.TrimSpace(text), handleStart)
+	encoded, found := strings.CutPrefix(strings.TrimSpace(text), handlePrefix)
 	data, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err == nil {
 		err = json.Unmarshal(data, &h)
 	}
 	if !found || err != nil || len(h.Paths) == 0 || h.TTL <= 0 {
-		return h, cli.Usagef("lockstep: this is no handle of lockstep acquire, or a part of one: it begins with %q", handleStart)
+		return h, cli.Usagef("lockstep: this is no handle of lockstep acquire, or a part of one: it begins with %q", handlePrefix)
 	}
 	return h, nil
 }
@@ -62,7 +62,7 @@ func findHandle(out cli.Output, cmd *cobra.Command, args []string) (handle, erro
 	text := os.Getenv(handleVariable)
 	if len(args) > 0 {
 		text = args[0]
-		if strings.HasPrefix(text, handleStart) {
+		if strings.HasPrefix(text, handlePrefix) {
 			out.Notef("all users of this machine can read this handle in the list of processes: set %s, or give @FILE instead", handleVariable)
 		}
 	}
@@ -80,7 +80,7 @@ func findHandle(out cli.Output, cmd *cobra.Command, args []string) (handle, erro
 	return parseHandle(text)
 }
 
-// acquired is what `lockstep acquire` prints.
+// acquired is the output of `lockstep acquire`.
 type acquired struct {
 	Handle string         `json:"handle"`
 	Locks  []acquiredLock `json:"locks"`
@@ -137,7 +137,9 @@ such as "(exit 75)", so that eval fails, too.`,
 	flags.BoolVar(&env, "env", false,
 		"print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f.waitSet, f.yield, f.began = cmd.Flags().Changed("wait"), defaultYield, time.Now()
+		f.waitSet = cmd.Flags().Changed("wait")
+		f.yield = defaultYield
+		f.began = time.Now()
 		locks, err := lockRequests(out, cmd.CommandPath(), args)
 		if err == nil {
 			err = f.check()
@@ -148,7 +150,7 @@ such as "(exit 75)", so that eval fails, too.`,
 		if _, err := os.Stat(filepath.Dir(file)); err != nil { // better now than after a long wait
 			return cli.Usagef("%s: --file: %v", cmd.CommandPath(), err)
 		}
-		defer outlivePipes()()
+		defer catchSIGPIPE()()
 		got, h, err := acquireHandle(cmd.Context(), conn, out, locks, f, env || *format != render.Table /* numbered */)
 		if err != nil {
 			return err
@@ -160,7 +162,7 @@ such as "(exit 75)", so that eval fails, too.`,
 		if err == nil {
 			err = writeAcquired(out, *format, got, file != "", env)
 		}
-		if err != nil { // nobody may have read the handle
+		if err != nil { // without the handle, the locks could not be released
 			return errors.Join(err, releaseHandle(context.WithoutCancel(cmd.Context()), conn, out, h))
 		}
 		out.Notef("holding %s for %s, unless renewed", strings.Join(h.Paths, ", "), got.TTL)
@@ -169,7 +171,7 @@ such as "(exit 75)", so that eval fails, too.`,
 	return cmd
 }
 
-// writeSecret writes text to a file that only its owner can read. Others may have been able to read an earlier one.
+// writeSecret writes text to a file that only its owner can read. It replaces an existing file, which others may have open.
 func writeSecret(name, text string) error {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() { // a pipe or a terminal
 		return os.WriteFile(name, []byte(text), 0o600)
@@ -182,10 +184,10 @@ func writeSecret(name, text string) error {
 func acquireHandle(
 	ctx context.Context, conn *cli.Connector, out cli.Output, locks []client.LockRequest, f lockFlags, numbered bool,
 ) (got acquired, h handle, err error) {
-	connecting, connected := f.impatient(ctx)
+	connecting, connected := f.connectContext(ctx)
 	defer connected()
 	err = conn.Do(connecting, func(_ context.Context, c *client.Client) error {
-		session, err := c.NewSession(connecting, client.WithTTL(f.ttl), client.WithLabel(f.label("acquire")), inside(c))
+		session, err := c.NewSession(connecting, client.WithTTL(f.ttl), client.WithLabel(f.label("acquire")), withOuterSessions(c))
 		if err != nil {
 			return err
 		}
@@ -217,11 +219,11 @@ func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, e
 	case env:
 		fmt.Fprintf(&text, "%s=%s\n", handleVariable, quote.Arg(got.Handle))
 		for i, l := range got.Locks {
-			behind := socket.Behind(i)
+			suffix := socket.VariableSuffix(i)
 			fmt.Fprintf(&text, "LOCKSTEP_PATH%s=%s\nLOCKSTEP_TOKEN%s=%v\nLOCKSTEP_FLOOR%s=%v\n",
-				behind, quote.Arg(l.Path), behind, l.Token, behind, l.Floor)
+				suffix, quote.Arg(l.Path), suffix, l.Token, suffix, l.Floor)
 			if l.Numbers != "" {
-				fmt.Fprintf(&text, "LOCKSTEP_PERMIT%s=%s\n", behind, quote.Arg(l.Numbers))
+				fmt.Fprintf(&text, "LOCKSTEP_PERMIT%s=%s\n", suffix, quote.Arg(l.Numbers))
 			}
 		}
 	case format != render.Table:
@@ -262,7 +264,7 @@ func releaseHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h h
 	return withHandle(ctx, conn, out, h, func(ctx context.Context, s *client.Session) error { return s.End(ctx) })
 }
 
-// withHandle takes over the session of a handle, and does what is to be done with it.
+// withHandle takes over the session of a handle, and calls do with it.
 func withHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h handle, do func(context.Context, *client.Session) error) error {
 	return conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		session, err := c.TakeOver(ctx, h.Session)
@@ -278,7 +280,8 @@ func withHandle(ctx context.Context, conn *cli.Connector, out cli.Output, h hand
 		if err != nil {
 			return err
 		}
-		held := slices.DeleteFunc(session.Grants(), func(g *client.Grant) bool { return !slices.Contains(h.Paths, g.Path()) }) // without numbers
+		// Ignore the locks of permit numbers.
+		held := slices.DeleteFunc(session.Grants(), func(g *client.Grant) bool { return !slices.Contains(h.Paths, g.Path()) })
 		if len(held) < len(h.Paths) {
 			out.Notef("%s: at least one of the locks was taken away", strings.Join(h.Paths, ", "))
 			cli.EndSession(out, session)

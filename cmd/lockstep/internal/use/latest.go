@@ -12,27 +12,27 @@ import (
 	"lockstep/cmd/lockstep/internal/cli"
 )
 
-// lookForNewer is how often a request with --latest looks for a newer one.
-const lookForNewer = 2 * time.Second
+// latestPollInterval is how often a request with --latest looks for a newer one.
+const latestPollInterval = 2 * time.Second
 
-// yield gives up when there is a newer request.
-func (w *patience) yield(ctx context.Context) {
-	for cli.Sleep(ctx, lookForNewer) {
-		if _, err := w.rivals(ctx); err != nil {
-			w.giveUp(err)
+// cancelIfSuperseded cancels the wait when a newer request appears.
+func (w *waitMonitor) cancelIfSuperseded(ctx context.Context) {
+	for cli.Sleep(ctx, latestPollInterval) {
+		if _, err := w.checkCompetitors(ctx); err != nil {
+			w.cancel(err)
 			return
 		}
 	}
 }
 
-// last returns nil when a granted request is the last of its rivals. It may have overtaken older ones. They must see it
-// and give up before it runs, or they would run after it.
-func (w *patience) last(ctx context.Context) error {
+// awaitOlder waits, after the grant, until no older request with --latest is queued. This request may have overtaken them, and
+// they would run after it unless they see it and give up first.
+func (w *waitMonitor) awaitOlder(ctx context.Context) error {
 	if !w.quiet {
-		defer sayWhile(w.out, 2*lookForNewer, "waiting for an older request with --latest to give up")()
+		defer showProgress(w.out, 2*latestPollInterval, "waiting for an older request with --latest to give up")()
 	}
 	for {
-		older, err := w.rivals(ctx)
+		older, err := w.checkCompetitors(ctx)
 		if err == nil && !older && ctx.Err() == nil {
 			return nil
 		}
@@ -42,13 +42,13 @@ func (w *patience) last(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("giving %s back: %w", strings.Join(w.paths, ", "), err)
 		}
-		time.Sleep(lookForNewer / 8)
+		time.Sleep(latestPollInterval / 8)
 	}
 }
 
-// rivals looks at the requests of the same principal for exactly the same locks that also have --latest. It reports whether
+// checkCompetitors examines the requests of the same principal for exactly the same locks that also have --latest. It reports whether
 // an older one waits. It returns an error if a newer one waits, or holds the locks.
-func (w *patience) rivals(ctx context.Context) (older bool, err error) {
+func (w *waitMonitor) checkCompetitors(ctx context.Context) (older bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	sessions := map[client.SessionID]client.SessionInfo{}
@@ -56,7 +56,7 @@ func (w *patience) rivals(ctx context.Context) (older bool, err error) {
 	for _, path := range w.paths {
 		x, err := w.client.Explain(ctx, path, client.MaxExplained)
 		if err != nil {
-			return false, nil // nobody knows of another request
+			return false, nil // assume that there is no other request
 		}
 		for _, s := range x.Sessions {
 			sessions[s.Session] = s

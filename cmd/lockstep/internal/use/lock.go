@@ -21,30 +21,30 @@ import (
 )
 
 const (
-	// silentPatience is the same if the service has not answered for long.
-	silentPatience = 200 * time.Millisecond
+	// outageEndTimeout replaces cli.EndTimeout if the service has already stopped answering.
+	outageEndTimeout = 200 * time.Millisecond
 	// defaultYield is how long a command may take to stop after its lock is revoked.
 	defaultYield = 5 * time.Second
 	// yieldSlack is the extra time for killing a command that did not stop within --yield.
 	yieldSlack = 5 * time.Second
-	// holdSlack is more than the ends of two validities differ that the same heartbeat has extended.
+	// holdSlack bounds the difference between the ends of two validities that the same heartbeat has extended.
 	holdSlack = 100 * time.Millisecond
-	// defaultTTL lets a command run on through a gap of 10 seconds in the network.
+	// defaultTTL lets a command survive a network outage of 10 seconds.
 	defaultTTL = 30 * time.Second
-	// gracePart is the part of the TTL in which the lock is still held and the command must be dead: much more than clocks
-	// differ, and no more than that, because a command cannot recover in it.
-	gracePart = 10
+	// graceDivisor sets the grace period to a tenth of the TTL. During it, the lock is still held but the command must be dead.
+	// That is ample for clock drift; more would only stop commands earlier.
+	graceDivisor = 10
 )
 
 type lockFlags struct {
 	shared, try bool
-	// skip: a lock that others hold is no error, and nothing is said about it.
+	// skip: exit silently with 0 if others hold the lock.
 	skip bool
 	// reentrant: run CMD at once if this process runs under the lock already. latest: give up for a newer request.
 	reentrant, latest bool
 	note              string
-	// unsure: this process cannot find out whether it runs under the lock already.
-	unsure bool
+	// outerUnknown: this process cannot find out whether it runs under the lock already.
+	outerUnknown bool
 	// conflictCode is the exit code if others hold the lock.
 	conflictCode    int
 	mode            string
@@ -58,8 +58,8 @@ type lockFlags struct {
 	waitSet, holdSet bool
 	// began is when --wait began.
 	began time.Time
-	// proclaim is the value of the lock while CMD runs; nil leaves the value unchanged.
-	proclaim []byte
+	// value is the value of the lock while CMD runs; nil leaves the value unchanged.
+	value []byte
 }
 
 func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
@@ -135,7 +135,9 @@ lockstep takes no lock for a CMD that it cannot run.`,
 		},
 		ValidArgsFunction: cli.CompletePaths(conn),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			f.waitSet, f.holdSet, f.began = cmd.Flags().Changed("wait"), cmd.Flags().Changed("hold"), time.Now()
+			f.waitSet = cmd.Flags().Changed("wait")
+			f.holdSet = cmd.Flags().Changed("hold")
+			f.began = time.Now()
 			locks, err := lockRequests(out, cmd.CommandPath(), args[:cmd.ArgsLenAtDash()])
 			if err != nil {
 				return err
@@ -181,7 +183,7 @@ func (f lockFlags) check() error {
 	if _, err := client.ParseMode(f.mode); err != nil && f.mode != "" {
 		return cli.Usagef("lockstep lock: --mode %s: no such mode: want IS, IX, S, SIX or X", f.mode)
 	}
-	if _, _, err := permits(f.permits); err != nil && f.permits != "" {
+	if _, _, err := parsePermits(f.permits); err != nil && f.permits != "" {
 		return err
 	}
 	switch {
@@ -211,39 +213,41 @@ func (f lockFlags) check() error {
 	return nil
 }
 
-// impatient returns a context for connecting, which may take no longer than the lock.
-func (f lockFlags) impatient(ctx context.Context) (context.Context, context.CancelFunc) {
+// connectContext returns a context that limits connecting to the time that --wait allows.
+func (f lockFlags) connectContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if f.wait > 0 {
 		return context.WithTimeout(ctx, f.wait+waitSlack)
 	}
 	return context.WithCancel(ctx)
 }
 
-// runLocked runs the command under the asked locks. It takes those that it cannot borrow from an outer command.
-func runLocked(ctx context.Context, conn *cli.Connector, out cli.Output, asked []client.LockRequest, command []string, f lockFlags) error {
+// runLocked runs the command under the requested locks. It takes those that it cannot borrow from an outer command.
+func runLocked(
+	ctx context.Context, conn *cli.Connector, out cli.Output, requested []client.LockRequest, command []string, f lockFlags,
+) error {
 	if err := f.check(); err != nil {
 		return err
 	}
-	executable, err := holding.Look(command[0])
+	executable, err := holding.LookPath(command[0])
 	if err != nil {
 		return err
 	}
 	var borrowed map[string]socket.HeldLock
 	if f.reentrant {
-		borrowed, err = borrow(ctx, conn, asked, f)
-		f.unsure = errors.Is(err, socket.ErrOtherUser)
-		if err != nil && !f.unsure {
+		borrowed, err = borrow(ctx, conn, requested, f)
+		f.outerUnknown = errors.Is(err, socket.ErrOtherUser)
+		if err != nil && !f.outerUnknown {
 			return err
 		}
 	}
-	locks := slices.DeleteFunc(slices.Clone(asked), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
+	locks := slices.DeleteFunc(slices.Clone(requested), func(l client.LockRequest) bool { return borrowed[l.Path].Path != "" })
 	if len(locks) == 0 {
-		return holding.Become(executable, command, borrowedEnvironment(asked, borrowed))
+		return holding.Exec(executable, command, borrowedEnvironment(requested, borrowed))
 	}
-	defer outlivePipes()()
-	connecting, connected := f.impatient(ctx)
+	defer catchSIGPIPE()()
+	connecting, connected := f.connectContext(ctx)
 	defer connected()
-	answered := sayWhile(out, sayAtLeast, "the cluster does not answer yet; lockstep goes on trying for the --timeout")
+	answered := showProgress(out, maxProgressInterval, "the cluster does not answer yet; lockstep goes on trying for the --timeout")
 	c, err := conn.Open(connecting)
 	answered()
 	if err != nil {
@@ -251,26 +255,26 @@ func runLocked(ctx context.Context, conn *cli.Connector, out cli.Output, asked [
 	}
 	defer c.Close()
 	session, err := c.NewSession(connecting, client.WithTTL(f.ttl),
-		client.WithGrace(f.ttl/gracePart), client.WithLabel(f.label(command[0])), inside(c))
+		client.WithGrace(f.ttl/graceDivisor), client.WithLabel(f.label(command[0])), withOuterSessions(c))
 	if err != nil {
 		return err
 	}
-	remind(conn, out, time.Now())
+	warnOfExpiry(conn, out, time.Now())
 	j := &job{conn: conn, out: out, flags: f, client: c, session: session, over: make(chan struct{})}
 	j.revoked, j.revoke = context.WithCancel(context.Background())
-	defer j.settle(ctx)
+	defer j.cleanUp(ctx)
 	if err := j.take(ctx, locks); err != nil {
-		return conflicted(out, err, f)
+		return conflictExit(out, err, f)
 	}
-	return j.run(ctx, holding.Command{Path: executable, Args: command}, asked, borrowed)
+	return j.run(ctx, holding.Command{Path: executable, Args: command}, requested, borrowed)
 }
 
-// holdOn holds the locks for another while after the command has ended. It returns early if a lock is
+// holdMinimum keeps the locks for the rest of --min-hold after the command has ended. It returns early if a lock is
 // lost or revoked, or if this process is told to stop. After Ctrl-C it returns a signalError, so that a loop in
 // the caller ends, too.
-func holdOn(ctx context.Context, out cli.Output, all *client.Grants, left time.Duration, revoked <-chan struct{}) error {
+func holdMinimum(ctx context.Context, out cli.Output, all *client.Grants, left time.Duration, revoked <-chan struct{}) error {
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // the signal was for the command, which has had its say
+		return nil //nolint:nilerr // the signal was for the command, whose exit code counts
 	}
 	if cli.IsTerminal(out.Stderr) { // cron would mail it
 		out.Notef("the command has ended; holding the lock for another %v (--min-hold)", left.Round(100*time.Millisecond))
@@ -287,7 +291,8 @@ func holdOn(ctx context.Context, out cli.Output, all *client.Grants, left time.D
 	return nil
 }
 
-// acquire acquires the locks with the options that the flags set. Grants that come with an error have to be given back.
+// acquire acquires the locks with the options that the flags set. It may return grants together with an error; the caller
+// must release them.
 func acquire(
 	ctx context.Context, conn *cli.Connector, out cli.Output, c *client.Client, session *client.Session,
 	locks []client.LockRequest, f lockFlags, options ...client.LockOption,
@@ -295,7 +300,7 @@ func acquire(
 	if f.persistent {
 		options = append(options, client.WithPersistence())
 	}
-	if r := f.completed(client.LockRequest{}); r.Permits > 0 {
+	if r := f.withDefaults(client.LockRequest{}); r.Permits > 0 {
 		options = append(options, client.WithPermits(r.Permits, r.Of))
 	} else if f.shared || f.mode != "" {
 		options = append(options, client.WithMode(r.Mode))
@@ -307,30 +312,30 @@ func acquire(
 		options = append(options, client.WithLockDelay(f.delay))
 	}
 	lock := session.Locks(locks, append(options, client.WithOwner(lockOwner))...)
-	w := &patience{
+	w := &waitMonitor{
 		out: out, timeout: conn.Timeout, client: c, session: session, paths: lock.Paths(),
-		quiet: f.skip && !attended(out), latest: f.latest,
+		quiet: f.skip && !isInteractive(out), latest: f.latest,
 	}
-	got, err := askFor(ctx, out, w, lock, f)
+	got, err := requestLocks(ctx, out, w, lock, f)
 	if err == nil && f.latest {
-		ctx, cancel := holdingOn(ctx, got, f)
+		ctx, cancel := startupContext(ctx, got, f)
 		defer cancel()
-		err = w.last(ctx)
+		err = w.awaitOlder(ctx)
 	}
 	return got, err
 }
 
-// askFor asks for the locks, and waits as long as the flags allow.
-func askFor(ctx context.Context, out cli.Output, w *patience, lock *client.Locks, f lockFlags) (*client.Grants, error) {
+// requestLocks requests the locks, and waits as long as the flags allow.
+func requestLocks(ctx context.Context, out cli.Output, w *waitMonitor, lock *client.Locks, f lockFlags) (*client.Grants, error) {
 	c := w.client
-	if f.try || f.unsure || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
+	if f.try || f.outerUnknown || f.skip && !f.waitSet || f.waitSet && f.wait == 0 {
 		got, err := lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
-		if f.unsure && isTaken(err) { // it might wait for itself, or skip forever
+		if f.outerUnknown && isTaken(err) { // it might wait for itself, or skip forever
 			return nil, fmt.Errorf("%s is not free, and --reentrant cannot tell whether an outer command holds it: %w",
 				strings.Join(w.paths, ", "), socket.ErrOtherUser)
 		}
-		if own := heldAbove(c, err); own != "" && f.skip { // or the command would never run, and nobody would know
-			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLock(own))
+		if own := heldByOuter(c, err); own != "" && f.skip { // otherwise the command would be skipped silently, every time
+			return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(lock.Paths(), ", "), ownLockError(own))
 		}
 		return got, explainRefusal(ctx, out, c, lock.Paths(), err, f)
 	}
@@ -338,34 +343,33 @@ func askFor(ctx context.Context, out cli.Output, w *patience, lock *client.Locks
 	if f.waitSet {
 		request = append(request, client.WithWait(f.wait))
 	}
-	watched, stop := w.watched(ctx, f.wait)
+	watched, stop := w.start(ctx, f.wait)
 	defer stop()
 	got, err := lock.Acquire(watched, request...)
 	if err != nil && ctx.Err() == nil && watched.Err() != nil {
 		return nil, fmt.Errorf("not waiting for %s any more: %w", strings.Join(w.paths, ", "), context.Cause(watched))
 	}
-	if own := heldAbove(c, err); own != "" && errors.Is(err, client.ReasonDeadlock) {
-		return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLock(own))
+	if own := heldByOuter(c, err); own != "" && errors.Is(err, client.ReasonDeadlock) {
+		return nil, fmt.Errorf("not waiting for %s: %w", strings.Join(w.paths, ", "), ownLockError(own))
 	}
-	if f.skip && errors.Is(err, client.ErrTimeout) { // it does not say who holds the locks
+	if f.skip && errors.Is(err, client.ErrTimeout) { // a timeout does not name the holder
 		got, err = lock.Acquire(ctx, client.WithWait(0), client.WithPriority(f.priority))
 	}
 	return got, explainRefusal(ctx, out, c, w.paths, err, f)
 }
 
-// remind says when the certificate expires within a week. Nobody looks at the status of a machine with jobs, but cron mails what
-// they print.
-func remind(conn *cli.Connector, out cli.Output, now time.Time) {
+// warnOfExpiry warns if the client's certificate expires within a week. Cron mails the warning, so it is seen even on a machine
+// that nobody monitors.
+func warnOfExpiry(conn *cli.Connector, out cli.Output, now time.Time) {
 	certificate, _ := cli.CheckCertificate(conn.Locate(), now)
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
 		out.Notef("%s: renew it with lockstepd certs renew, or no job on this machine gets a lock", certificate.Warning)
 	}
 }
 
-// outlivePipes lets writes to a closed pipe fail, until the returned function is called. They would end
-// this process otherwise, and it must first release what it holds. Processes that it starts are not
-// affected.
-func outlivePipes() (stop func()) {
+// catchSIGPIPE catches SIGPIPE until stop is called, so that a write to a closed pipe fails and this process can still
+// release its locks. Child processes are not affected.
+func catchSIGPIPE() (stop func()) {
 	if signal.Ignored(syscall.SIGPIPE) {
 		return func() {}
 	}

@@ -11,16 +11,15 @@ import (
 	"lockstep/internal/render"
 )
 
-// sayRevoker tells who took a lock away, if an operator did.
-func sayRevoker(out cli.Output, g *client.Grant) {
+// printRevoker prints which operator revoked a lock, if any.
+func printRevoker(out cli.Output, g *client.Grant) {
 	if by := g.Revoker(); by != nil {
 		out.Notef("%s", render.TakenAway(g.Path(), by))
 	}
 }
 
-// ending returns why locks are about to be lost. Only the end of their --hold leaves the session valid for
-// longer than them.
-func ending(session *client.Session, all *client.Grants) string {
+// lossReason returns why the locks are about to be lost. If the session outlasts them, the reason is --hold.
+func lossReason(session *client.Session, all *client.Grants) string {
 	if session.ValidUntil().Sub(all.HeldUntil()) > holdSlack {
 		return "its --hold ends"
 	}
@@ -73,7 +72,7 @@ func freePersistent(ctx context.Context, out cli.Output, c *client.Client, all *
 func withdraw(out cli.Output, session *client.Session, refusal error) {
 	patience := cli.EndTimeout
 	if errors.Is(refusal, cli.ErrNoResponse) {
-		patience = silentPatience
+		patience = outageEndTimeout
 	}
 	if cli.EndSessionWithin(session, patience) != nil {
 		out.Notef("the service did not confirm that the request is withdrawn: "+

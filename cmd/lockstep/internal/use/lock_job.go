@@ -15,7 +15,7 @@ import (
 	"lockstep/cmd/lockstep/internal/socket"
 )
 
-// job is one command under locks. Its phases are take, run and settle.
+// job is one command under locks. Its phases are take, run and cleanUp.
 type job struct {
 	conn    *cli.Connector
 	out     cli.Output
@@ -35,8 +35,8 @@ type job struct {
 	// ended is set when the command has ended.
 	ended atomic.Bool
 
-	// refused is the error by which no lock was acquired.
-	refused error
+	// acquireErr is the error of a failed acquire.
+	acquireErr error
 	// failed: the command has run, and not succeeded. delays: the locks were lost, and their lock delay is to follow.
 	failed, delays bool
 }
@@ -44,28 +44,28 @@ type job struct {
 // take acquires the locks, and the numbers of their permits. The command may run only if it returns nil.
 func (j *job) take(ctx context.Context, locks []client.LockRequest) error {
 	yield := client.WithYield(j.flags.yield+yieldSlack, j.yield)
-	j.all, j.refused = acquire(ctx, j.conn, j.out, j.client, j.session, locks, j.flags, yield)
-	if j.refused != nil {
-		return j.refused
+	j.all, j.acquireErr = acquire(ctx, j.conn, j.out, j.client, j.session, locks, j.flags, yield)
+	if j.acquireErr != nil {
+		return j.acquireErr
 	}
 	for _, l := range locks {
 		j.held = append(j.held, j.all.At(l.Path))
 	}
-	j.numbers, j.refused = permitNumbers(ctx, j.out, j.client, j.all, locks, j.flags, yield)
-	if j.refused != nil {
-		return j.refused
+	j.numbers, j.acquireErr = permitNumbers(ctx, j.out, j.client, j.all, locks, j.flags, yield)
+	if j.acquireErr != nil {
+		return j.acquireErr
 	}
-	if j.flags.proclaim == nil {
+	if j.flags.value == nil {
 		return nil
 	}
-	_, err := j.held[0].SetValue(ctx, j.flags.proclaim, client.UntilReleased())
+	_, err := j.held[0].SetValue(ctx, j.flags.value, client.UntilReleased())
 	return err
 }
 
-// yield is called for each lock that is revoked. It returns when the lock may go.
+// yield is called for each lock that is revoked. It returns when the lock may be released.
 func (j *job) yield(ctx context.Context, g *client.Grant) {
-	if !j.ended.Load() { // otherwise it takes nothing from the command, and cron would mail it
-		sayRevoker(j.out, g)
+	if !j.ended.Load() { // afterwards the revocation is harmless, and cron would mail the message
+		printRevoker(j.out, g)
 	}
 	j.revoke()
 	select {
@@ -74,28 +74,28 @@ func (j *job) yield(ctx context.Context, g *client.Grant) {
 	}
 }
 
-// run runs the command, and returns what the program is to end with. asked are all locks that the command runs under, and
+// run runs the command, and returns the error that sets the exit code. requested are all locks that the command runs under, and
 // borrowed are those that an outer command holds.
-func (j *job) run(ctx context.Context, command holding.Command, asked []client.LockRequest, borrowed map[string]socket.HeldLock) error {
-	controls, err := socket.Serve(named(j.client, j.session.ID()), j.held...)
+func (j *job) run(ctx context.Context, command holding.Command, requested []client.LockRequest, borrowed map[string]socket.HeldLock) error {
+	controls, err := socket.Serve(sessionName(j.client, j.session.ID()), j.held...)
 	if err != nil {
 		j.out.Notef("the command cannot use lockstep convert and validate: %s", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	defer controls.Close()
-	controls.Number(j.numbers)
+	controls.SetPermitNumbers(j.numbers)
 	state := heldLocks(j.all, j.numbers)
 	maps.Copy(state, borrowed)
-	command.Env = environment(append(lockVariables(asked, state),
+	command.Env = environment(append(lockVariables(requested, state),
 		socket.Variable+"="+controls.Path(), fmt.Sprintf("%s=%d", sessionVariable, j.session.ID()))...)
-	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Folder()
+	command.Files, command.Scratch = [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, controls.Dir()
 	window := j.session.TTL() - j.session.Grace()
 	if j.flags.hold > 0 {
 		window = min(window, j.flags.hold)
 	}
 	began, started := time.Now(), false
 	outcome, err := holding.Run(command, j.all, holding.Config{
-		Window: window, Ending: func() string { return ending(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
-		Say:     func(format string, args ...any) { j.out.Notef(format, args...) },
+		Window: window, LossReason: func() string { return lossReason(j.session, j.all) }, Revoked: j.revoked.Done(), Yield: j.flags.yield,
+		Notef:   func(format string, args ...any) { j.out.Notef(format, args...) },
 		Started: func(has func(int, bool) bool) { started = true; controls.Admit(has) },
 	})
 	j.ended.Store(true)
@@ -108,7 +108,7 @@ func (j *job) run(ctx context.Context, command holding.Command, asked []client.L
 	}
 	var interrupted error
 	if left := j.flags.minHold - time.Since(began); left > 0 {
-		interrupted = holdOn(ctx, j.out, j.all, left, j.revoked.Done())
+		interrupted = holdMinimum(ctx, j.out, j.all, left, j.revoked.Done())
 	}
 	switch {
 	case outcome.Signal != 0:
@@ -122,10 +122,10 @@ func (j *job) run(ctx context.Context, command holding.Command, asked []client.L
 
 // lost ends a job whose locks were lost. neverRan is why the command has not started, or nil.
 func (j *job) lost(neverRan error) error {
-	if j.revoked.Err() == nil { // otherwise yield has said it, and the next holder is waiting
+	if j.revoked.Err() == nil { // otherwise yield has printed the message, and the next holder is waiting
 		j.delays = j.flags.delay > 0
 		for _, g := range j.held {
-			sayRevoker(j.out, g)
+			printRevoker(j.out, g)
 		}
 	}
 	if neverRan != nil {
@@ -135,15 +135,15 @@ func (j *job) lost(neverRan error) error {
 	return cli.ExitError(cli.ExitLost)
 }
 
-// settle gives back what the job still has.
-func (j *job) settle(ctx context.Context) {
+// cleanUp releases the job's locks and ends its session, unless they must outlast the job.
+func (j *job) cleanUp(ctx context.Context) {
 	close(j.over)
 	if j.flags.persistent && j.all != nil {
 		keepOrRelease(ctx, j.out, j.client, j.all, j.failed)
 	}
 	switch {
-	case j.refused != nil:
-		withdraw(j.out, j.session, j.refused)
+	case j.acquireErr != nil:
+		withdraw(j.out, j.session, j.acquireErr)
 	case j.delays: // a lock delay follows only if the session does not end gracefully
 		j.out.Notef("leaving the lock to expire; it then stays closed for %v (--delay), so that the command's last writes can settle",
 			j.flags.delay)

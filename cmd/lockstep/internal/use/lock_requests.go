@@ -10,8 +10,8 @@ import (
 	"lockstep/internal/quote"
 )
 
-// lockRequests parses the paths to lock. A mode or permits can stand before each, with a colon, where no path can have them:
-// a path begins with a slash. command begins the messages of errors.
+// lockRequests parses the paths to lock. Each may have a prefix with a mode or permits, such as "shared:". That is
+// unambiguous, because a path begins with a slash. Errors are prefixed with command.
 func lockRequests(out cli.Output, command string, args []string) ([]client.LockRequest, error) {
 	all := make([]client.LockRequest, len(args))
 	for i, arg := range args {
@@ -28,7 +28,7 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 		return nil, cli.Usagef("%s: %s", command, problem.Detail)
 	}
 	for i, w := range all {
-		if path, how := modeBehind(args[i]); how != "" && w.Path == args[i] {
+		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
 			out.Notef("%s is the whole name of this lock, and %s at its end is no mode; "+
 				"to lock %s in that mode: %s; to end this message, write the mode before the name, such as %s",
 				w.Path, how, path, quote.Arg(how+":"+path), quote.Arg("X:"+w.Path))
@@ -42,7 +42,7 @@ func lockRequest(command, arg string) (client.LockRequest, error) {
 	if strings.HasPrefix(arg, "/") || !found {
 		return client.LockRequest{Path: arg}, nil
 	}
-	w, err := requestIn(how)
+	w, err := parseModePrefix(how)
 	if err != nil {
 		return w, err
 	}
@@ -54,34 +54,34 @@ func lockRequest(command, arg string) (client.LockRequest, error) {
 	return w, nil
 }
 
-// requestIn parses a mode, or permits such as 2of5. It returns nothing for any other text.
-func requestIn(how string) (client.LockRequest, error) {
+// parseModePrefix parses a mode, or permits such as 2of5. It returns the zero request for any other string.
+func parseModePrefix(how string) (client.LockRequest, error) {
 	if mode, err := client.ParseMode(how); err == nil {
 		return client.LockRequest{Mode: mode}, nil
 	}
-	if n, of, counted := strings.Cut(how, "of"); counted && number(n) && number(of) {
-		n, of, err := permits(n + "/" + of)
+	if n, of, counted := strings.Cut(how, "of"); counted && isNumber(n) && isNumber(of) {
+		n, of, err := parsePermits(n + "/" + of)
 		return client.LockRequest{Permits: n, Of: of}, err
 	}
 	return client.LockRequest{}, nil
 }
 
-// modeBehind returns the parts of a path that ends like a mode. Modes once stood there, and people may expect them there.
-func modeBehind(arg string) (path, how string) {
+// cutModeSuffix splits a path that ends in something like ":shared", which the user probably meant as a mode.
+func cutModeSuffix(arg string) (path, how string) {
 	i := strings.LastIndexByte(arg, ':')
 	if i < 0 || cli.CheckPath("", arg[:i]) != nil {
 		return arg, ""
 	}
-	if w, err := requestIn(arg[i+1:]); err != nil || w.Mode == 0 && w.Permits == 0 {
+	if w, err := parseModePrefix(arg[i+1:]); err != nil || w.Mode == 0 && w.Permits == 0 {
 		return arg, ""
 	}
 	return arg[:i], arg[i+1:]
 }
 
-func number(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
+func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
-// permits parses a number of permits and their total, such as 1/5.
-func permits(s string) (n, of uint32, err error) {
+// parsePermits parses a number of permits and their total, such as 1/5.
+func parsePermits(s string) (n, of uint32, err error) {
 	if _, err := fmt.Sscanf(s+"\n", "%d/%d\n", &n, &of); err != nil || n == 0 || n > of {
 		return 0, 0, cli.Usagef("lockstep lock: permits %s: want a part of the total, such as 1/5", s)
 	}

@@ -9,12 +9,12 @@ import (
 	"lockstep/engine"
 )
 
-// latestMark stands in the label of a request with --latest, behind its program.
+// latestMark follows the program's name in the label of a request with --latest.
 const latestMark = " --latest"
 
-// pipelines has, for each CI system, the address of the job that runs, and who has started it. The first one counts whose
-// variables are all set.
-var pipelines = []string{
+// ciJobTemplates has a template for each CI system: the job's URL, and who started it. The first template whose variables are
+// all set is used.
+var ciJobTemplates = []string{
 	"$CI_JOB_URL by $GITLAB_USER_LOGIN",
 	"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID by $GITHUB_ACTOR", // also Gitea and Forgejo
 	"$BUILDKITE_BUILD_URL",
@@ -26,9 +26,9 @@ var pipelines = []string{
 	"$BUILD_URL", // Jenkins
 }
 
-// pipeline returns which job of a CI system this process belongs to, or "".
-func pipeline(getenv func(string) string) string {
-	for _, p := range pipelines {
+// ciJob describes the CI job that this process belongs to, or returns "".
+func ciJob(getenv func(string) string) string {
+	for _, p := range ciJobTemplates {
 		whole := true
 		text := os.Expand(p, func(name string) string {
 			value := getenv(name)
@@ -42,23 +42,23 @@ func pipeline(getenv func(string) string) string {
 	return ""
 }
 
-// label returns the label of the session that asks for the locks: that of this process, and the note.
+// label returns the label of the session that requests the locks: the process's label, followed by the note.
 func (f lockFlags) label(command string) string {
 	l := cli.Label(command)
 	if f.latest {
 		l += latestMark
 	}
-	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, pipeline(os.Getenv)), "?")), " ")
+	note := strings.Join(strings.Fields(strings.ToValidUTF8(cmp.Or(f.note, ciJob(os.Getenv)), "?")), " ")
 	if note == "" {
 		return l
 	}
-	if most := engine.MaxLabelBytes - len(l) - len(" ()"); len(note) > most {
-		note = strings.ToValidUTF8(note[:most-len("...")], "") + "..."
+	if limit := engine.MaxLabelBytes - len(l) - len(" ()"); len(note) > limit {
+		note = strings.ToValidUTF8(note[:limit-len("...")], "") + "..."
 	}
 	return l + " (" + note + ")"
 }
 
-// isLatest reports whether a label is that of a request with --latest.
+// isLatest reports whether a label belongs to a request with --latest.
 func isLatest(label string) bool {
 	before, _, _ := strings.Cut(label, " (")
 	return strings.HasSuffix(before, latestMark)

@@ -28,7 +28,7 @@ func TestPipelineOfACISystem(t *testing.T) {
 		{"only a part", "", map[string]string{"GITHUB_RUN_ID": "4711"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			assert.Equal(t, c.want, pipeline(func(name string) string { return c.env[name] }))
+			assert.Equal(t, c.want, ciJob(func(name string) string { return c.env[name] }))
 		})
 	}
 }

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// permitFolder is below a counting lock. It has an exclusive lock for the number of each permit.
-	permitFolder = "/permit/"
-	// numberAgain is the first pause after no number could be taken.
-	numberAgain = 20 * time.Millisecond
+	// permitDir is below a counting lock. It has an exclusive lock for the number of each permit.
+	permitDir = "/permit/"
+	// numberBackoff is the initial backoff if no permit number is free.
+	numberBackoff = 20 * time.Millisecond
 )
 
 // errNumbers ends the wait for the number of a permit.
@@ -27,7 +27,7 @@ var errNumbers error = &cli.Error{
 	Hint: "see who has them: lockstep locks",
 }
 
-// hasNumbers reports whether the permits of a request get numbers. Very many are no devices, but megabytes.
+// hasNumbers reports whether the permits of a request get numbers. Large counts are quantities, such as megabytes, and get none.
 func hasNumbers(l client.LockRequest) bool {
 	return l.Permits > 0 && l.Permits <= client.MaxLocksAtOnce
 }
@@ -40,26 +40,26 @@ func permitNumbers(
 	ctx context.Context, out cli.Output, c *client.Client, all *client.Grants, locks []client.LockRequest, f lockFlags,
 	options ...client.LockOption,
 ) (map[string]string, error) {
-	ctx, cancel := holdingOn(ctx, all, f)
+	ctx, cancel := startupContext(ctx, all, f)
 	defer cancel()
 	if f.delay > 0 {
 		options = append(options, client.WithLockDelay(f.delay))
 	}
 	byPath := map[string]string{}
 	for _, l := range locks {
-		l = f.completed(l)
+		l = f.withDefaults(l)
 		if !hasNumbers(l) {
 			continue
 		}
 		if f.persistent {
-			if attended(out) {
+			if isInteractive(out) {
 				out.Notef("the permits of %s get no numbers, because of --persistent: LOCKSTEP_PERMIT is not set", l.Path)
 			}
 			continue
 		}
 		done := func() {}
-		if !f.skip || attended(out) {
-			done = sayWhile(out, cli.EndTimeout,
+		if !f.skip || isInteractive(out) {
+			done = showProgress(out, cli.EndTimeout,
 				"waiting for the number of a permit, which an earlier holder still has: lockstep locks "+quote.Arg(l.Path))
 		}
 		numbers, err := takeNumbers(ctx, c, all.Session(), l, options)
@@ -77,7 +77,7 @@ func permitNumbers(
 func takeNumbers(
 	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
 ) ([]string, error) {
-	for pause := numberAgain; ; pause = min(2*pause, time.Second) {
+	for pause := numberBackoff; ; pause = min(2*pause, time.Second) {
 		numbers, err := tryNumbers(context.WithoutCancel(ctx), c, session, l, options)
 		if !isTaken(err) {
 			return numbers, err
@@ -92,12 +92,12 @@ func tryNumbers(
 	ctx context.Context, c *client.Client, session *client.Session, l client.LockRequest, options []client.LockOption,
 ) ([]string, error) {
 	taken := map[string]bool{}
-	for n, err := range c.ListLocks(ctx, l.Path+strings.TrimSuffix(permitFolder, "/")).All() {
+	for n, err := range c.ListLocks(ctx, l.Path+strings.TrimSuffix(permitDir, "/")).All() {
 		if err != nil {
 			return nil, err
 		}
 		if len(n.Holders)+len(n.LockDelays) > 0 {
-			taken[strings.TrimPrefix(n.Path, l.Path+permitFolder)] = true
+			taken[strings.TrimPrefix(n.Path, l.Path+permitDir)] = true
 		}
 	}
 	var numbers []string
@@ -105,13 +105,13 @@ func tryNumbers(
 	for n := uint32(1); n <= l.Of && len(numbers) < int(l.Permits); n++ {
 		if number := strconv.FormatUint(uint64(n), 10); !taken[number] {
 			numbers = append(numbers, number)
-			wanted = append(wanted, client.LockRequest{Path: l.Path + permitFolder + number})
+			wanted = append(wanted, client.LockRequest{Path: l.Path + permitDir + number})
 		}
 	}
 	if len(numbers) < int(l.Permits) {
 		return nil, &client.Error{Err: client.ErrHeld}
 	}
-	// The owner of the permit goes before requests that wait for the permit's end at a path above.
+	// With the permit's owner, this request is served before requests for a parent path that wait for the permit.
 	_, err := session.Locks(wanted, append(options, client.WithOwner(lockOwner))...).Acquire(ctx, client.WithWait(0))
 	if errors.Is(err, client.ReasonOrder) { // that owner holds a later path
 		_, err = session.Locks(wanted, options...).Acquire(ctx, client.WithWait(0))

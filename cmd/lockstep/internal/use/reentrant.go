@@ -11,27 +11,27 @@ import (
 	"lockstep/cmd/lockstep/internal/socket"
 )
 
-// borrow returns, by path, those of the locks that a command holds to which this process belongs. The environment does not
-// prove that: daemons keep it. So the lockstep processes that hold the locks say whether this one belongs to their commands.
-// borrow returns socket.ErrOtherUser if it may not ask them.
+// borrow returns, by path, the requested locks that an enclosing command already holds. The environment cannot prove that,
+// because daemons inherit it, so borrow asks the lockstep processes that hold the locks. It returns socket.ErrOtherUser if
+// it lacks the permission.
 func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest, f lockFlags) (map[string]socket.HeldLock, error) {
-	now, err := askAbove(ctx, socket.Request{})
+	now, err := queryOuter(ctx, socket.Request{})
 	if errors.Is(err, socket.ErrOtherUser) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, nil //nolint:nilerr // it belongs to no such command
+		return nil, nil //nolint:nilerr // there is no enclosing command
 	}
 	borrowed, outers := map[string]socket.HeldLock{}, 0
 	err = conn.Do(ctx, func(ctx context.Context, c *client.Client) error {
 		for _, wanted := range locks {
-			for i, level := range now.Above {
-				if of := level.Session[:strings.LastIndexByte(level.Session, ':')+1]; !strings.HasPrefix(named(c, 0), of) {
-					continue // of another cluster
+			for i, outer := range now.Above {
+				if of := outer.Session[:strings.LastIndexByte(outer.Session, ':')+1]; !strings.HasPrefix(sessionName(c, 0), of) {
+					continue // a lock of another cluster
 				}
-				held, err := covering(ctx, c, level.Locks, f.completed(wanted))
+				held, err := covering(ctx, c, outer.Locks, f.withDefaults(wanted))
 				if err == nil && held != nil {
-					err = f.mayBorrow(*held, f.completed(wanted))
+					err = f.checkBorrow(*held, f.withDefaults(wanted))
 				}
 				if err != nil {
 					return err
@@ -47,24 +47,24 @@ func borrow(ctx context.Context, conn *cli.Connector, locks []client.LockRequest
 	if err != nil || len(borrowed) == 0 {
 		return nil, err
 	}
-	// It may run on as a daemon, and must not outlive the locks on which it relies.
-	now, err = askAbove(ctx, socket.Request{Stays: true, Outers: outers})
+	// This process may become a daemon, and must not outlive the locks on which it relies.
+	now, err = queryOuter(ctx, socket.Request{Keep: true, Outers: outers})
 	if err != nil || len(now.Above) <= outers {
-		return nil, nil //nolint:nilerr // it has become one already
+		return nil, nil //nolint:nilerr // it is a daemon already
 	}
 	return borrowed, nil
 }
 
-// askAbove asks for the locks that this process runs under.
-func askAbove(ctx context.Context, q socket.Request) (socket.Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+// queryOuter asks for the locks that this process runs under.
+func queryOuter(ctx context.Context, q socket.Request) (socket.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
 	defer cancel()
 	q.Do = socket.Above
-	return socket.Ask(ctx, q)
+	return socket.Call(ctx, q)
 }
 
-// mayBorrow refuses a lock of an outer command that cannot do what the flags promise.
-func (f lockFlags) mayBorrow(held socket.HeldLock, wanted client.LockRequest) error {
+// checkBorrow returns an error if a lock of an outer command cannot provide what the flags request.
+func (f lockFlags) checkBorrow(held socket.HeldLock, wanted client.LockRequest) error {
 	switch {
 	case f.holdSet || f.persistent || f.minHold > 0 || f.delay > 0:
 		return cli.Usagef("lockstep lock: an outer command holds %s, and decides how it ends: "+
@@ -76,12 +76,12 @@ func (f lockFlags) mayBorrow(held socket.HeldLock, wanted client.LockRequest) er
 	return nil
 }
 
-// completed returns the request with the mode or the permits that the flags set for it.
-func (f lockFlags) completed(r client.LockRequest) client.LockRequest {
+// withDefaults returns the request with the mode or the permits that the flags set for it.
+func (f lockFlags) withDefaults(r client.LockRequest) client.LockRequest {
 	if r.Mode != 0 || r.Permits != 0 {
 		return r
 	}
-	if n, of, err := permits(f.permits); err == nil {
+	if n, of, err := parsePermits(f.permits); err == nil {
 		r.Permits, r.Of = n, of
 		return r
 	}

@@ -89,14 +89,14 @@ PATH are held.`,
 				return err
 			}
 			if len(released) == 0 {
-				if err := heldAround(ctx, out, c, args[0], *format); err != nil {
+				if err := reportRelatedHolders(ctx, out, c, args[0], *format); err != nil {
 					return err
 				}
 			}
 			if err := render.WriteReleased(out.Stdout, *format, released, args[0]); err != nil {
 				return err
 			}
-			if !slices.ContainsFunc(released, stands) {
+			if !slices.ContainsFunc(released, stillHeld) {
 				return nil
 			}
 			if cause := context.Cause(ctx); errors.As(cause, new(cli.SignalError)) {
@@ -108,9 +108,9 @@ PATH are held.`,
 	return cmd
 }
 
-// heldAround names the held locks above and below a lock without a holder. It returns an error if there are any, because the
+// reportRelatedHolders names the held locks above and below a lock without a holder. It returns an error if there are any, because the
 // lock is not free.
-func heldAround(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
+func reportRelatedHolders(ctx context.Context, out cli.Output, c *client.Client, path string, format render.Format) error {
 	x, err := query.Explain(ctx, out, c, path, 1, nil)
 	if err != nil || len(x.Holders) == 0 {
 		return err
@@ -169,12 +169,12 @@ func (f *releaseFlags) take(ctx context.Context, s *client.Session, path string,
 	return asked.Ended, err
 }
 
-func stands(r render.Released) bool { return !r.Ended }
+func stillHeld(r render.Released) bool { return !r.Ended }
 
 func willEnd(r render.Released) bool { return !r.Ended && !r.Endless() }
 
-// awaitEnds polls until all grants have ended that will, or ctx is done, and records which have ended. A grant counts as held until
-// it is known to have ended.
+// awaitEnds polls until all grants that can end have ended, or ctx is done, and records which have ended. A grant counts
+// as held until it is known to have ended.
 func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path string, released []render.Released) error {
 	for first := true; slices.ContainsFunc(released, willEnd) && cli.Sleep(ctx, cli.PollInterval); first = false {
 		lock, _, err := query.Lock(ctx, c, path)
@@ -192,7 +192,7 @@ func awaitEnds(ctx context.Context, out cli.Output, c *client.Client, path strin
 	return nil
 }
 
-// refresh notes which grants have ended, and when the others end. An extension may have come just before the revocation.
+// refresh records which grants have ended, and when the others end. An extension may have come just before the revocation.
 func refresh(released []render.Released, lock *client.LockInfo) {
 	ends := make(map[client.Token]client.LogTime, len(lock.Holders))
 	for _, h := range lock.Holders {

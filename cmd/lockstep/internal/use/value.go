@@ -67,7 +67,7 @@ it has no value. -o json also prints the version, for "lockstep set --if-version
 
 // printData writes the value, and a newline if it does not end with one.
 func printData(w io.Writer, data []byte) error {
-	if cli.IsTerminal(w) { // a program gets the value as it is
+	if cli.IsTerminal(w) { // programs get the raw value
 		data = []byte(quote.Lines(string(data)))
 	}
 	if len(data) > 0 && data[len(data)-1] != '\n' {

@@ -10,15 +10,14 @@ const (
 	lowDisk = 1_000_000_000
 	// minFree is the default of disk.min-free. A status does not say what a node has set.
 	minFree = 256 << 20
-	// farParts: nodes are too far apart for their timeouts if a message and its answer take longer than this part of the
-	// heartbeat timeout.
-	farParts = 2
-	// reserve is how many round trips a heartbeat timeout should have.
-	reserve = 4
+	// roundTripDivisor: nodes are too far apart if a round trip takes longer than the heartbeat timeout divided by this.
+	roundTripDivisor = 2
+	// roundTripsPerTimeout is how many round trips a heartbeat timeout should span.
+	roundTripsPerTimeout = 4
 )
 
-// Troubles returns warnings about what will stop a node if nobody looks after it.
-func (c *Cluster) Troubles() []string {
+// HealthWarnings returns warnings about conditions that will stop a node unless an operator acts.
+func (c *Cluster) HealthWarnings() []string {
 	var all []string
 	for _, n := range c.Nodes {
 		if n.Status == nil {
@@ -54,7 +53,7 @@ func (c *Cluster) tooFar() string {
 			continue
 		}
 		for _, d := range n.Status.Distances {
-			if d.RoundTrip <= n.Status.HeartbeatTimeout/farParts {
+			if d.RoundTrip <= n.Status.HeartbeatTimeout/roundTripDivisor {
 				continue
 			}
 			timeout = max(timeout, n.Status.HeartbeatTimeout)
@@ -67,7 +66,7 @@ func (c *Cluster) tooFar() string {
 	if pair == "" {
 		return ""
 	}
-	need := (reserve*trip + time.Second - 1).Truncate(time.Second)
+	need := (roundTripsPerTimeout*trip + time.Second - 1).Truncate(time.Second)
 	return fmt.Sprintf("%s are too far apart for their timeouts: a message and its answer take %s, and raft.heartbeat-timeout is %s; "+
 		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other",
 		pair, span(trip), span(timeout), need)

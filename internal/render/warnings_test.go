@@ -40,9 +40,9 @@ func TestStatusWarnsInTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			healthy := Cluster{Nodes: []Node{fine, {Node: "n3"}}}
-			assert.Empty(t, healthy.Troubles())
+			assert.Empty(t, healthy.HealthWarnings())
 			ill := Cluster{Nodes: []Node{fine, node("n2", c.change), {Node: "n3"}}}
-			if all := ill.Troubles(); assert.Len(t, all, 1) {
+			if all := ill.HealthWarnings(); assert.Len(t, all, 1) {
 				assert.Contains(t, all[0], c.want)
 			}
 		})
@@ -51,14 +51,14 @@ func TestStatusWarnsInTime(t *testing.T) {
 
 func TestNodeThatDoesNotHearTheLeaderIsATrouble(t *testing.T) {
 	c := Cluster{Nodes: []Node{{Node: "n2", Status: &admin.Status{Role: "candidate"}}}}
-	assert.Empty(t, c.Troubles(), "it is an election")
+	assert.Empty(t, c.HealthWarnings(), "it is an election")
 	c.Quorum, c.Leader = true, "n1"
-	assert.Contains(t, strings.Join(c.Troubles(), ""), "n2 runs, but does not hear the leader n1")
+	assert.Contains(t, strings.Join(c.HealthWarnings(), ""), "n2 runs, but does not hear the leader n1")
 }
 
 func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {
 	var out strings.Builder
-	assert.NoError(t, Say(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
+	assert.NoError(t, Fprintf(&out, "%s", BackupLine("a\nb", 1, backup.Header{Offline: true}, noon)))
 	assert.Contains(t, out.String(), ".\nIt comes from the data directory of a stopped node.")
 	assert.Equal(t, 1, strings.Count(out.String(), "\n"), "the name of the file begins no line")
 }

@@ -32,13 +32,13 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
   lockstep acl quota ci --locks 0`,
 		Args: cli.ExactArgs("PRINCIPAL or /NAMESPACE"),
 	}
-	flags := changesACL(cmd)
+	flags := addACLFlags(cmd)
 	var given admin.Quota
-	for _, b := range quotaBounds {
+	for _, b := range quotaLimits {
 		cmd.Flags().Uint32Var(b.of(&given), b.name, 0, b.usage)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		set := slices.DeleteFunc(slices.Clone(quotaBounds), func(b quotaBound) bool { return !cmd.Flags().Changed(b.name) })
+		set := slices.DeleteFunc(slices.Clone(quotaLimits), func(b quotaLimit) bool { return !cmd.Flags().Changed(b.name) })
 		if len(set) == 0 {
 			return cli.Usagef("lockstep acl quota: no bound is given: write for example --locks 100")
 		}
@@ -53,13 +53,13 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
 	return cmd
 }
 
-// quotaBound is a flag for one of the bounds of a quota.
-type quotaBound struct {
+// quotaLimit is the flag for one limit of a quota.
+type quotaLimit struct {
 	name, usage string
 	of          func(*admin.Quota) *uint32
 }
 
-var quotaBounds = []quotaBound{
+var quotaLimits = []quotaLimit{
 	{"sessions", "open sessions", func(q *admin.Quota) *uint32 { return &q.Sessions }},
 	{"locks", "locks held or waited for", func(q *admin.Quota) *uint32 { return &q.Locks }},
 	{"waiters", "waiting requests", func(q *admin.Quota) *uint32 { return &q.Waiters }},
@@ -93,7 +93,7 @@ it has a new one, so that needs --yes.`,
   lockstep acl revoke ci --serial 5F:0A:91 --undo`,
 		Args: cli.ExactArgs("PRINCIPAL"),
 	}
-	flags := changesACL(cmd)
+	flags := addACLFlags(cmd)
 	cmd.Flags().StringVar(&serial, "serial", "", "serial number of the only certificate to revoke, in hexadecimal digits")
 	cmd.Flags().StringVar(&before, "before", "",
 		"revoke certificates that were issued before this time, such as 2026-01-31T12:00:00Z (default: now)")
@@ -118,7 +118,7 @@ it has a new one, so that needs --yes.`,
 			}
 		}
 		all := []admin.RevokedCertificate{r}
-		if node, is := strings.CutPrefix(r.Principal, ofNodes); is && serial == "" && before == "" && !undo {
+		if node, is := strings.CutPrefix(r.Principal, nodePrefix); is && serial == "" && before == "" && !undo {
 			var err error
 			all, err = unusedCertificates(cmd.Context(), conn, out, node)
 			if err != nil {

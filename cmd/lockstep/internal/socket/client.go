@@ -29,7 +29,7 @@ const (
 	// Show returns the state of the grants as the lockstep process knows it, without asking the
 	// service.
 	Show Verb = "show"
-	// Above returns the same for this lockstep process and all others that it runs under.
+	// Above returns the same for this lockstep process and all enclosing ones.
 	Above Verb = "above"
 )
 
@@ -41,18 +41,18 @@ type Request struct {
 	Mode string `json:"mode,omitempty"`
 	// Wait bounds the waiting time in nanoseconds; nil: no bound.
 	Wait *int64 `json:"wait_ns,omitempty"`
-	// PID is the process that asks. Systems that tell it to the other side do not need it.
+	// PID is the caller's process ID. It is used only on systems without SO_PEERCRED.
 	PID int `json:"pid,omitempty"`
-	// Stays: the process that asks relies on the locks, so it has to end with the command.
-	Stays bool `json:"stays,omitempty"`
-	// Outers is how many of the lockstep processes further out Stays also concerns.
+	// Keep is set if the caller relies on the locks, and must therefore be killed with the command.
+	Keep bool `json:"keep,omitempty"`
+	// Outers is the number of enclosing lockstep processes to which Keep also applies.
 	Outers int `json:"outers,omitempty"`
-	// Paths names the locks that the command has asked for. Validate goes on outwards for those that are held there.
+	// Paths names the locks that the command has asked for. Validate is forwarded for those that an enclosing process holds.
 	Paths []string `json:"paths,omitempty"`
 }
 
-// Level is a lockstep process that a command runs under.
-type Level struct {
+// Outer is a lockstep process that a command runs under.
+type Outer struct {
 	// Session names the session that holds the locks, as the lockstep process does.
 	Session string     `json:"session"`
 	Locks   []HeldLock `json:"locks"`
@@ -70,22 +70,22 @@ type HeldLock struct {
 	Numbers string `json:"numbers,omitempty"`
 }
 
-// Behind returns the suffix of the variable names for the i-th lock of a command, counted from 0:
+// VariableSuffix returns the suffix of the variable names for the i-th lock of a command, counted from 0:
 // nothing for the first, _2 for the second.
-func Behind(i int) string {
+func VariableSuffix(i int) string {
 	if i == 0 {
 		return ""
 	}
 	return "_" + strconv.Itoa(i+1)
 }
 
-// Answer is the response, sent as one line: the state of the lock, or an error.
-type Answer struct {
+// Response is the response, sent as one line: the state of the lock, or an error.
+type Response struct {
 	HeldLock
 	// And has the other locks, in the order of the command line.
 	And []HeldLock `json:"and,omitempty"`
 	// Above has the answer to Above, the innermost lockstep process first.
-	Above []Level `json:"above,omitempty"`
+	Above []Outer `json:"above,omitempty"`
 	// Error is the message. Kind is the position of its error in kinds, counted from 1, and Reason is
 	// the reason that the error gives, if any.
 	Error  string        `json:"error,omitempty"`
@@ -96,11 +96,11 @@ type Answer struct {
 // kinds lists the errors that callers distinguish.
 var kinds = []error{
 	client.ErrHeld, client.ErrTimeout, client.ErrLost, client.ErrInvalid, client.ErrNotPermitted,
-	client.ErrSessionExpired, client.ErrOutcomeUnknown, client.ErrUnavailable, errStranger,
+	client.ErrSessionExpired, client.ErrOutcomeUnknown, client.ErrUnavailable, errNotInCommand,
 }
 
-func failed(err error) Answer {
-	a := Answer{Error: err.Error()}
+func failed(err error) Response {
+	a := Response{Error: err.Error()}
 	errors.As(err, &a.Reason)
 	a.Kind = 1 + slices.IndexFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 	return a
@@ -112,59 +112,59 @@ var ErrNoLock = errors.New("this works only in a command run by `lockstep lock`"
 // ErrOtherUser is returned if this process runs as another user than the lockstep process that holds the lock.
 var ErrOtherUser = errors.New("this runs as another user than the `lockstep lock` that holds the lock, and only that user may ask it")
 
-// errStranger is the answer to a process that does not belong to the command. Daemons keep the variables of the command
+// errNotInCommand is the answer to a process that does not belong to the command. Daemons keep the variables of the command
 // that has started them.
-var errStranger = fmt.Errorf("%w: a daemon does not run under the lock of the command that has started it", ErrNoLock)
+var errNotInCommand = fmt.Errorf("%w: a daemon does not run under the lock of the command that has started it", ErrNoLock)
 
-// answered is an error from the lockstep process that holds the lock: its message, and what errors.Is
+// remoteError is an error from the lockstep process that holds the lock: its message, and what errors.Is
 // finds in it.
-type answered struct {
-	words string
-	is    []error
+type remoteError struct {
+	message string
+	is      []error
 }
 
-func (e *answered) Error() string   { return e.words }
-func (e *answered) Unwrap() []error { return e.is }
+func (e *remoteError) Error() string   { return e.message }
+func (e *remoteError) Unwrap() []error { return e.is }
 
-// Ask sends a request to the lockstep process that runs this command. It returns ErrNoLock if there
+// Call sends a request to the lockstep process that runs this command. It returns ErrNoLock if there
 // is no such process, and otherwise the client's errors.
-func Ask(ctx context.Context, q Request) (Answer, error) {
+func Call(ctx context.Context, q Request) (Response, error) {
 	socket, set := os.LookupEnv(Variable)
 	if !set { // env -i and sudo clear it
-		if folder := guard.Scratch(); folder != "" {
-			socket = filepath.Join(folder, name)
+		if parent := guard.Scratch(); parent != "" {
+			socket = filepath.Join(parent, name)
 		}
 	}
 	if socket == "" {
-		return Answer{}, ErrNoLock
+		return Response{}, ErrNoLock
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if errors.Is(err, fs.ErrPermission) {
-		return Answer{}, ErrOtherUser
+		return Response{}, ErrOtherUser
 	}
 	if err != nil {
-		return Answer{}, fmt.Errorf("%w: %w", ErrNoLock, err)
+		return Response{}, fmt.Errorf("%w: %w", ErrNoLock, err)
 	}
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
 	q.PID = os.Getpid()
 	if err := json.NewEncoder(conn).Encode(q); err != nil {
-		return Answer{}, fmt.Errorf("send a request to the lockstep process that holds the lock: %w", err)
+		return Response{}, fmt.Errorf("send a request to the lockstep process that holds the lock: %w", err)
 	}
 	reply, err := bufio.NewReader(io.LimitReader(conn, maxLine)).ReadBytes('\n')
 	if ctx.Err() != nil {
-		return Answer{}, context.Cause(ctx)
+		return Response{}, context.Cause(ctx)
 	}
-	var a Answer
+	var a Response
 	if err == nil {
 		err = json.Unmarshal(reply, &a)
 	}
 	switch {
 	case err != nil:
-		return Answer{}, fmt.Errorf("the lockstep process that holds the lock did not answer: %w", err)
+		return Response{}, fmt.Errorf("the lockstep process that holds the lock did not answer: %w", err)
 	case a.Kind > 0 && a.Kind <= len(kinds):
-		return a, &answered{a.Error, []error{kinds[a.Kind-1], a.Reason}}
+		return a, &remoteError{a.Error, []error{kinds[a.Kind-1], a.Reason}}
 	case a.Error != "":
 		return a, errors.New(a.Error)
 	}

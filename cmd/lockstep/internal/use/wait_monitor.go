@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// sayWaiting is how long lockstep waits before it says what it waits for.
-	sayWaiting = time.Second
-	// sayAgain is the time until it says so again. The time doubles with each message, up to sayAtLeast: CI systems end
-	// a job that says nothing for ten minutes, and some after five.
-	sayAgain   = time.Minute
-	sayAtLeast = 4 * time.Minute
-	// gapPatience is how long the service may be silent while a request waits, unless --timeout says more or less.
-	gapPatience = 30 * time.Second
-	// askPatience bounds how long another lockstep process of this machine may take to answer.
-	askPatience = 10 * time.Second
+	// progressDelay is the delay before the first progress message.
+	progressDelay = time.Second
+	// progressInterval is the delay before the second one. It doubles with each message, up to maxProgressInterval: CI systems kill a
+	// job that prints nothing for ten minutes, and some after five.
+	progressInterval    = time.Minute
+	maxProgressInterval = 4 * time.Minute
+	// outageTimeout is how long the service may be unreachable while a request waits, unless --timeout is set.
+	outageTimeout = 30 * time.Second
+	// socketTimeout bounds how long another lockstep process of this machine may take to answer.
+	socketTimeout = 10 * time.Second
 	// waitSlack is how much longer than --wait a request may take by this process's clock. The service
 	// ends the wait in time unless it does not answer.
 	waitSlack = 2 * time.Second
@@ -54,13 +54,13 @@ var (
 	}
 )
 
-// ownLock returns the error of a request for a lock that is blocked by the one at path.
-func ownLock(path string) error {
+// ownLockError returns the error of a request for a lock that is blocked by the one at path.
+func ownLockError(path string) error {
 	return fmt.Errorf("this command runs under %s, and %w", path, errOwnLock)
 }
 
-// patience is that of a request for locks that may have to wait.
-type patience struct {
+// waitMonitor reports progress while an acquire is queued, and cancels the wait when it cannot succeed.
+type waitMonitor struct {
 	out cli.Output
 	// timeout is the value of --timeout.
 	timeout time.Duration
@@ -72,39 +72,38 @@ type patience struct {
 	quiet bool
 	// latest: give up for a newer request.
 	latest bool
-	giveUp context.CancelCauseFunc
+	cancel context.CancelCauseFunc
 }
 
-// watched returns a context for the request, which ends when waiting has become pointless: the service
-// is silent, or a command above this one holds the lock. Meanwhile the user is told what the request
-// waits for. The caller must call the returned function when the request has ended.
-func (w *patience) watched(ctx context.Context, limit time.Duration) (context.Context, func()) {
-	ctx, w.giveUp = context.WithCancelCause(ctx)
-	stop := func() { w.giveUp(nil) }
+// start starts the monitor and returns a context for the request. The context ends if the service stops answering, or if
+// an enclosing command holds the lock. The caller must call the returned function when the request has ended.
+func (w *waitMonitor) start(ctx context.Context, limit time.Duration) (context.Context, func()) {
+	ctx, w.cancel = context.WithCancelCause(ctx)
+	stop := func() { w.cancel(nil) }
 	if limit > 0 {
-		timer := time.AfterFunc(limit+waitSlack, func() { w.giveUp(w.silence()) })
-		stop = func() { timer.Stop(); w.giveUp(nil) }
+		timer := time.AfterFunc(limit+waitSlack, func() { w.cancel(w.silenceError()) })
+		stop = func() { timer.Stop(); w.cancel(nil) }
 	}
-	go w.report(ctx)
-	go w.listen(ctx)
+	go w.reportProgress(ctx)
+	go w.watchSession(ctx)
 	if w.latest {
-		go w.yield(ctx)
+		go w.cancelIfSuperseded(ctx)
 	}
 	return ctx, stop
 }
 
-// most is how long the service may be silent.
-func (w *patience) most() time.Duration {
+// limit is how long the service may be silent.
+func (w *waitMonitor) limit() time.Duration {
 	if w.timeout == cli.DefaultTimeout {
-		return gapPatience
+		return outageTimeout
 	}
 	return w.timeout
 }
 
-// listen gives up when the service has not answered for too long.
-func (w *patience) listen(ctx context.Context) {
-	if w.validity() > w.most() {
-		w.ask(ctx)
+// watchSession cancels the wait when the service has not answered for too long.
+func (w *waitMonitor) watchSession(ctx context.Context) {
+	if w.validity() > w.limit() {
+		w.pollService(ctx)
 		return
 	}
 	var silence <-chan time.Time
@@ -116,12 +115,12 @@ func (w *patience) listen(ctx context.Context) {
 			case !open:
 				return // the request has ended with the session
 			case e.State == client.StateJeopardy:
-				silence = time.After(w.most() - w.validity())
+				silence = time.After(w.limit() - w.validity())
 			case e.State == client.StateAlive:
 				silence = nil
 			}
 		case <-silence:
-			w.giveUp(w.silence())
+			w.cancel(w.silenceError())
 			return
 		case <-ctx.Done():
 			return
@@ -129,8 +128,8 @@ func (w *patience) listen(ctx context.Context) {
 	}
 }
 
-// silence returns why the service does not answer.
-func (w *patience) silence() error {
+// silenceError returns why the service does not answer.
+func (w *waitMonitor) silenceError() error {
 	if refused := w.session.Refusal(); refused != nil {
 		return refused
 	}
@@ -138,23 +137,22 @@ func (w *patience) silence() error {
 }
 
 // validity is how long the service has been silent when the session enters jeopardy.
-func (w *patience) validity() time.Duration { return w.session.TTL() - w.session.Grace() }
+func (w *waitMonitor) validity() time.Duration { return w.session.TTL() - w.session.Grace() }
 
-// ask does the same as listen for a session with a long TTL, which notices only after minutes that the
-// service is silent.
-func (w *patience) ask(ctx context.Context) {
+// pollService replaces watchSession for a session with a long TTL, which would take minutes to notice an outage.
+func (w *waitMonitor) pollService(ctx context.Context) {
 	heard := time.Now()
 	for {
 		asked := time.Now()
-		asking, cancel := context.WithDeadline(ctx, heard.Add(w.most()))
+		asking, cancel := context.WithDeadline(ctx, heard.Add(w.limit()))
 		_, err := w.client.Explain(asking, w.paths[0], 1)
 		cancel()
 		pause := 50 * time.Millisecond
 		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
-			heard, pause = asked, max(w.most()/2, time.Second)
+			heard, pause = asked, max(w.limit()/2, time.Second)
 		}
-		if time.Since(heard) >= w.most() {
-			w.giveUp(w.silence())
+		if time.Since(heard) >= w.limit() {
+			w.cancel(w.silenceError())
 			return
 		}
 		if !cli.Sleep(ctx, pause) {
@@ -163,15 +161,15 @@ func (w *patience) ask(ctx context.Context) {
 	}
 }
 
-// report says what the request waits for, soon and then more rarely.
-func (w *patience) report(ctx context.Context) {
-	for pause, next := sayWaiting, sayAgain; cli.Sleep(ctx, pause); pause, next = next, min(2*next, sayAtLeast) {
-		why, own := w.why(ctx)
+// reportProgress prints what the request is waiting for, at increasing intervals.
+func (w *waitMonitor) reportProgress(ctx context.Context) {
+	for pause, next := progressDelay, progressInterval; cli.Sleep(ctx, pause); pause, next = next, min(2*next, maxProgressInterval) {
+		why, own := w.blocker(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case own != "":
-			w.giveUp(ownLock(own))
+			w.cancel(ownLockError(own))
 			return
 		case w.quiet:
 			continue
@@ -180,9 +178,9 @@ func (w *patience) report(ctx context.Context) {
 	}
 }
 
-// holdingOn returns a context for a wait between the grant and the start of the command. It ends with the locks. If the
-// request had a limit, it ends with that, but lasts at least endPatience.
-func holdingOn(ctx context.Context, all *client.Grants, f lockFlags) (context.Context, context.CancelFunc) {
+// startupContext returns a context for a wait between the grant and the start of the command. It ends when the locks are lost.
+// If the request had a time limit, it also ends then, but not before cli.EndTimeout.
+func startupContext(ctx context.Context, all *client.Grants, f lockFlags) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(all.Context(), cancel)
 	if f.try || f.skip || f.waitSet {
@@ -191,25 +189,25 @@ func holdingOn(ctx context.Context, all *client.Grants, f lockFlags) (context.Co
 	return ctx, cancel
 }
 
-// attended reports whether a person or a CI system reads the messages as they come. Cron would mail them.
-func attended(out cli.Output) bool {
-	return cli.IsTerminal(out.Stderr) || os.Getenv("CI") != "" || pipeline(os.Getenv) != ""
+// isInteractive reports whether a person or a CI system reads the messages as they come. Cron would mail them.
+func isInteractive(out cli.Output) bool {
+	return cli.IsTerminal(out.Stderr) || os.Getenv("CI") != "" || ciJob(os.Getenv) != ""
 }
 
-// sayWhile prints a message after a pause and then from time to time, until the returned function is called.
-func sayWhile(out cli.Output, pause time.Duration, message string) (stop func()) {
+// showProgress prints a message after a pause and then from time to time, until the returned function is called.
+func showProgress(out cli.Output, pause time.Duration, message string) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		for ; cli.Sleep(ctx, pause); pause = sayAtLeast {
+		for ; cli.Sleep(ctx, pause); pause = maxProgressInterval {
 			out.Notef("%s", message)
 		}
 	}()
 	return stop
 }
 
-// why returns what blocks the request, as the end of a sentence. If that is a lock that this process runs
+// blocker returns what blocks the request, as the end of a sentence. If that is a lock that this process runs
 // under, own is its path.
-func (w *patience) why(ctx context.Context) (why, own string) {
+func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
 	ctx, cancel := context.WithTimeout(ctx, w.timeout)
 	defer cancel()
 	x, err := w.client.Explain(ctx, w.paths[0], client.MaxExplained)
@@ -227,20 +225,20 @@ func (w *patience) why(ctx context.Context) (why, own string) {
 			break
 		}
 	}
-	return why, w.forItself(ctx, x, &x.Waiters[i])
+	return why, w.selfDeadlock(ctx, x, &x.Waiters[i])
 }
 
-// forItself returns the lock that a request would wait for without end, because this process runs under
-// it. The request may also be behind one that waits for it. forItself returns "" if there is none.
-func (w *patience) forItself(ctx context.Context, x *client.Explanation, waiter *client.ExplainedWaiter) string {
-	sessions := above(w.client)
+// selfDeadlock returns the lock of an enclosing command that blocks the request forever, directly or through a request ahead
+// of it. It returns "" if no such lock exists.
+func (w *waitMonitor) selfDeadlock(ctx context.Context, x *client.Explanation, waiter *client.ExplainedWaiter) string {
+	sessions := outerSessions(w.client)
 	for range maxFollowed {
 		if own := blockedBy(waiter, sessions); own != "" || len(sessions) == 0 {
 			return own
 		}
 		i := slices.IndexFunc(waiter.Blockers, func(b client.Blocker) bool { return b.Ahead != nil && b.Ahead.Deadline == 0 })
 		if i < 0 {
-			return "" // the others go on, or give up in time
+			return "" // the requests ahead will be granted or time out
 		}
 		ahead := waiter.Blockers[i].Ahead
 		is := func(w client.ExplainedWaiter) bool { return w.Waiter == ahead.Waiter }
@@ -260,8 +258,8 @@ func (w *patience) forItself(ctx context.Context, x *client.Explanation, waiter 
 	return ""
 }
 
-// blockedBy returns the lock because of which a request cannot be granted before one of the sessions has
-// ended, or "". Permits do not block it if others hold enough of them.
+// blockedBy returns a lock of the given sessions that blocks the request, or "". Their permits block it only if the
+// remaining permits cannot suffice.
 func blockedBy(waiter *client.ExplainedWaiter, sessions []client.SessionID) string {
 	held := map[string]uint32{}
 	for _, b := range waiter.Blockers {
@@ -280,8 +278,8 @@ func blockedBy(waiter *client.ExplainedWaiter, sessions []client.SessionID) stri
 	return ""
 }
 
-// tellHolder says who holds the locks if that is why they were not acquired, and reports whether it did.
-func tellHolder(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error) (told bool) {
+// printHolder prints who holds the locks if that is why they were not acquired, and reports whether it did.
+func printHolder(ctx context.Context, out cli.Output, c *client.Client, paths []string, err error) (printed bool) {
 	if !errors.Is(err, client.ErrHeld) && !errors.Is(err, client.ErrTimeout) || ctx.Err() != nil {
 		return false
 	}
@@ -291,23 +289,23 @@ func tellHolder(ctx context.Context, out cli.Output, c *client.Client, paths []s
 	for _, path := range paths {
 		x, err := c.Explain(ctx, path, 1)
 		if err != nil {
-			return told // the error of the request says enough
+			return printed // the error of the request says enough
 		}
 		if held := render.Held(x); held != "" {
 			out.Notef("%s", held)
-			told = true
+			printed = true
 		}
 	}
-	return told
+	return printed
 }
 
-// above returns the sessions whose locks this process runs under: those of the "lockstep lock" commands that it belongs
-// to. A handle in the environment proves nothing, because daemons keep it.
-func above(c *client.Client) (sessions []client.SessionID) {
-	now, _ := askAbove(context.Background(), socket.Request{}) // without an answer, this process runs under none
-	for _, level := range now.Above {
-		id, err := strconv.ParseUint(level.Session[strings.LastIndexByte(level.Session, ':')+1:], 10, 64)
-		if session := client.SessionID(id); err == nil && level.Session == named(c, session) {
+// outerSessions returns the sessions of the enclosing "lockstep lock" commands. It ignores a handle in the environment, because
+// daemons inherit it.
+func outerSessions(c *client.Client) (sessions []client.SessionID) {
+	now, _ := queryOuter(context.Background(), socket.Request{}) // without an answer, this process runs under none
+	for _, outer := range now.Above {
+		id, err := strconv.ParseUint(outer.Session[strings.LastIndexByte(outer.Session, ':')+1:], 10, 64)
+		if session := client.SessionID(id); err == nil && outer.Session == sessionName(c, session) {
 			sessions = append(sessions, session)
 		}
 	}
@@ -324,27 +322,27 @@ func handleHint(c *client.Client, holder *client.GrantInfo) string {
 		": a step of that pipeline needs no \"lockstep lock\" for it, but \"lockstep renew\""
 }
 
-// inside tells the service which locks stay held while a session's request waits, so that it finds deadlocks.
-func inside(c *client.Client) client.SessionOption {
+// withOuterSessions tells the service which locks stay held while a session's request waits, so that it finds deadlocks.
+func withOuterSessions(c *client.Client) client.SessionOption {
 	var outers []client.Outer
-	for _, session := range above(c) {
+	for _, session := range outerSessions(c) {
 		outers = append(outers, client.Outer{Session: session, Owner: lockOwner})
 	}
 	slices.Reverse(outers) // the innermost comes last
 	return client.WithOuters(outers...)
 }
 
-// heldAbove returns the lock because of which a request was refused, if this process runs under that lock, or "".
-// Others may give permits back, unless that is a deadlock.
-func heldAbove(c *client.Client, err error) string {
+// heldByOuter returns the lock that caused err if an enclosing command holds it, and otherwise "". Permits count only in a
+// deadlock, because other holders may release theirs.
+func heldByOuter(c *client.Client, err error) string {
 	h := holderOf(err)
-	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(above(c), h.Session) {
+	if h != nil && (h.Permits == 0 || errors.Is(err, client.ReasonDeadlock)) && slices.Contains(outerSessions(c), h.Session) {
 		return h.Path
 	}
 	return ""
 }
 
-// holderOf returns the holder because of which a request was refused, or nil.
+// holderOf returns the holder that caused a refusal, or nil.
 func holderOf(err error) *client.GrantInfo {
 	if e, is := errors.AsType[*client.Error](err); is {
 		return e.Holder
@@ -352,7 +350,7 @@ func holderOf(err error) *client.GrantInfo {
 	return nil
 }
 
-// named returns the name of a session among those of several clusters.
-func named(c *client.Client, session client.SessionID) string {
+// sessionName returns a name for a session that is unique across clusters and epochs.
+func sessionName(c *client.Client, session client.SessionID) string {
 	return fmt.Sprintf("%s:%d:%d", c.Cluster(), c.Epoch(), session)
 }
