@@ -85,7 +85,7 @@ func TestOneBackupIsRestoredTwice(t *testing.T) {
 		config := filepath.Join(c.Data, restored.Name, "node.yaml")
 		code, out = c.Run(t, "backup", "restore", file, "--node-config", config)
 		assert.Equal(t, 1, code, out)
-		assert.Contains(t, out, "nodes of the old cluster still run: "+left.Name+";")
+		assert.Contains(t, out, "nodes of the old cluster are still running: "+left.Name+";")
 		left.Kill(t)
 		c.Wipe(t, left)
 		before = highest.Load()

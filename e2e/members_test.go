@@ -55,7 +55,7 @@ func TestWipedNodeIsReplaced(t *testing.T) {
 	assert.Empty(t, status.ClusterID)
 	code, out = c.Run(t, "status", "--wait", "1ms")
 	assert.Equal(t, 69, code, out)
-	assert.Contains(t, out, "not all members take part and are up to date after 1ms: "+wiped.Name)
+	assert.Contains(t, out, "not all members have joined and are up to date after 1ms: "+wiped.Name)
 	code, out = c.Run(t, "members", "replace", wiped.Name)
 	require.Zero(t, code, out)
 	assert.Contains(t, out, wiped.Name+" is back with its new disk.")
@@ -182,7 +182,7 @@ func TestInterruptedAddingStands(t *testing.T) {
 	add.Line(t, "Waiting for n2 to start")
 	add.Signal(t, 2)
 	assert.Equal(t, 130, add.Wait(t))
-	add.Line(t, "lockstep: the change goes on without this command")
+	add.Line(t, "lockstep: the change continues without this command")
 	harness.Eventually(t, "the history to say who added n2, and on which machine", func() bool {
 		h := history(t, c, "--action", "members-changed")
 		return len(h.Records) == 1 && h.Records[0].Host != "" && strings.HasSuffix(h.Records[0].Client, "] members")

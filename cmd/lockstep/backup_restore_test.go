@@ -63,5 +63,5 @@ func TestRestoreAsInKubernetes(t *testing.T) {
 	var out bytes.Buffer
 	code, _ := run(args, io.Discard, &out)
 	assert.Equal(t, cli.ExitFailure, code)
-	assert.Contains(t, out.String(), dir+" has no file with the name of a backup")
+	assert.Contains(t, out.String(), dir+" contains no backup file")
 }

@@ -39,7 +39,7 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"a path twice", "lock /x /y shared:/x -- ls", "/x is named twice: name each lock once"},
 		{"too many paths", "lock" + strings.Repeat(" /x", 65) + " -- ls", "65 locks are asked for at once, at most 64 are allowed"},
 		{"more permits than there are, before a path", "lock /x 6of5:/y -- ls", "permits 6/5: want a part of the total"},
-		{"no mode before a path", "lock /x c:/y -- ls", `there is no mode "c"`},
+		{"no mode before a path", "lock /x c:/y -- ls", `unknown mode "c"`},
 		{"no exit code", "lock /x --conflict-exit-code 256 -- ls", "want 0 to 255"},
 		{"what is no path", "convert X /a /b", `unexpected argument "/b"`},
 		{"try and wait", "lock /x --try --wait 3s -- ls", "--try does not wait, but --wait does"},

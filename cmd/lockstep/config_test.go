@@ -56,7 +56,7 @@ func TestConfigIsWrittenAndShown(t *testing.T) {
 	out, _ := lockstepSays(t, cli.ExitOK, "config")
 	assert.Regexp(t, `cluster +orders +\S+client.yaml:2\n`, out)
 	assert.Regexp(t, `endpoints +10.0.0.1:7411,10.0.0.2:7411 +\S+client.yaml:3\n`, out)
-	assert.Contains(t, out, "The certificate is that of backup and is valid until "+time.Now().UTC().Format("2006-"))
+	assert.Contains(t, out, "The certificate belongs to backup and is valid until "+time.Now().UTC().Format("2006-"))
 
 	_, errs = lockstepSays(t, cli.ExitUsage, "config add orders --endpoints 10.0.0.9:7411"+flags)
 	assert.Contains(t, errs, "client.yaml:2; to replace it: --replace")

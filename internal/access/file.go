@@ -13,7 +13,7 @@ import (
 )
 
 // ErrFile is wrapped by all errors about an unusable ACL file.
-var ErrFile = errors.New("the file with the rights")
+var ErrFile = errors.New("the ACL file")
 
 // file has the fields that `lockstep acl -o yaml` prints. Parse ignores the informational ones.
 type file struct {

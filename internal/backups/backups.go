@@ -154,7 +154,7 @@ func Newest(directory string) (file string, err error) {
 		}
 	}
 	if file == "" && err == nil {
-		err = fmt.Errorf("%s has no file with the name of a backup, such as orders-20260501T030000Z.backup", directory)
+		err = fmt.Errorf("%s contains no backup file, such as orders-20260501T030000Z.backup", directory)
 	}
 	return file, err
 }

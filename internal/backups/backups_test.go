@@ -113,7 +113,7 @@ func TestFileInNoDirectory(t *testing.T) {
 func TestNewestBackupOfAnySeries(t *testing.T) {
 	dir, at := t.TempDir(), time.Date(2026, 5, 1, 3, 0, 0, 0, time.UTC)
 	_, err := Newest(dir)
-	require.ErrorContains(t, err, "no file with the name of a backup")
+	require.ErrorContains(t, err, "contains no backup file")
 	for _, name := range []string{
 		Name("orders-n1", at), Name("orders", at.Add(time.Hour)), Name("a", at),
 		"orders-notes.backup", "z.backup", tempPrefix + Name("a", at.Add(2*time.Hour)) + "-1",
@@ -204,7 +204,7 @@ func TestScheduledBackupsDoNotFillTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		last := run(t, &Schedule{Directory: dir, Series: "x", Every: time.Hour, Keep: 1, MinFree: 1 << 60, Source: state}, 2*time.Hour)
-		assert.Contains(t, last.GetProblem(), "make room")
+		assert.Contains(t, last.GetProblem(), "free some space")
 	})
 	assert.Empty(t, names(t, dir))
 }

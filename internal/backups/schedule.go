@@ -68,7 +68,7 @@ func (s *Schedule) Run(ctx context.Context) {
 			wait = min(retryAfter, s.Every)
 			next.Problem = err.Error()
 			next.Failures++
-			s.Logger.Error("the backup failed, trying again", "error", err, "directory", s.Directory, "again_in", wait)
+			s.Logger.Error("backup failed; retrying", "error", err, "directory", s.Directory, "again_in", wait)
 		}
 		state = next
 		s.Report(state)

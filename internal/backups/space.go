@@ -34,7 +34,7 @@ func (s *spaceCheckingWriter) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		if free < s.minFree {
-			return 0, fmt.Errorf("%w: %s has %d MiB left, and the node needs %d MiB: make room, or keep fewer backups",
+			return 0, fmt.Errorf("%w: %s has %d MiB left, and the node needs %d MiB: free some space, or keep fewer backups",
 				ErrSpace, s.directory, free>>20, s.minFree>>20)
 		}
 		s.left = spaceCheckBytes

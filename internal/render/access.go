@@ -33,7 +33,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 		return Document(w, f, a)
 	}
 	if len(a.Rules)+len(a.Quotas)+len(a.Revoked) == 0 && a.Operator {
-		return emptyResult("There are no rules, so every client may do everything. To see how to begin:\n  lockstep acl allow --help\n")
+		return emptyResult("There are no rules, so every client may do everything. To get started:\n  lockstep acl allow --help\n")
 	}
 	var p page
 	switch {
@@ -51,7 +51,7 @@ func WriteAccess(w io.Writer, f Format, a Access) error {
 		}
 		p.table(t)
 		for _, idle := range access.List(a.ACL).Idle() {
-			p.printf("\nThe rule %q gives nothing beyond the rule %q.\n", idle.Rule, idle.By)
+			p.printf("\nThe rule %q is already covered by the rule %q.\n", idle.Rule, idle.By)
 		}
 	}
 	quotas := newTable("QUOTA OF", "SESSIONS>", "LOCKS>", "WAITERS>", "WATCHES>", "REQUESTS/S>", "PRIORITY BELOW>")
@@ -156,7 +156,7 @@ func Losses(losses []access.Loss) string {
 	for _, l := range losses {
 		var parts []string
 		if l.Everything {
-			parts = append(parts, "has no right left")
+			parts = append(parts, "has no rights left")
 		}
 		if len(l.Held) > 0 {
 			parts = append(parts, fmt.Sprintf("keeps %s until it releases them (%s)", counted(len(l.Held), "lock"), abbreviate(l.Held)))

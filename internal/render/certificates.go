@@ -60,7 +60,7 @@ func (c *Cluster) Expiries(now time.Time) []string {
 	}
 	for _, a := range c.Authorities {
 		for _, w := range Expiry(fmt.Sprintf("the certificate authority %q (%s)", a.Name, a.ID), a.ValidUntil, now) {
-			all = append(all, w+", and all certificates that it issued with it")
+			all = append(all, w+", along with all certificates that it issued")
 		}
 	}
 	return all

@@ -100,7 +100,7 @@ func (p *page) connection(c Connection) {
 	if c.Certificate.Problem != "" {
 		return
 	}
-	p.printf("\nThe certificate is that of %s and is valid until %s.\n",
+	p.printf("\nThe certificate belongs to %s and is valid until %s.\n",
 		c.Certificate.Principal, c.Certificate.ValidUntil.Format(time.RFC3339))
 	if c.Certificate.Warning != "" {
 		p.printf("Warning: %s. Ask the operator of the cluster for a new one.\n", c.Certificate.Warning)

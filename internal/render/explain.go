@@ -102,13 +102,13 @@ func WriteExplained(w io.Writer, f Format, x Explained) error {
 		p.printf("\n%d more are waiting behind these; to see them: --waiters %d\n", more, min(100, more+len(x.Waiters)))
 	}
 	if len(x.Taken) > 0 {
-		p.printf("\nTaken away by operators lately:\n")
+		p.printf("\nTaken away by operators recently:\n")
 		for i := range x.Taken {
 			p.printf("   - %s\n", taken(&x.Taken[i], time.Now()))
 		}
 	}
 	if x.Unknown != "" {
-		p.printf("\nWhether an operator has taken it away lately is not known: %s.\n", x.Unknown)
+		p.printf("\nCannot tell whether an operator recently took it away: %s.\n", x.Unknown)
 	}
 	if len(x.Do) > 0 {
 		p.printf("\nWhat you can do:\n")

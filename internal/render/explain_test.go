@@ -118,7 +118,7 @@ func TestExplainSaysWhyAndWhatToDo(t *testing.T) {
 			"a priority",
 			client.Rules{Policy: client.PolicyPriority},
 			client.Blocker{Path: "/a", Ahead: &client.WaiterInfo{Path: "/a", Session: 7, Mode: client.ModeShared, Priority: 5}},
-			"session 7 (build@host), which waits for /a, is ahead of it (shared): its priority is 5, that of this request 1", nil,
+			"session 7 (build@host), which waits for /a, is ahead of it (shared): its priority is 5, and this request's is 1", nil,
 		},
 		{
 			"a conversion",
@@ -205,21 +205,22 @@ func TestExplainSaysWhetherALockMayBeFreed(t *testing.T) {
 	}{
 		"running": {
 			client.SessionInfo{State: client.StateAlive, Heard: time.Second, Address: "10.0.0.7:5000"},
-			"from 10.0.0.7:5000, for 1m. Its last heartbeat came 1s ago. If it runs, and you free the lock, it is told to stop", "--force --token 9",
+			"from 10.0.0.7:5000, for 1m. Its last heartbeat came 1s ago. If it is running and you free the lock, it is told to stop",
+			"--force --token 9",
 		},
 		"silent": {
 			client.SessionInfo{State: client.StateJeopardy, Heard: 8 * time.Second},
 			"Its last heartbeat came 8s ago: it has died, hangs, or has lost the network. " +
-				"Unless it comes back, the lock is freed by itself in 2s, so wait.", "--force --now --token 9",
+				"Unless it comes back, the lock is freed automatically in 2s, so wait.", "--force --now --token 9",
 		},
 		"no longer connected": {
 			client.SessionInfo{State: client.StateAlive, Heard: 2 * time.Second},
-			"and it has no connection now: it has probably died. Unless it comes back, the lock is freed by itself in 8s.",
+			"and it has no connection now: it has probably died. Unless it comes back, the lock is freed automatically in 8s.",
 			"--force --now --token 9",
 		},
 		"pipeline": {
 			client.SessionInfo{State: client.StateAlive, Left: true, Heard: 4 * time.Second},
-			"It was renewed 4s ago, and is freed by itself in 6s.", "--force --now --token 9",
+			"It was renewed 4s ago, and is freed automatically in 6s.", "--force --now --token 9",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

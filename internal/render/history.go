@@ -140,7 +140,7 @@ func TakenAway(path string, by *client.Revoker) string {
 
 // taken says who took a lock away from whom.
 func taken(r *admin.HistoryRecord, now time.Time) string {
-	from, did := cmp.Or(clientOf(r), r.Principal, "a holder that had gone"), "took %[4]s away from %[3]s"
+	from, did := cmp.Or(clientOf(r), r.Principal, "a former holder"), "took %[4]s away from %[3]s"
 	if r.Action == "revoking" {
 		did = "asked %[3]s to release %[4]s"
 	}

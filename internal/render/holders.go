@@ -58,7 +58,8 @@ func (t *explainer) releaseAdvice(g *client.GrantInfo, s *client.SessionInfo) st
 	ends := "in " + span(s.TTL-heard)
 	switch {
 	case g.Session == 0:
-		return "Its command has failed or was killed, and nothing frees the lock by itself. Check what the command has left behind, then free it."
+		return "Its command has failed or was killed, and nothing frees the lock automatically. Check what the command has left behind, " +
+			"then free it."
 	case g.Lease:
 		return leaseReleaseAdvice(g, t.Lock.Now)
 	case s.Session == 0:
@@ -67,19 +68,19 @@ func (t *explainer) releaseAdvice(g *client.GrantInfo, s *client.SessionInfo) st
 		return "Its session has ended, and the lock is being freed."
 	case s.Left:
 		return fmt.Sprintf("It is kept for the next step of a pipeline, without a process. "+
-			"It was renewed %s ago, and is freed by itself %s. If that pipeline has ended, you can free it now, with --now.", span(heard), ends)
+			"It was renewed %s ago, and is freed automatically %s. If that pipeline has ended, you can free it now, with --now.", span(heard), ends)
 	case g.Revocation != 0:
 		return "It has been asked to release the lock, and is stopping. The lock is free when it has stopped."
 	case s.Heard > 0 && s.Address == "" && heard <= s.TTL/2:
 		return fmt.Sprintf("Its last heartbeat came %s ago, and it has no connection now: it has probably died. "+
-			"Unless it comes back, the lock is freed by itself %s.", span(heard), ends)
+			"Unless it comes back, the lock is freed automatically %s.", span(heard), ends)
 	case probablyDead(s):
 		return fmt.Sprintf("Its last heartbeat came %s ago: it has died, hangs, or has lost the network. "+
-			"Unless it comes back, the lock is freed by itself %s, so wait.", span(heard), ends)
+			"Unless it comes back, the lock is freed automatically %s, so wait.", span(heard), ends)
 	case s.Heard > 0:
 		return fmt.Sprintf("Its last heartbeat came %s ago. "+
-			"If it runs, and you free the lock, it is told to stop, and its work ends unfinished. "+
-			"If it has died since, the lock is freed by itself %s.", span(heard), ends)
+			"If it is running and you free the lock, it is told to stop, and its work ends unfinished. "+
+			"If it has died since, the lock is freed automatically %s.", span(heard), ends)
 	default:
 		return "The node that answers does not know when its last heartbeat came."
 	}

@@ -64,7 +64,7 @@ func leaseReleaseAdvice(g *client.GrantInfo, now client.LogTime) string {
 	text := "The lease " + leaseEnds(g, now) + ". "
 	switch {
 	case g.Until == 0:
-		return text + "The service cannot tell whether its holder still runs. If you know that it has ended, free the lock with --now."
+		return text + "The service cannot tell whether its holder is still running. If you know that it has ended, free the lock with --now."
 	case g.Revocation != 0:
 		return text + "Its holder may act until then, so wait."
 	default:

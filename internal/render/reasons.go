@@ -209,7 +209,7 @@ func (t *explainer) behind(w *client.ExplainedWaiter, o *client.Blocker) string 
 		why = "it already has a grant, and conversions are served before new requests"
 	case t.Rules.Policy == client.PolicyPriority && a.Priority != w.Priority,
 		t.Rules.Policy == client.PolicyHybrid && a.Priority != w.Priority:
-		why = fmt.Sprintf("its priority is %d, that of this request %d", a.Priority, w.Priority)
+		why = fmt.Sprintf("its priority is %d, and this request's is %d", a.Priority, w.Priority)
 	case t.Rules.Policy == client.PolicyDeadline && a.Deadline != 0 && (w.Deadline == 0 || a.Deadline < w.Deadline):
 		why = "its deadline is earlier"
 	case t.Rules.Policy == client.PolicyRandom:
@@ -300,7 +300,7 @@ func Blocked(x *client.Explanation, w *client.ExplainedWaiter) string {
 		}
 	}
 	if w.Hidden && ahead == "" {
-		return ", which somebody blocks whom you may not see"
+		return ", which is blocked by a client that you may not see"
 	}
 	return ahead
 }

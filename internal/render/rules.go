@@ -78,7 +78,7 @@ func blockerOf(d admin.Deadlock, i int) string {
 	case token == 0:
 		return "behind " + next
 	case d.Length == 1:
-		next = "a command around it"
+		next = "an enclosing command"
 	}
 	return fmt.Sprintf("which %s kept locked (token %v)", next, token)
 }

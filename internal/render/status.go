@@ -86,7 +86,7 @@ func NewCluster(nodes []Node) Cluster {
 	for i, n := range nodes {
 		nodes[i].Replica = replicas[n.Node]
 		if c.Quorum && members[c.Leader] && n.Status != nil && !members[n.Node] { // it may never learn of its removal
-			nodes[i].Problem = cmp.Or(n.Problem, n.Node+" is no member of the cluster any more, but still runs: stop it")
+			nodes[i].Problem = cmp.Or(n.Problem, n.Node+" is no longer a member of the cluster, but is still running: stop it")
 		}
 	}
 	c.Authorities = authorities(nodes)
@@ -154,7 +154,7 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	switch {
 	case leader != nil && leader.CountsHidden:
 		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. "+
-			"How much is locked is only shown to those who may read everything.\n",
+			"Counts are shown only to clients that may read everything.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case leader != nil:
 		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers; %s, %s, %s, last token %v.\n",
@@ -178,9 +178,9 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 	case 2*answering > voters && slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.Status != nil && n.Status.Waits != "" }):
 		p.printf("No leader yet. The lines above say what the nodes wait for. Until then, locks can be neither taken nor released.\n")
 	case 2*answering > voters:
-		p.printf("No leader right now, but %d of %d voters answer. They are electing one; look again in a few seconds. Until then,\n"+
+		p.printf("No leader right now, but %d of %d voters answer. They are electing one; check again in a few seconds. Until then,\n"+
 			"locks can be neither taken nor released, and holders keep theirs while they are valid.\n"+
-			"If this lasts, the nodes do not reach each other: "+checkPorts+".\n",
+			"If this persists, the nodes cannot reach each other: "+checkPorts+".\n",
 			answering, voters)
 	default:
 		p.printf("No quorum: %d of %d voters answer, and none of them is the leader. Locks can be neither taken nor released,\n"+

@@ -24,17 +24,18 @@ func (c *Cluster) HealthWarnings() []string {
 			continue
 		}
 		if free := n.Status.DiskFree; free > 0 && free < lowDisk {
-			then := "a node stops when it cannot write, and does not start with less than disk.min-free (%s by default), so make room"
+			then := "a node stops when it cannot write, and does not start with less than disk.min-free (%s by default), so free some space"
 			if free < minFree {
-				then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; make room before you stop it"
+				then = "THE NODE WOULD NOT START AGAIN, unless its disk.min-free is lower than the default of %s; free some space before you stop it"
 			}
 			all = append(all, fmt.Sprintf("the disk of %s is nearly full: %s are free; "+then, n.Node, Size(int64(free)), Size(minFree)))
 		}
 		if c.Quorum && n.Status.Role == "candidate" && n.Problem == "" {
-			all = append(all, fmt.Sprintf("%s runs, but does not hear the leader %s; if this lasts, %s", n.Node, c.Leader, checkPorts))
+			all = append(all, fmt.Sprintf("%s is running, but gets no heartbeats from the leader %s; if this persists, %s",
+				n.Node, c.Leader, checkPorts))
 		}
 		if lost := n.Status.AuditLost; lost > 0 {
-			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or its disk did not take them; "+
+			all = append(all, fmt.Sprintf("the audit log of %s lacks %s, because they came too fast or could not be written; "+
 				"its own log says which", n.Node, counted(lost, "record")))
 		}
 	}
@@ -67,7 +68,7 @@ func (c *Cluster) tooFar() string {
 		return ""
 	}
 	need := (roundTripsPerTimeout*trip + time.Second - 1).Truncate(time.Second)
-	return fmt.Sprintf("%s are too far apart for their timeouts: a message and its answer take %s, and raft.heartbeat-timeout is %s; "+
+	return fmt.Sprintf("%s are too far apart for their timeouts: a round trip takes %s, and raft.heartbeat-timeout is %s; "+
 		"set raft.heartbeat-timeout and raft.election-timeout to %s on all nodes, and restart one after the other",
 		pair, span(trip), span(timeout), need)
 }

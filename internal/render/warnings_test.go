@@ -34,7 +34,7 @@ func TestStatusWarnsInTime(t *testing.T) {
 		"audit":         {func(s *admin.Status) { s.AuditLost = 3 }, "the audit log of n2 lacks 3 records"},
 		"far": {
 			func(s *admin.Status) { s.Distances[0].RoundTrip = 800 * time.Millisecond },
-			"n2 and n9 are too far apart for their timeouts: a message and its answer take 800ms, and raft.heartbeat-timeout is 750ms; " +
+			"n2 and n9 are too far apart for their timeouts: a round trip takes 800ms, and raft.heartbeat-timeout is 750ms; " +
 				"set raft.heartbeat-timeout and raft.election-timeout to 4s",
 		},
 	} {
@@ -53,7 +53,7 @@ func TestNodeThatDoesNotHearTheLeaderIsATrouble(t *testing.T) {
 	c := Cluster{Nodes: []Node{{Node: "n2", Status: &admin.Status{Role: "candidate"}}}}
 	assert.Empty(t, c.HealthWarnings(), "it is an election")
 	c.Quorum, c.Leader = true, "n1"
-	assert.Contains(t, strings.Join(c.HealthWarnings(), ""), "n2 runs, but does not hear the leader n1")
+	assert.Contains(t, strings.Join(c.HealthWarnings(), ""), "n2 is running, but gets no heartbeats from the leader n1")
 }
 
 func TestBackupOfAStoppedNodeSaysSoOnALineOfItsOwn(t *testing.T) {

@@ -14,4 +14,4 @@ var ErrConfig = errors.New("the configuration cannot be used")
 var ErrNoStatus = errors.New("the status is unknown")
 
 // errNeedsQuorum is returned if a read fails that --stale might have allowed.
-var errNeedsQuorum = errors.New("an answer that is up to date needs a quorum")
+var errNeedsQuorum = errors.New("an up-to-date answer needs a quorum")

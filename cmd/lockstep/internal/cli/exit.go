@@ -72,7 +72,7 @@ type exitRule struct {
 
 // specificExits lists root causes, which matter more than any error that wraps them. The first match wins.
 var specificExits = []exitRule{
-	{syscall.EMFILE, ExitSystem, "this process may open too few files; raise the limit: ulimit -n 1024"},
+	{syscall.EMFILE, ExitSystem, "the limit of open files is too low; raise the limit: ulimit -n 1024"},
 	{syscall.ENFILE, ExitSystem, "this machine has too many open files: see fs.file-max"},
 	{certs.ErrUnknownAuthority, ExitNotPermitted, "use the endpoints and the certificates of one cluster; " +
 		"to see which are used, and why: lockstep config"},
@@ -81,9 +81,9 @@ var specificExits = []exitRule{
 	{access.ErrFile, ExitUsage, ""},
 	{client.ReasonLockout, ExitNotAcquired, "to see the rules: lockstep acl; to confirm a change: --yes"},
 	{client.ReasonForbidden, ExitNotPermitted, "see your rights: lockstep acl"},
-	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate that may do this; " +
+	{client.ErrNotPermitted, ExitNotPermitted, "use a certificate with the necessary rights; " +
 		"to see which one is used, and why: lockstep config; to see its rights: lockstep acl"},
-	{client.ReasonWrongCluster, ExitNotPermitted, "name the cluster as its nodes do; " +
+	{client.ReasonWrongCluster, ExitNotPermitted, "use the cluster name that the nodes have; " +
 		"to see which cluster and endpoints are used, and why: lockstep config"},
 }
 
@@ -101,7 +101,7 @@ var generalExits = []exitRule{
 	{client.ReasonAlreadyWaiting, ExitNotAcquired, ""},
 	{client.ReasonConversion, ExitNotAcquired, ""},
 	{client.ReasonOrder, ExitNotAcquired, "see the rules of the namespace: lockstep policy PATH"},
-	{client.ErrHeld, ExitNotAcquired, "leave out --try to wait, or see who holds it: lockstep locks"},
+	{client.ErrHeld, ExitNotAcquired, "omit --try to wait, or see who holds it: lockstep locks"},
 	{socket.ErrNoLock, ExitUsage, ""},
 	{socket.ErrOtherUser, ExitNotPermitted, "run lockstep as the user who started `lockstep lock`, such as with sudo -u USER"},
 	{client.ReasonNotHeld, ExitLost, ""},
@@ -115,16 +115,16 @@ var generalExits = []exitRule{
 	{backup.ErrNewer, ExitUsage, ""},
 	{backup.ErrDamaged, ExitFailure, "use another backup; nothing was changed"},
 	{client.ErrInvalid, ExitUsage, ""},
-	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or leave out --stale"},
-	{client.ReasonTakenOver, ExitUnavailable, "another process continues this session: lockstep sessions"},
+	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or omit --stale"},
+	{client.ReasonTakenOver, ExitUnavailable, "another process has taken over this session: lockstep sessions"},
 	{client.ReasonNewEpoch, ExitUnavailable, "the cluster was restored from a backup, which ended all sessions; run the command again"},
 	{client.ErrSessionExpired, ExitUnavailable, "the service received no heartbeat from this process for the session's TTL; " +
 		"run the command again"},
 	{client.ErrOutcomeUnknown, ExitUnavailable, "see what is held: lockstep locks; " +
 		"locks that this process took are freed when its session expires"},
 	{errNeedsQuorum, ExitUnavailable, "accept an older answer from any node with --stale -1s; to see which nodes answer: lockstep status"},
-	{ErrNoStatus, ExitUnavailable, "start the nodes, or mend the network; to see which endpoints are used, and why: lockstep config"},
-	{client.ErrUnavailable, ExitUnavailable, "start the nodes, or mend the network; to see which nodes answer: lockstep status"},
+	{ErrNoStatus, ExitUnavailable, "start the nodes, or fix the network; to see which endpoints are used, and why: lockstep config"},
+	{client.ErrUnavailable, ExitUnavailable, "start the nodes, or fix the network; to see which nodes answer: lockstep status"},
 	{context.DeadlineExceeded, ExitUnavailable, "see which nodes answer: lockstep status; or allow more time with --timeout"},
 }
 

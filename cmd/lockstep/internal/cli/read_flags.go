@@ -14,7 +14,8 @@ import (
 const StaleHelp = `
 
 The answer is up to date unless --stale allows an older one. Any node can give a stale answer,
-even without a quorum. With --endpoints, the nodes given there do, such as a replica nearby.`
+even without a quorum. With --endpoints, the given nodes are preferred, such as a nearby
+replica.`
 
 // ReadFlags holds the flags that all listings share.
 type ReadFlags struct {

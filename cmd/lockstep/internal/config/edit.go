@@ -26,7 +26,7 @@ func addClusterCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Add a cluster to the configuration file",
 		Long: `Writes how to reach a cluster to ~/.config/lockstep/client.yaml, or to the file that --config or
 LOCKSTEP_CONFIG names, such as /etc/lockstep/client.yaml for all users. CLUSTER is the cluster's
-own name, as in the configuration of its nodes and in "lockstep status". Flags that are left out
+own name, as in the configuration of its nodes and in "lockstep status". Omitted flags
 are taken from the environment variables. --data takes everything from the data directory of
 "lockstepd dev".
 
@@ -35,7 +35,7 @@ The certificates stay where they are: the file has only their paths. Comments in
   lockstep config add dev --data ./data`,
 		Args: cli.ExactArgs("CLUSTER"),
 	}
-	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster if the file has it already")
+	cmd.Flags().BoolVar(&replace, "replace", false, "replace the cluster if it is already in the file")
 	cmd.RunE = func(_ *cobra.Command, args []string) error { return addCluster(conn, out, args[0], replace) }
 	return cmd
 }

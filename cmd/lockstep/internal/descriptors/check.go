@@ -15,7 +15,7 @@ func init() {
 	for range needed {
 		fd, err := syscall.Dup(syscall.Stderr)
 		if err == syscall.EMFILE {
-			_, _ = syscall.Write(syscall.Stderr, []byte("lockstep: this process may open too few files; raise the limit: ulimit -n 1024\n"))
+			_, _ = syscall.Write(syscall.Stderr, []byte("lockstep: the limit of open files is too low; raise the limit: ulimit -n 1024\n"))
 			syscall.Exit(exitSystem)
 		}
 		if err == nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // errNoTable means that /proc is not mounted, or belongs to another PID namespace.
-var errNoTable = errors.New("guard: the system shows no process table")
+var errNoTable = errors.New("guard: no process table available")
 
 // hasTable reports whether processTable works here.
 func hasTable() bool {

@@ -254,7 +254,7 @@ func (r *runner) tellToStop(why string, args ...any) {
 	r.cfg.Notef(why, args...)
 	r.process.Signal(syscall.SIGTERM) // first, because the command may have little time
 	if r.process.HasForeignProcess() {
-		r.cfg.Notef("a part of the command runs as another user, and may go on without the lock: lockstep is not allowed to stop it; " +
+		r.cfg.Notef("a part of the command runs as another user, and may keep running without the lock: lockstep is not allowed to stop it; " +
 			"use \"sudo lockstep lock\" instead of \"lockstep lock ... sudo\"")
 	}
 }

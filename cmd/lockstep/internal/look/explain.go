@@ -22,7 +22,7 @@ func explainCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Describes the lock at PATH in plain sentences: who holds it, which requests wait for it, in the
 order in which they will be served, what blocks each of them, and what you can do about it.
 Holders of this lock, of locks above and below it, lock delays and earlier requests can
-block a request. For each holder it says since when it has the lock, when it was last heard of,
+block a request. For each holder it shows when it got the lock, when it last sent a heartbeat,
 and what happens if you free the lock. If operators took the lock, or one below it, away during
 the last day, it also says who and why.` + cli.StaleHelp,
 		Example: `  lockstep explain /deploy

@@ -33,7 +33,7 @@ func historyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "history [PREFIX]",
 		SuggestFor: []string{"audit", "log", "last"},
 		Short:      "Show who used a lock, and who took it away",
-		Long: `Shows what the audit log says about the locks at and below PREFIX, the latest first: who was
+		Long: `Shows the audit log of the locks at and below PREFIX, newest first: who was
 granted a lock, who released or lost it, and which operator took it away and why. HELD is how
 long the lock was held. "released" does not mean that the command has succeeded: it may have been
 killed. Without PREFIX it also shows expired sessions, changes of the cluster's members, and
@@ -64,12 +64,12 @@ Without --action, it shows all except session-opened and session-ended.`,
 	flags.StringVar(&q.Principal, "principal", "", "only what this principal did, as holder or as operator")
 	flags.StringSliceVar(&q.Actions, "action", nil, "only these actions, separated by commas")
 	flags.BoolVar(&q.Exact, "exact", false, "only the lock at the path itself, not those below it")
-	flags.IntVar(&q.Limit, "limit", 100, "how many records to show at most, the latest first")
+	flags.IntVar(&q.Limit, "limit", 100, "maximum number of records to show, newest first")
 	_ = cmd.RegisterFlagCompletionFunc("action", cli.OneOf(actions...))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, action := range q.Actions {
 			if !slices.Contains(actions, action) {
-				return cli.Usagef("lockstep history: --action: there is no action %s%s; choose from: %s",
+				return cli.Usagef("lockstep history: --action: unknown action %s%s; choose from: %s",
 					cli.Quote(action), suggest.Ask(action, actions), strings.Join(actions, ", "))
 			}
 		}
@@ -106,7 +106,7 @@ const slowSearch = 3 * time.Second
 
 // errIncompleteSearch is returned if an incomplete search finds nothing.
 var errIncompleteSearch error = &cli.Error{
-	Text: "nothing was found, but that may be wrong",
+	Text: "nothing was found, but the search was incomplete",
 	Code: cli.ExitUnavailable,
 	Hint: "ask again when all nodes answer: lockstep status",
 }
@@ -141,7 +141,7 @@ func (m *sinceFlag) Set(s string) error {
 	}
 	age, err := span.Parse(s)
 	if err != nil || age <= 0 {
-		return fmt.Errorf("%s is no time in the past: write it like 90m, 24h or 7d, or as a date like 2006-01-02", cli.Quote(s))
+		return fmt.Errorf("%s is not a time in the past: want an age such as 90m, 24h or 7d, or a date such as 2006-01-02", cli.Quote(s))
 	}
 	m.at = m.now().Add(-age)
 	return nil

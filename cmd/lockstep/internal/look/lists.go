@@ -57,15 +57,15 @@ func sessionsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 
 SILENT is the time since the last heartbeat. A session whose heartbeats are late is in JEOPARDY.
 When SILENT reaches the TTL, the session expires and its locks are granted to waiters. A session is
-LEFT between the steps of a pipeline that uses "lockstep acquire": it is as it should be.
+LEFT between the steps of a pipeline that uses "lockstep acquire"; that is normal.
 
 Leases have a table of their own, because they have no heartbeats. ENDS is when a lease ends
 unless it is extended.
 
-REQUESTS/S is how many requests arrived in a second lately, and ADDRESS where they come from. Below
-the list are the sums of each principal. Only the leader knows these numbers.` + cli.StaleHelp,
+REQUESTS/S is the recent request rate, and ADDRESS is the client's address. Totals for each
+principal follow the list. Only the leader knows these numbers.` + cli.StaleHelp,
 		Example: `  lockstep sessions
-  lockstep sessions --sort requests     # who makes the noise?
+  lockstep sessions --sort requests     # find the busiest client
   lockstep sessions /orders -o yaml`,
 		Args:              cli.PrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),

@@ -27,10 +27,10 @@ func reportOutages(ctx context.Context, out cli.Output, serves func(context.Cont
 			missed++
 			if missed == 2 {
 				out.Notef(
-					"the service has no leader, or does not answer; waiting for it: no event will be missing. To see which nodes answer: lockstep status")
+					"the service has no leader, or does not answer; waiting for it; no events will be lost. To see which nodes answer: lockstep status")
 			}
 		case missed >= 2:
-			out.Notef("the service works again")
+			out.Notef("the service is available again")
 			fallthrough
 		default:
 			missed = 0

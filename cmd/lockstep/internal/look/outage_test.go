@@ -26,6 +26,6 @@ func TestWatchReportsOutageAndRecovery(t *testing.T) {
 		lines := strings.Split(strings.TrimSpace(said.String()), "\n")
 		assert.Len(t, lines, 2, "an election is no outage, and an outage is said once:\n%s", said.String())
 		assert.Contains(t, lines[0], "no leader")
-		assert.Contains(t, lines[1], "works again")
+		assert.Contains(t, lines[1], "available again")
 	})
 }

@@ -26,9 +26,9 @@ func topCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "top [PREFIX]",
 		Short: "Show the busiest locks and sessions, live",
 		Long: `Shows the nodes with their request rates, the locks at and below PREFIX with the longest queues,
-the sessions with the most locks, and the principals that use most memory. The display is
+the sessions with the most locks, and the principals that use the most memory. The display is
 refreshed until you press q. s changes the order: of the locks by queue length, by the longest
-wait, or by the longest hold, and of the sessions and principals by their requests a second.
+wait, or by the longest hold, and of the sessions and principals by request rate.
 
 Without a terminal, with --once and with -o json, it measures the rates for one interval, prints
 the result and exits.
@@ -36,7 +36,7 @@ the result and exits.
 It reads at most 5,000 locks, waiters and sessions. PREFIX selects a part of a larger cluster.`,
 		Example: `  lockstep top
   lockstep top /orders --sort hold
-  lockstep top --sort requests          # which client makes the noise?
+  lockstep top --sort requests          # find the busiest client
   lockstep top --once -o json | jq '.locks[0]'`,
 		Args:              cli.PrefixArg,
 		ValidArgsFunction: cli.CompletePath(conn),

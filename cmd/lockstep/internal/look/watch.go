@@ -26,7 +26,8 @@ each line is one object. Without a leader there are no events, and standard erro
 Each line begins with the position of the event. --from POSITION resumes after that position.
 If the service no longer keeps those events, it says so and lists the locks that are held now.
 
-Every node can serve a watch. With --endpoints, the nodes given there do, such as a replica nearby.`,
+Every node can serve a watch. With --endpoints, the given nodes are preferred, such as a nearby
+replica.`,
 		Example: `  lockstep watch
   lockstep watch /orders -o json | jq 'select(.kind == "granted") | .token'
   lockstep watch /orders --from 1042.1`,

@@ -24,18 +24,18 @@ import (
 var (
 	// errLosses is returned for a change that takes away rights which are in use.
 	errLosses error = &cli.Error{
-		Text: "this takes away rights that are in use, so nothing has been changed",
+		Text: "this takes away rights that are in use, so nothing was changed",
 		Code: cli.ExitNotAcquired,
-		Hint: "repeat the command with --yes to make the change nevertheless",
+		Hint: "repeat the command with --yes to make the change anyway",
 	}
 	// errReadmits is returned for a file that would accept revoked certificates again.
 	errReadmits error = &cli.Error{
-		Text: "the file does not have all revocations of the cluster, so nothing has been changed",
+		Text: "the file lacks some of the cluster's revocations, so nothing was changed",
 		Code: cli.ExitNotAcquired,
-		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; else add --yes",
+		Hint: "to keep them revoked, add them to the file, as lockstep acl -o yaml prints them; otherwise add --yes",
 	}
 	// errFirstRule is returned for a first rule that would leave the cluster without an operator.
-	errFirstRule error = &cli.Error{Text: "this would be the first rule, and from then on nobody could change rights", Code: cli.ExitUsage}
+	errFirstRule error = &cli.Error{Text: "this would be the first rule, and would leave nobody able to change rights", Code: cli.ExitUsage}
 )
 
 const rightsHelp = `
@@ -55,9 +55,9 @@ func aclCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "Show or change which clients may do what",
 		Long: `Shows which principals have which rights. A principal is the name in a client's certificate.
 
-Without rules, every client may do everything. From the first rule on, clients may do only what a
-rule allows, at its path and everywhere below. What a client may not read does not exist for it.
-If you are no operator, you see the rules that apply to you.`,
+Without rules, every client may do everything. Once a rule exists, clients may do only what a
+rule allows, at its path and everywhere below. Anything that a client may not read is hidden from
+it. If you are not an operator, you see only the rules that apply to you.`,
 		Example: `  lockstep acl allow ops / admin          # the first rule: who is an operator
   lockstep acl allow team-a /team-a       # team-a owns the namespace /team-a
   lockstep acl test team-b acquire /team-a/deploy
@@ -95,14 +95,14 @@ type aclFlags struct {
 
 func addACLFlags(cmd *cobra.Command) *aclFlags {
 	f := &aclFlags{format: render.OutputFlag(cmd)}
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose something, and change nothing")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "change it even if that takes away rights that are in use, or your own as an operator")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "show what would change and who would lose rights, without changing anything")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "change it even if that takes away rights that are in use, or your own operator rights")
 	return f
 }
 
 const lossHelp = `
 
-If the change takes away a right that somebody uses now, the command says so and needs --yes.
+If the change takes away a right that is in use, the command says so and needs --yes.
 Holders then keep their locks until they release them, and waiting requests end with an error.
 To take a lock away at once: lockstep release PATH --force.`
 
@@ -111,11 +111,11 @@ func allowCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "allow PRINCIPAL PATH [RIGHTS]",
 		SuggestFor: []string{"add", "grant", "set"},
 		Short:      "Give rights to a client",
-		Long: `Gives rights to a principal, at PATH and everywhere below it, in addition to those that it has. The
-default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL stands for any
-further characters, and * alone for every client.` + rightsHelp + `
+		Long: `Gives rights to a principal, at PATH and everywhere below it, in addition to its existing rights.
+The default is admin, so that a team owns its namespace. A * at the end of PRINCIPAL matches any
+suffix, and * alone matches every client.` + rightsHelp + `
 
-The first rule says who is an operator, because from then on all others may do only what rules
+The first rule must name an operator, because from then on all others may do only what rules
 allow. To prepare all rules first and set them at once: lockstep acl load --help.`,
 		Example: `  lockstep acl allow ops / admin
   lockstep acl allow team-a /team-a
@@ -142,7 +142,7 @@ allow. To prepare all rules first and set them at once: lockstep acl load --help
 		}
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			if len(now.Rules) == 0 && (rule.Path != "/" || rule.Rights&admin.RightAdmin == 0) {
-				return admin.ACL{}, fmt.Errorf("%w; first say who is an operator, such as yourself: lockstep acl allow %s / admin",
+				return admin.ACL{}, fmt.Errorf("%w; first name an operator, such as yourself: lockstep acl allow %s / admin",
 					errFirstRule, quote.Arg(now.Principal))
 			}
 			return access.Allow(now.ACL, rule), nil
@@ -171,7 +171,7 @@ shows it.` + lossHelp,
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			next := access.Remove(now.ACL, principal, path)
 			if len(next.Rules) == len(now.Rules) {
-				return next, cli.Usagef("lockstep acl remove: there is no such rule; to see all rules: lockstep acl")
+				return next, cli.Usagef("lockstep acl remove: no such rule; to see all rules: lockstep acl")
 			}
 			return next, nil
 		})
@@ -184,9 +184,9 @@ func testACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "test PRINCIPAL RIGHT PATH",
 		SuggestFor: []string{"can", "check", "can-i"},
-		Short:      "Say whether a client may do something, and by which rule",
-		Long: `Says whether a principal has a right at PATH, and which rule gives it. With --file, it asks the
-rules of a file and no cluster.` + rightsHelp + `
+		Short:      "Check whether a client may do something, and by which rule",
+		Long: `Checks whether a principal has a right at PATH, and which rule gives it. With --file, it uses the
+rules in a file and needs no cluster.` + rightsHelp + `
 
 Exit codes: 0 the principal has the right; 77 it does not.`,
 		Example: `  lockstep acl test team-a acquire /team-a/deploy
@@ -221,7 +221,7 @@ Exit codes: 0 the principal has the right; 77 it does not.`,
 			if !now.Operator && now.Principal != args[0] {
 				return &client.Error{
 					Op: "test the rights of " + args[0], Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-					Detail: fmt.Sprintf("%q is no operator, and can only test its own", now.Principal),
+					Detail: fmt.Sprintf("%q is not an operator, and can only test its own rights", now.Principal),
 				}
 			}
 			return testACL(out, *read.Format, now.ACL, args[0], right, args[2])
@@ -246,10 +246,11 @@ func loadACLCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "load FILE",
 		SuggestFor: []string{"apply", "import", "replace"},
-		Short:      "Replace all rules, quotas and revocations by those of a file",
-		Long: `Replaces the whole list by that of a file, at once. The file has the format that "lockstep acl"
-prints with -o yaml or -o json; - reads standard input. If the file names a version, it must be
-that of the present list, so that nobody's change is lost. Passwords are in no such file, and stay.
+		Short:      "Replace all rules, quotas and revocations with those in a file",
+		Long: `Atomically replaces the whole list with the contents of a file. The file has the format that
+"lockstep acl" prints with -o yaml or -o json; - reads standard input. If the file names a
+version, it must match the current one, so that concurrent changes are not lost. Passwords are not
+affected.
 
 A file without rules lets every client do everything again, and needs --yes. So does a file without
 a revocation that the cluster has, because it accepts these certificates again.` + lossHelp,
@@ -268,7 +269,7 @@ a revocation that the cluster has, because it accepts these certificates again.`
 			if version != 0 && version != now.Version {
 				return next, &client.Error{
 					Op: "load " + args[0], Err: client.ErrInvalid, Reason: client.ReasonValueChanged,
-					Detail: fmt.Sprintf("it has version %d, and the cluster has version %d by now: compare them, then remove the version from the file",
+					Detail: fmt.Sprintf("it has version %d, but the cluster now has version %d: compare them, then remove the version from the file",
 						version, now.Version),
 				}
 			}
@@ -362,7 +363,7 @@ func accessAsOperator(ctx context.Context, c *client.Client, op string, options 
 	if err == nil && !now.Operator {
 		return nil, &client.Error{
 			Op: op, Err: client.ErrNotPermitted, Reason: client.ReasonForbidden,
-			Detail: fmt.Sprintf("%q is no operator of this cluster", now.Principal),
+			Detail: fmt.Sprintf("%q is not an operator of this cluster", now.Principal),
 		}
 	}
 	return now, err

@@ -28,7 +28,7 @@ func unusedCertificates(
 				continue
 			}
 			if n.Status == nil || n.Status.Certificates == nil || n.Status.Certificates.Issued.IsZero() {
-				return fmt.Errorf("%w: %s does not say which certificate it uses; start it, or upgrade it, or name a time with --before",
+				return fmt.Errorf("%w: %s did not report which certificate it uses; start it, or give a time with --before",
 					errUnknownCertificate, n.Node)
 			}
 			used := n.Status.Certificates

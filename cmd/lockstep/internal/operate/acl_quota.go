@@ -16,16 +16,16 @@ func quotaCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "quota PRINCIPAL|/NAMESPACE [flags]",
 		SuggestFor: []string{"limit", "limits"},
-		Short:      "Bound what a client may use",
-		Long: `Bounds what all sessions of a principal use together, so that nobody can use up the cluster. A * at
-the end of PRINCIPAL stands for any further characters, and * alone for every client. Each bound
-comes from the quota of the name itself, or else from that of the longest pattern. 0 removes a
-bound.
+		Short:      "Limit what a client may use",
+		Long: `Limits what all sessions of a principal use together, so that one client cannot exhaust the
+cluster. A * at the end of PRINCIPAL matches any suffix, and * alone matches every client. Each
+limit comes from the quota for the exact name, or else from the longest matching pattern. 0
+removes a limit.
 
-For a namespace, --locks bounds the locks in use, whoever uses them: with a holder, a waiter, a
+For a namespace, --locks limits the locks in use, whoever uses them: with a holder, a waiter, a
 lock delay or a value. / stands for every namespace without a quota of its own.
 
-What exceeds a smaller quota already stays. New requests are refused until enough is given back.`,
+Lowering a quota takes nothing away. New requests are refused until usage is below the limit.`,
 		Example: `  lockstep acl quota '*' --sessions 1000 --locks 10000 --waiters 1000 --requests 2000
   lockstep acl quota ci --locks 50 --priority-below 100
   lockstep acl quota / --locks 100000
@@ -40,7 +40,7 @@ What exceeds a smaller quota already stays. New requests are refused until enoug
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		set := slices.DeleteFunc(slices.Clone(quotaLimits), func(b quotaLimit) bool { return !cmd.Flags().Changed(b.name) })
 		if len(set) == 0 {
-			return cli.Usagef("lockstep acl quota: no bound is given: write for example --locks 100")
+			return cli.Usagef("lockstep acl quota: no limit given: add a flag such as --locks 100")
 		}
 		return changeACL(cmd.Context(), conn, out, flags, func(now *admin.Access) (admin.ACL, error) {
 			return access.SetQuota(now.ACL, args[0], func(q *admin.Quota) {
@@ -64,7 +64,7 @@ var quotaLimits = []quotaLimit{
 	{"locks", "locks held or waited for", func(q *admin.Quota) *uint32 { return &q.Locks }},
 	{"waiters", "waiting requests", func(q *admin.Quota) *uint32 { return &q.Waiters }},
 	{"watches", "watches at each node", func(q *admin.Quota) *uint32 { return &q.Watches }},
-	{"requests", "requests in a second, at each node", func(q *admin.Quota) *uint32 { return &q.Requests }},
+	{"requests", "requests per second, at each node", func(q *admin.Quota) *uint32 { return &q.Requests }},
 	{"priority-below", "requests must have a lower priority than this", func(q *admin.Quota) *uint32 { return &q.PriorityBelow }},
 }
 
@@ -74,10 +74,10 @@ func revokeCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke PRINCIPAL [flags]",
 		Short: "Stop accepting certificates of a client or a node, for example because a key was stolen",
-		Long: `Revokes all certificates of a principal that were issued until now, or before --before. Certificates
-that are issued later are accepted. With --serial, it revokes only the certificate with this serial
-number, as "openssl x509 -noout -serial" prints it. Without --serial, the same applies to the
-principal's passwords.
+		Long: `Revokes all certificates of a principal that have been issued so far, or before --before.
+Certificates that are issued later are accepted. With --serial, it revokes only the certificate
+with this serial number, as "openssl x509 -noout -serial" prints it. Without --serial, the same
+applies to the principal's passwords.
 
 Every node closes the connections of revoked certificates at once and refuses new ones. Sessions
 that used them expire after their TTL.
@@ -86,8 +86,8 @@ node/n1 stands for the node n1, and node/* for all members. Without --before and
 command then revokes all certificates that no member uses now. So if the key of a node was stolen,
 first renew its certificate. A node that uses a revoked certificate is cut off from the others until
 it has a new one, so that needs --yes.`,
-		Example: `  lockstep acl revoke laptop-of-ann
-  lockstepd certs client laptop-of-ann      # her new certificate
+		Example: `  lockstep acl revoke anns-laptop
+  lockstepd certs client anns-laptop      # her new certificate
   lockstep acl revoke 'node/*' --dry-run    # which certificates of nodes are unused
   lockstep acl revoke ci --serial 5F:0A:91
   lockstep acl revoke ci --serial 5F:0A:91 --undo`,
@@ -109,7 +109,7 @@ it has a new one, so that needs --yes.`,
 		}
 		if serial != "" {
 			if before != "" {
-				return cli.Usagef("lockstep acl revoke: --serial names one certificate, whenever it was issued: leave out --before")
+				return cli.Usagef("lockstep acl revoke: --serial names one certificate, regardless of when it was issued: omit --before")
 			}
 			digits := serial[strings.IndexByte(serial, '=')+1:] // openssl prints serial=5F0A91
 			r.Serial, r.Before = strings.TrimLeft(strings.ToLower(strings.ReplaceAll(digits, ":", "")), "0"), time.Time{}
@@ -129,7 +129,7 @@ it has a new one, so that needs --yes.`,
 			if undo {
 				next := access.Accept(now.ACL, r)
 				if len(next.Revoked) == len(now.Revoked) {
-					return next, cli.Usagef("lockstep acl revoke: nothing like that is revoked; to see what is: lockstep acl")
+					return next, cli.Usagef("lockstep acl revoke: no such revocation; to list them: lockstep acl")
 				}
 				return next, nil
 			}

@@ -21,7 +21,7 @@ func usageCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 waits for or has left behind; waiting requests; values and rules; and the memory that all this
 takes. Locks left behind are persistent locks and lock delays that outlived their sessions.
 
-Operators see the 1,000 principals that use most, and others themselves.` + cli.StaleHelp,
+Operators see the 1,000 principals with the highest usage. Other clients see only themselves.` + cli.StaleHelp,
 		Example: `  lockstep acl usage
   lockstep acl usage -o json | jq '.principals[0]'`,
 		Args: cli.ExactArgs(),
@@ -49,8 +49,8 @@ func leftCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Lists what outlives the session that made it, and the principal that is charged for it: persistent
 locks, lock delays, values of locks, and rules of namespaces.
 
-With --free, removes all that it lists, for example after a team is gone: it frees the locks,
-clears the values, and removes the rules. Lock delays pass by themselves, in at most an hour.
+With --free, removes everything that it lists, for example after a team is gone: it frees the locks,
+clears the values, and removes the rules. Lock delays expire on their own within an hour.
 
 Exit codes: 0, or 75 if something could not be freed, such as the value of a lock that is held.` + cli.StaleHelp,
 		Example: `  lockstep acl left
@@ -64,7 +64,7 @@ Exit codes: 0, or 75 if something could not be freed, such as the value of a loc
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		principal := cli.OptionalArg(args, 0)
 		if free && principal == "" {
-			return cli.Usagef("lockstep acl left: PRINCIPAL is missing: say whose things to remove")
+			return cli.Usagef("lockstep acl left: PRINCIPAL is missing: --free requires one")
 		}
 		if err := cli.PrefixArg(cmd, []string{prefix}); err != nil {
 			return err

@@ -26,13 +26,13 @@ func backupCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:        "backup",
 		Aliases:    []string{"snapshot"}, // as in etcdctl
 		SuggestFor: []string{"backups", "dump", "snapshots", "export"},
-		Short:      "Back up the cluster, look into a backup, or restore one",
+		Short:      "Back up the cluster, inspect a backup, or restore one",
 		Long: `Backs up the whole state of the cluster: locks, values, sessions, policies and rights. The cluster
-serves its clients meanwhile. A node can also write backups by itself: see backup.directory in its
+keeps serving clients. A node can also write scheduled backups: see backup.directory in its
 configuration.
 
 After a restore, the cluster begins a new epoch: fencing tokens continue above all earlier ones,
-and the clients' old sessions are over. docs/repair.md has the steps.`,
+and the clients' old sessions end. docs/repair.md has the steps.`,
 		Example: `  lockstep backup save /var/backups/lockstep/
   lockstep backup inspect orders-20260501T030000Z.backup
   lockstep backup restore orders-20260501T030000Z.backup --node-config /etc/lockstep/node.yaml`,
@@ -55,7 +55,7 @@ func saveCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Use:   "save FILE | DIRECTORY | -",
 		Short: "Write a backup of the running cluster to a file",
 		Long: `Writes everything that the cluster has acknowledged so far to FILE. The file appears only when it
-is complete and has been read again. In a DIRECTORY, the file is named after the cluster and the
+is complete and verified. In a DIRECTORY, the file is named after the cluster and the
 time; with --keep, older backups of the cluster are removed there. "-" writes to standard output.
 
 Only its owner can read the file, because it contains the values of all locks.
@@ -84,7 +84,7 @@ Exit codes: 0 the backup is complete, 69 no node could send it.`,
 		directory := err == nil && info.IsDir()
 		switch {
 		case cmd.Flags().Changed("keep") && (f.keep < 1 || !directory):
-			return cli.Usagef("lockstep backup save: --keep needs a number from 1 and an existing DIRECTORY")
+			return cli.Usagef("lockstep backup save: --keep needs a positive number and an existing DIRECTORY")
 		case to == "-" && cli.IsTerminal(out.Stdout):
 			return cli.Usagef("lockstep backup save: standard output is a terminal: redirect it, or name a file")
 		}
@@ -177,7 +177,7 @@ func (p *progressWriter) Write(data []byte) (int, error) {
 		if p.terminal {
 			fmt.Fprintf(p.out.Stderr, "\r%s ", render.Size(p.bytes))
 		} else {
-			p.out.Notef("the backup is running: %s so far", render.Size(p.bytes))
+			p.out.Notef("backup in progress: %s so far", render.Size(p.bytes))
 		}
 	}
 	return n, err

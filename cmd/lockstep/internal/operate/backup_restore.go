@@ -39,7 +39,7 @@ import (
 var errDirectory = errors.New("the data directory cannot be used")
 
 // errOldCluster is returned if nodes of the cluster that a restore would replace are still running.
-var errOldCluster = errors.New("nodes of the old cluster still run")
+var errOldCluster = errors.New("nodes of the old cluster are still running")
 
 // inspectRows is how many rows of each kind `lockstep backup inspect` prints.
 const inspectRows = 100
@@ -128,7 +128,7 @@ func (f *restoreFlags) membersOf(s *settings.Loaded, h backup.Header) (map[strin
 		if f.rename || maps.Equal(configured, saved) {
 			return configured, nil
 		}
-		return nil, cli.Usagef("lockstep backup restore: which members is the restored cluster to have?\n"+
+		return nil, cli.Usagef("lockstep backup restore: which members should the restored cluster have?\n"+
 			"  --members %s  %s\n  --members %s  %s, as in %s",
 			fromBackup, addresses(saved), fromConfig, addresses(configured), f.config)
 	default:
@@ -152,9 +152,9 @@ func restoreCommand(out cli.Output) *cobra.Command {
 		Use:   "restore FILE | DIRECTORY | -",
 		Short: "Begin a new epoch of a cluster from a backup",
 		Long: `Writes the backup, or the newest one in DIRECTORY, to the empty data directory of ONE node, which
-must not run. Then start this node, and after it the other members with empty data directories. They
-copy the data. The cluster serves as soon as a majority of the members has it. If only one node has
-lost its disk, restore nothing: "lockstep members replace" brings it back, with all data.
+must be stopped. Then start this node, and after it the other members with empty data directories.
+They copy the data. The cluster serves as soon as a majority of the members has it. If only one
+node has lost its disk, do not restore: "lockstep members replace" brings it back, with all data.
 
 The members are those of the backup, or those in the configuration of the node, which may have other
 names and addresses. If the two differ, choose with --members.
@@ -190,7 +190,7 @@ data directory. Then name the highest token that any resource has seen with --ab
 			return fmt.Errorf("%w: %w", cli.ErrConfig, err)
 		}
 		if isNodeRunning(s.Data) {
-			return fmt.Errorf("%w: %w: a node runs on %s, so its data is not lost: %s; to go back to the backup nevertheless, stop all nodes first",
+			return fmt.Errorf("%w: %w: a node runs on %s, so its data is not lost: %s; to restore the backup anyway, stop all nodes first",
 				errDirectory, disk.ErrNotEmpty, s.Data, replaceHint)
 		}
 		if err := disk.CheckEmpty(s.Data); err != nil { // before a long file is read
@@ -260,10 +260,10 @@ func checkClusterStopped(ctx context.Context, out cli.Output, s *settings.Loaded
 	}, addresses)
 	switch {
 	case err != nil: // the node may get its certificate after its data
-		out.Notef("nobody has checked whether nodes of the old cluster still run: %s", cli.Message(err))
+		out.Notef("could not check whether nodes of the old cluster are still running: %s", cli.Message(err))
 		return nil
 	case len(run) > 0:
-		return fmt.Errorf("%w: %s; if they can go on, restore nothing (lockstep status); otherwise stop them first",
+		return fmt.Errorf("%w: %s; if they still have a quorum, do not restore (lockstep status); otherwise stop them first",
 			errOldCluster, strings.Join(slices.Sorted(maps.Keys(run)), ", "))
 	}
 	return nil
@@ -284,7 +284,7 @@ func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, member
 		return text + fmt.Sprintf("Next: start %s. Then add more nodes with \"lockstep members add\".\n", s.Node)
 	}
 	return text + fmt.Sprintf(`Next:
-  1. Make sure that no node of the old cluster runs.
+  1. Make sure that no node of the old cluster is running.
   2. Make sure that the data directories of the other members are empty: %[1]s. Do not restore
      the backup there, because they copy the data.
   3. Start %[2]s, and then the others. The cluster serves as soon as %[3]d members have the data: lockstep status
@@ -292,7 +292,7 @@ func restoredText(s *settings.Loaded, h backup.Header, begun epoch.Begun, member
 }
 
 // replaceHint says what to do instead of a restore if only one node is lost.
-const replaceHint = "if only one node has lost its disk, restore nothing, and run \"lockstep members replace\""
+const replaceHint = "if only one node has lost its disk, do not restore: run \"lockstep members replace\""
 
 // isNodeRunning reports whether a process uses the data directory of a node.
 func isNodeRunning(directory string) bool {

@@ -41,7 +41,7 @@ disk is known, and whether it is connected.
 The cluster knows each member's disk by an ID. A node that returns with another disk has lost
 data that it acknowledged, so the cluster refuses it until you run "lockstep members replace".
 
-The cluster refuses a change after which it could not go on, and says what to do instead. A
+The cluster refuses a change that would make it unavailable, and says what to do instead. A
 refused change has no effect. It is safe to repeat each of these commands.
 
 Exit codes: 0 the change is complete; 69 no majority of the voters answers; 75 the cluster

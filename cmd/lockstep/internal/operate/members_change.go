@@ -88,8 +88,8 @@ demote" takes the vote back.` + waitHelp,
 func demoteMemberCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return changeCommand(conn, out, &cobra.Command{
 		Use:   "demote NODE",
-		Short: "Take a node's vote, and keep the node as a replica",
-		Long: `Takes the vote of a node, which stays in the cluster as a replica. A leader transfers its
+		Short: "Turn a voter into a replica",
+		Long: `Removes the vote of a node, which stays in the cluster as a replica. A leader transfers its
 leadership first. The cluster refuses this if it needs the vote.`,
 		Example: `  lockstep members demote n4`,
 	}, (*admin.Client).DemoteMember, "%s is a replica of cluster %s. It has no vote, and serves watches and stale reads.\n")
@@ -147,8 +147,8 @@ member that is running on its known disk.
 
 With three arguments, node NEW at ADDRESS takes the place of NODE, which may be lost or still
 work. NEW first catches up without a vote. Then it takes over the vote, and the cluster removes
-NODE. So the cluster always tolerates as many losses as before. If NEW is a replica already, leave
-out ADDRESS.` + waitHelp,
+NODE. So the cluster always tolerates as many failures as before. If NEW is already a replica, omit
+ADDRESS.` + waitHelp,
 		Example: `  lockstep members replace n3                       # it returns with a new disk
   lockstep members replace n3 n6 10.0.0.6:7411      # n6 takes its place`,
 		Args:              cli.MinArgs(1, "NODE", "NEW", "ADDRESS"),
@@ -218,7 +218,7 @@ wrong. If these nodes are down on purpose, add --force.`,
 				}
 				return render.Fprintf(out.Stdout,
 					`Cluster %s expects %s at %s now. Start it there with its data directory, and with this address as "advertise".
-Correct the endpoints in the configuration of clients, too. Clients that are running find it by themselves.
+Correct the endpoints in the configuration of clients, too. Running clients find it automatically.
 `, c.Cluster(), node, address)
 			})
 		},
@@ -230,7 +230,7 @@ Correct the endpoints in the configuration of clients, too. Clients that are run
 func transferCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [NODE]",
-		Short: "Let another node lead",
+		Short: "Transfer the leadership to another node",
 		Long: `Transfers the leadership to NODE, or to the most up-to-date voter besides the leader. The command
 returns when the new leader serves. Locks, waiting requests and sessions are not affected.`,
 		Example: `  lockstep members transfer       # before maintenance of the leader

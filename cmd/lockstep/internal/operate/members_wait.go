@@ -62,7 +62,7 @@ func changeAndWait(
 	}
 	err = awaitGoal(ctx, out, c, node, g, members)
 	if err != nil && !errors.Is(err, client.ReasonMembership) {
-		out.Notef("the change goes on without this command, once %s is running; to see it: lockstep members", node)
+		out.Notef("the change continues without this command, once %s is running; to see it: lockstep members", node)
 	}
 	return err
 }
@@ -97,7 +97,7 @@ func awaitGoal(ctx context.Context, out cli.Output, c *client.Client, node strin
 			now = node + " is connected and catching up..."
 		default:
 			if why := checkTrust(ctx, c, m.Address); why != nil {
-				now = fmt.Sprintf("%s runs, but cannot join: %s", node, cli.Message(why))
+				now = fmt.Sprintf("%s is running, but cannot join: %s", node, cli.Message(why))
 			}
 		}
 		if now != printed {

@@ -25,9 +25,9 @@ func passwordsCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Short:      "List, issue, limit and revoke passwords for the HTTP API",
 		Long: `Lists the passwords of the cluster. Only operators may do that.
 
-A caller of the HTTP API may show a password instead of a certificate. It then acts as the
+A caller of the HTTP API may present a password instead of a certificate. It then acts as the
 password's principal, with the rights and quotas that "lockstep acl" gives to it. The cluster keeps
-only a hash, so nobody can show a password again. Its ID is public: the 12 digits after "lockstep_".`,
+only a hash, so a password cannot be shown again. Its ID is public: the 12 digits after "lockstep_".`,
 		Example: `  lockstep acl allow ci /builds acquire,value
   lockstep passwords issue ci --expires 90d
   lockstep passwords
@@ -61,8 +61,8 @@ func issuePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "issue PRINCIPAL [flags]",
 		SuggestFor: []string{"add", "create", "new"},
-		Short:      "Draw a new password for a principal, and print it once",
-		Long: `Draws a password, and prints nothing else to standard output. Nobody can show it again.
+		Short:      "Generate a password for a principal, and print it once",
+		Long: `Generates a password and prints it, alone, to standard output. It cannot be shown again.
 
 The caller sends it as a bearer credential, or by Basic authentication with the principal as user.
 A principal may have several passwords. To replace one, issue another, and revoke the old one when
@@ -97,13 +97,14 @@ no caller uses it any more.`,
 func adviseOnPassword(out cli.Output, p admin.Password, list admin.ACL) {
 	who := quote.Arg(p.Principal)
 	if cli.IsTerminal(out.Stderr) {
-		out.Notef("the password of %s has the ID %s. Keep it now: nobody can show it again.", who, p.ID)
+		out.Notef("the password of %s has the ID %s. Save it now: it cannot be shown again.", who, p.ID)
 	}
 	switch of := access.List(list).Of(p.Principal); {
 	case access.RevokesPassword(list, p):
-		out.Notef("a revocation of %s reaches into the future, so this password is revoked already. To see it: lockstep acl", who)
+		out.Notef("a revocation of %s has a date in the future, so this password is already revoked. To see it: lockstep acl", who)
 	case len(list.Rules) == 0:
-		out.Notef("the cluster has no rules, so this password opens every lock and may be an operator. See lockstep acl allow --help")
+		out.Notef("the cluster has no rules, so this password gives access to every lock, and may have operator rights. " +
+			"See lockstep acl allow --help")
 	case !of.Some():
 		out.Notef("%s has no rights yet. To give some: lockstep acl allow %s PATH", who, who)
 	case of.Operator():
@@ -115,8 +116,8 @@ func limitPasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "limit ID [flags]",
 		SuggestFor: []string{"extend", "expire", "set"},
-		Short:      "Change until when and from where a password may be used",
-		Long: `Replaces the limits that you name, and keeps the other. Nodes cut off the callers that the new
+		Short:      "Change a password's expiry and allowed networks",
+		Long: `Replaces the limits that you name, and keeps the others. Nodes disconnect the callers that the new
 limits exclude. A password that has expired works again with a later --expires.
 
 What a caller may do, and how much, depends on its principal: see "lockstep acl allow" and
@@ -147,11 +148,11 @@ func revokePasswordCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "revoke ID",
 		SuggestFor: []string{"delete", "rm"},
-		Short:      "Stop accepting a password, forever",
+		Short:      "Revoke a password permanently",
 		Long: `Removes a password. Every node ends the watches and the open requests of its callers at once, and
-refuses new ones. Their locks stay until their time is over; "lockstep release --force" frees them.
+refuses new ones. Their locks stay until they expire; "lockstep release --force" frees them.
 
-If you have found a password where it should not be, you may give all of it instead of its ID.
+To revoke a leaked password, you can give the whole password instead of its ID.
 "lockstep acl revoke PRINCIPAL" stops all passwords and certificates of a principal.`,
 		Example: `  lockstep passwords revoke 3f9a0c51d27e`,
 		Args:    cobra.MatchAll(cli.ExactArgs("ID"), passwordIDArg), ValidArgsFunction: completeAccess(conn, passwordIDs),

@@ -28,7 +28,7 @@ func policyCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		Long: `Without flags, shows the rules that apply at PATH, or all rules that were set. With flags,
 changes the rules of the namespace at PATH, a first path segment such as /orders. PATH / sets
 the rules for all namespaces that have none. You need the right admin at PATH, see "lockstep acl".
-While nobody has any right, only operators can change rules.
+While the access control list is empty, only operators can change rules.
 
 --queue sets the order in which requests are served:
   fifo      in order of arrival
@@ -61,7 +61,8 @@ nothing in the namespace is locked.
 	flags.StringVar(&f.queue, "queue", "", "order of requests: fifo, priority, hybrid, deadline or random")
 	flags.StringVar(&f.hierarchy, "hierarchy", "", "on: a lock covers the locks below it; off: it does not")
 	flags.StringVar(&f.deadlocks, "deadlocks", "", "deadlock handling: detect, wait-die, wound-wait, ordered or timeout")
-	flags.DurationVar(&f.step, "step", 0, "waiting time that adds one to the priority (hybrid), or in which nobody overtakes (deadline)")
+	flags.DurationVar(&f.step, "step", 0, "waiting time that adds one to the priority (hybrid), "+
+		"or in which a request cannot be overtaken (deadline)")
 	flags.BoolVar(&f.reset, "reset", false, "remove the rules of PATH and of the locks below it, so that those of / apply")
 	flags.Uint64Var(&f.seed, "seed", 0, "with --queue random, the seed of the order")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -27,10 +27,10 @@ func statusCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 most advanced one. The exit code is 69 if no leader has a quorum. A node that is slow or far away
 has four fifths of --timeout to answer.
 
-With --wait, the command returns when every member takes part and is up to date: after a start or a
+With --wait, the command returns when every member has joined and is up to date: after a start or a
 restore, and between two restarts. The exit code is 69 if that takes too long.
 
-From 30 days before on, it warns of certificates that expire. While a certificate authority is being
+It warns about certificates that expire within 30 days. While a certificate authority is being
 replaced, it shows which nodes trust which authority, and whose certificates are still old. It also
 warns when a disk has less than 1 GB left, when the audit log has lost records, and when nodes are
 too far apart for their timeouts.`,
@@ -40,7 +40,7 @@ too far apart for their timeouts.`,
 		Args: cli.ExactArgs(),
 	}
 	format := render.OutputFlag(cmd)
-	wait := cmd.Flags().Duration("wait", 0, "wait at most this long until all members take part and are up to date")
+	wait := cmd.Flags().Duration("wait", 0, "wait at most this long until all members have joined and are up to date")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *wait < 0 {
 			return cli.Usagef("lockstep status: --wait %v is negative", *wait)

@@ -13,7 +13,7 @@ import (
 )
 
 // errNotReady is returned by status if --wait expires.
-var errNotReady error = &cli.Error{Text: "not all members take part and are up to date", Code: cli.ExitUnavailable}
+var errNotReady error = &cli.Error{Text: "not all members have joined and are up to date", Code: cli.ExitUnavailable}
 
 // awaitReady waits at most within until every member has joined and reached the log position of the first poll. It returns
 // the last status and the members that are not ready, or an error if the nodes refuse this client. timeout bounds the wait

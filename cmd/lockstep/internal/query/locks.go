@@ -52,7 +52,7 @@ func Explain(
 	}
 	if !complete {
 		out.Notef(
-			"not all locks below %s were looked at, because there are more than %d; to see them: lockstep locks %s", path, maxScanned, path)
+			"not all locks below %s were checked, because there are more than %d; to see them: lockstep locks %s", path, maxScanned, path)
 	}
 	return render.Explain(x, x.Read, near...), nil
 }

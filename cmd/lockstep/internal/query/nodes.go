@@ -93,7 +93,7 @@ func addEndpointStatus(ctx context.Context, c *client.Client, nodes []render.Nod
 	status, err := admin.New(c).Status(ctx, "")
 	for i, n := range nodes {
 		if err == nil && n.Silent && n.Node == status.Node {
-			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, and not at its own address"
+			nodes[i].Status, nodes[i].Problem = &status, n.Node+" answers at the endpoint, but not at its own address"
 		}
 	}
 }
@@ -105,7 +105,7 @@ func memberStatus(m client.Member, status *admin.Status) render.Node {
 		return render.Node{Node: m.Node, Address: m.Address, Status: status}
 	}
 	return render.Node{Node: m.Node, Address: m.Address, Problem: fmt.Sprintf("%s answers at this address: "+
-		"if this is the machine of %s, give it back its own configuration, certificates and data", status.Node, m.Node)}
+		"if this is the machine of %s, restore its own configuration, certificates and data", status.Node, m.Node)}
 }
 
 // Silent reports whether nothing answered at the node's address.

@@ -110,7 +110,7 @@ func failed(err error) Response {
 var ErrNoLock = errors.New("this works only in a command run by `lockstep lock`")
 
 // ErrOtherUser is returned if this process runs as another user than the lockstep process that holds the lock.
-var ErrOtherUser = errors.New("this runs as another user than the `lockstep lock` that holds the lock, and only that user may ask it")
+var ErrOtherUser = errors.New("the `lockstep lock` that holds the lock runs as another user, and only that user may connect to it")
 
 // errNotInCommand is the answer to a process that does not belong to the command. Daemons keep the variables of the command
 // that has started them.

@@ -134,7 +134,7 @@ func say(t *testing.T, s *socket.Server, data []byte) (socket.Response, error) {
 func TestEndlessRequestIsRefused(t *testing.T) {
 	a, err := say(t, serve(t, new(grant)), bytes.Repeat([]byte("a"), 64<<10))
 	require.NoError(t, err)
-	assert.Contains(t, a.Error, "not understood")
+	assert.Contains(t, a.Error, "malformed request")
 }
 
 // For any input, the grant changes only if the request names a mode, and every line gets a

@@ -86,7 +86,7 @@ func listen(parents ...string) (net.Listener, string, error) {
 		}
 		problems = append(problems, err, os.RemoveAll(dir))
 	}
-	return nil, "", fmt.Errorf("no folder can hold the control socket: %w", errors.Join(problems...))
+	return nil, "", fmt.Errorf("cannot create the control socket: %w", errors.Join(problems...))
 }
 
 // Admit sets the function that decides which processes belong to the command. Only those get answers. Call it at most
@@ -154,7 +154,7 @@ func (s *Server) serve(conn net.Conn) {
 func (s *Server) answer(ctx context.Context, conn net.Conn, line []byte) Response {
 	var q Request
 	if err := json.Unmarshal(line, &q); err != nil {
-		return failed(fmt.Errorf("%w: request not understood: %w", client.ErrInvalid, err))
+		return failed(fmt.Errorf("%w: malformed request: %w", client.ErrInvalid, err))
 	}
 	select {
 	case <-s.admitted:

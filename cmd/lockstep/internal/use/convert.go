@@ -37,7 +37,7 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 	}
 	format := render.OutputFlag(cmd)
 	cmd.Flags().DurationVar(&wait, "wait", 0, "give up after waiting this long (default: wait forever)")
-	cmd.Flags().BoolVar(&try, "try", false, "fail at once if other holders are in the way")
+	cmd.Flags().BoolVar(&try, "try", false, "fail at once if other holders block the conversion")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		waits := cmd.Flags().Changed("wait")
 		switch _, err := client.ParseMode(args[0]); {
@@ -46,7 +46,7 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		case try && waits:
 			return cli.Usagef("lockstep convert: --try does not wait, but --wait does: choose one")
 		case wait < 0:
-			return cli.Usagef("lockstep convert: --wait %v is negative: want a time such as 30s, or --try not to wait", wait)
+			return cli.Usagef("lockstep convert: --wait %v is negative: want a time such as 30s, or use --try", wait)
 		}
 		q := socket.Request{Do: socket.Convert, Mode: args[0]}
 		if len(args) > 1 {
@@ -62,7 +62,7 @@ After a failure the output is a statement that fails, such as "(exit 75)".`,
 		defer showProgress(out, progressDelay, "waiting for other holders, to change the lock to "+args[0])()
 		err := control(cmd.Context(), out, q, *format)
 		if errors.Is(err, client.ErrHeld) && errors.Is(err, client.Reason("")) { // no other reason is given
-			out.Notef("the lock cannot change to %s now, because others are in the way: lockstep locks", args[0])
+			out.Notef("the lock cannot change to %s now, because others block it: lockstep locks", args[0])
 			return cli.ExitError(cli.ExitNotAcquired)
 		}
 		return err

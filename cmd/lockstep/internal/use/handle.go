@@ -51,7 +51,7 @@ func parseHandle(text string) (h handle, err error) {
 		err = json.Unmarshal(data, &h)
 	}
 	if !found || err != nil || len(h.Paths) == 0 || h.TTL <= 0 {
-		return h, cli.Usagef("lockstep: this is no handle of lockstep acquire, or a part of one: it begins with %q", handlePrefix)
+		return h, cli.Usagef("lockstep: invalid or truncated handle: the output of lockstep acquire begins with %q", handlePrefix)
 	}
 	return h, nil
 }
@@ -103,15 +103,15 @@ func acquireCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acquire PATH... [flags]",
 		Short: "Take locks for several steps of a pipeline, without a command",
-		Long: `Waits for the lock at PATH and prints a handle, or writes it to --file. Later steps, also on
-other machines, renew the lock or release it with this handle. Nobody sends heartbeats in
+		Long: `Waits for the lock at PATH and prints a handle, or writes it to --file. Later steps, even on
+other machines, renew the lock or release it with this handle. No heartbeats are sent in
 between: the service frees the lock when --ttl has passed since it was acquired or last renewed.
 
 Use "lockstep lock" wherever one process can run everything: it stops the command if the lock is
-lost. Here nothing does, so check with "lockstep renew" before each step that needs the lock,
-and let resources check the token.
+lost. With a handle, nothing stops a step, so check with "lockstep renew" before each step that
+needs the lock, and let resources check the token.
 
-Everybody who has the handle and this client's certificate can release the lock. Keep the handle
+Anyone who has the handle and this client's certificate can release the lock. Keep the handle
 in a file or in ` + handleVariable + `, and out of command lines and logs.
 
 --env quotes a value if a shell needs that. After a failure it prints a statement that fails,
@@ -132,7 +132,7 @@ such as "(exit 75)", so that eval fails, too.`,
 	f.define(flags)
 	flags.DurationVar(&f.ttl, "ttl", 10*time.Minute, "the service frees the lock after this long, unless it is renewed")
 	flags.StringVar(&f.note, "note", "",
-		"text that others see while you hold the lock or wait for it (default: the job's address in a CI system)")
+		"text that others see while you hold the lock or wait for it (default: the job's URL in a CI system)")
 	flags.StringVar(&file, "file", "", "write the handle to this file, which only you can read, instead of printing it")
 	flags.BoolVar(&env, "env", false,
 		"print variables for a shell or a CI system: "+handleVariable+", LOCKSTEP_PATH, LOCKSTEP_TOKEN, LOCKSTEP_FLOOR and LOCKSTEP_PERMIT")
@@ -238,9 +238,9 @@ func writeAcquired(out cli.Output, format render.Format, got acquired, inFile, e
 func renewCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	return &cobra.Command{
 		Use:   "renew [@FILE]",
-		Short: "Keep locks of lockstep acquire for another TTL",
-		Long: `Keeps the locks of a handle for another TTL. FILE has what "lockstep acquire" printed. Without an
-argument, ` + handleVariable + ` is used.
+		Short: "Keep locks from lockstep acquire for another TTL",
+		Long: `Keeps the locks of a handle for another TTL. FILE contains the output of "lockstep acquire".
+Without an argument, ` + handleVariable + ` is used.
 
 Exit codes: 0 the locks are still held, 76 they were lost.`,
 		Example: `  lockstep renew @deploy.lock && ./next-step`,

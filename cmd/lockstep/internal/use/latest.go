@@ -40,7 +40,7 @@ func (w *waitMonitor) awaitOlder(ctx context.Context) error {
 			err = errOlder
 		}
 		if err != nil {
-			return fmt.Errorf("giving %s back: %w", strings.Join(w.paths, ", "), err)
+			return fmt.Errorf("releasing %s: %w", strings.Join(w.paths, ", "), err)
 		}
 		time.Sleep(latestPollInterval / 8)
 	}

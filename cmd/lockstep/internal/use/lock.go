@@ -72,8 +72,8 @@ func lockCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 exit code.
 
 Several locks are granted together or not at all. While one of them is unavailable, none is
-taken, so the order in which you name them does not matter. A mode can stand before a PATH. The
-flags set it for all others: shared:/b, IX:/b, or 2of5:/b for two of five permits.
+taken, so the order in which you name them does not matter. A PATH can have a mode as its prefix:
+shared:/b, IX:/b, or 2of5:/b for two of five permits. The flags set the mode of the other paths.
 
 CMD finds LOCKSTEP_TOKEN and LOCKSTEP_FLOOR for fencing, LOCKSTEP_PATH and LOCKSTEP_SESSION in
 its environment. For several locks, the second has LOCKSTEP_TOKEN_2 and so on, in the order in
@@ -102,9 +102,9 @@ When the lock is about to be lost, CMD gets SIGTERM while a quarter of the lock'
 left, and SIGKILL before the lock can be granted to anyone else; lockstep then exits with 76. On
 Linux, a guard process sends the SIGKILL even if lockstep is stopped, and kills CMD at once if
 lockstep is killed. After "lockstep release PATH --force", CMD gets SIGTERM, and SIGKILL after
---yield. All this concerns every process that CMD has started, except daemons, and processes of
-root if you are not root: write "sudo lockstep lock", and not "sudo" in CMD. It does not concern
-what CMD starts elsewhere, as with ssh, docker run and kubectl exec: run lockstep there.
+--yield. This applies to every process that CMD has started, except daemons, and processes of
+root if you are not root: write "sudo lockstep lock", and not "sudo" in CMD. It does not apply to
+processes that CMD starts elsewhere, as with ssh, docker run and kubectl exec: run lockstep there.
 Processes that are left when CMD ends are killed before the lock is released; after a request to
 stop they have up to --yield to finish.
 
@@ -154,7 +154,7 @@ lockstep takes no lock for a CMD that it cannot run.`,
 		"exit code if others hold the lock, now with --try or until --wait ends")
 	flags.BoolVar(&f.reentrant, "reentrant", false, "run CMD at once if this process runs under the lock already")
 	flags.StringVar(&f.note, "note", "", "text that others see while you hold the lock or wait for it, "+
-		"such as \"release 4.2, ask in #ops\" (default: the job's address in a CI system)")
+		"such as \"release 4.2, ask in #ops\" (default: the job's URL in a CI system)")
 	flags.DurationVar(&f.hold, "hold", 0,
 		"hold the lock at most this long; CMD gets SIGTERM up to a quarter of it earlier (default: as long as CMD runs)")
 	flags.DurationVar(&f.minHold, "min-hold", 0,
@@ -196,9 +196,9 @@ func (f lockFlags) check() error {
 	case f.try && f.waitSet:
 		return cli.Usagef("lockstep lock: --try does not wait, but --wait does: choose one")
 	case f.waitSet && f.wait < 0:
-		return cli.Usagef("lockstep lock: --wait %v is negative: want a time such as 30s, or --try not to wait", f.wait)
+		return cli.Usagef("lockstep lock: --wait %v is negative: want a time such as 30s, or use --try", f.wait)
 	case f.holdSet && f.hold <= 0:
-		return cli.Usagef("lockstep lock: --hold %v is not positive: leave it out to hold the lock as long as CMD runs", f.hold)
+		return cli.Usagef("lockstep lock: --hold %v is not positive: omit it to hold the lock as long as CMD runs", f.hold)
 	case f.minHold < 0:
 		return cli.Usagef("lockstep lock: --min-hold %v is negative: want a time such as 30s", f.minHold)
 	case f.holdSet && f.minHold >= f.hold:
@@ -247,7 +247,7 @@ func runLocked(
 	defer catchSIGPIPE()()
 	connecting, connected := f.connectContext(ctx)
 	defer connected()
-	answered := showProgress(out, maxProgressInterval, "the cluster does not answer yet; lockstep goes on trying for the --timeout")
+	answered := showProgress(out, maxProgressInterval, "no answer from the cluster yet; retrying until --timeout")
 	c, err := conn.Open(connecting)
 	answered()
 	if err != nil {
@@ -363,7 +363,7 @@ func requestLocks(ctx context.Context, out cli.Output, w *waitMonitor, lock *cli
 func warnOfExpiry(conn *cli.Connector, out cli.Output, now time.Time) {
 	certificate, _ := cli.CheckCertificate(conn.Locate(), now)
 	if until := certificate.ValidUntil; until != nil && until.Sub(now) < 7*24*time.Hour {
-		out.Notef("%s: renew it with lockstepd certs renew, or no job on this machine gets a lock", certificate.Warning)
+		out.Notef("%s: renew it with lockstepd certs renew, or jobs on this machine will fail", certificate.Warning)
 	}
 }
 

@@ -29,8 +29,8 @@ func lockRequests(out cli.Output, command string, args []string) ([]client.LockR
 	}
 	for i, w := range all {
 		if path, how := cutModeSuffix(args[i]); how != "" && w.Path == args[i] {
-			out.Notef("%s is the whole name of this lock, and %s at its end is no mode; "+
-				"to lock %s in that mode: %s; to end this message, write the mode before the name, such as %s",
+			out.Notef("%s is the full name of this lock: the suffix %s is not a mode; "+
+				"to lock %s in that mode: %s; to silence this message, write the mode before the name, such as %s",
 				w.Path, how, path, quote.Arg(how+":"+path), quote.Arg("X:"+w.Path))
 		}
 	}
@@ -47,7 +47,7 @@ func lockRequest(command, arg string) (client.LockRequest, error) {
 		return w, err
 	}
 	if w.Mode == 0 && w.Permits == 0 {
-		return w, cli.Usagef("%s: %s: there is no mode %s: want IS, IX, S, SIX, X, or permits such as 2of5",
+		return w, cli.Usagef("%s: %s: unknown mode %s: want IS, IX, S, SIX, X, or permits such as 2of5",
 			command, cli.Quote(arg), cli.Quote(how))
 	}
 	w.Path = "/" + path

@@ -22,7 +22,7 @@ const (
 
 // errNumbers ends the wait for the number of a permit.
 var errNumbers error = &cli.Error{
-	Text: "others still have the numbers",
+	Text: "other holders still have the permit numbers",
 	Code: cli.ExitNotAcquired,
 	Hint: "see who has them: lockstep locks",
 }

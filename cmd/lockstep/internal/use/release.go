@@ -28,8 +28,8 @@ func releaseCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:        "release [@FILE | PATH --force [--now] [--token N] [--reason TEXT]]",
 		SuggestFor: []string{"unlock", "revoke", "free"},
-		Short:      "Release locks of lockstep acquire, or take a lock away from its holder",
-		Long: `Releases the locks of a handle. FILE has what "lockstep acquire" printed. Without an argument,
+		Short:      "Release locks from lockstep acquire, or take a lock away from its holder",
+		Long: `Releases the locks of a handle. FILE contains the output of "lockstep acquire". Without an argument,
 ` + handleVariable + ` is used.
 
 With --force: asks every holder of the lock at PATH to release it, and waits for up to
@@ -48,7 +48,7 @@ ended.
 --reason says why. The holder is told who took the lock away and why, and the audit log keeps it
 ("lockstep history").
 
---now ends the grant without asking. Until the holder learns of it, it may go on writing, and
+--now ends the grant without asking. Until the holder learns of it, it may keep writing, and
 only resources that check its token (LOCKSTEP_TOKEN) are protected. Use it in emergencies.
 
 Locks above and below PATH stay with their holders. If nobody holds PATH itself, the command names

@@ -90,7 +90,7 @@ func setCommand(conn *cli.Connector, out cli.Output) *cobra.Command {
 		SuggestFor: []string{"put", "write"},
 		Short:      "Write the value stored with a lock",
 		Long: `Writes a value of up to 4 KiB to the lock at PATH and prints its version. If VALUE is -, it is
-read from standard input, so that the list of processes does not show it. An empty VALUE clears
+read from standard input, so that the process list does not show it. An empty VALUE clears
 the value.
 
 Anyone may write the value of a free lock. While the lock is held, only its exclusive holder

@@ -50,7 +50,7 @@ var (
 		Text: "would wait for itself",
 		Code: cli.ExitUsage,
 		Hint: "if the outer lock suffices for the inner command, add --reentrant to the inner \"lockstep lock\"; " +
-			"else let it take another lock",
+			"otherwise use a different lock",
 	}
 )
 
@@ -212,7 +212,7 @@ func (w *waitMonitor) blocker(ctx context.Context) (why, own string) {
 	defer cancel()
 	x, err := w.client.Explain(ctx, w.paths[0], client.MaxExplained)
 	if err != nil {
-		return ", and for an answer of the service", ""
+		return ", and for the service to answer", ""
 	}
 	i := slices.IndexFunc(x.Waiters, func(q client.ExplainedWaiter) bool { return q.Session == w.session.ID() })
 	if i < 0 {
@@ -319,7 +319,7 @@ func handleHint(c *client.Client, holder *client.GrantInfo) string {
 		return ""
 	}
 	return handleVariable + " names the holder of " + holder.Path +
-		": a step of that pipeline needs no \"lockstep lock\" for it, but \"lockstep renew\""
+		": a step of that pipeline should use \"lockstep renew\" instead of \"lockstep lock\""
 }
 
 // withOuterSessions tells the service which locks stay held while a session's request waits, so that it finds deadlocks.
