@@ -17,20 +17,22 @@ import (
 // retryDeadline ends the retries while a waiting lease still has its place in the queue, so that its client can try another node.
 const retryDeadline = engine.ClaimWithin - 3*time.Second
 
-// call is one HTTP request of a known caller, and its context.
+// call is one HTTP request of an authenticated client. It is also the request's context. Only the handler's goroutine uses it.
 type call struct {
 	context.Context //nolint:containedctx // a call travels through package connect as the context
-	visit           *visit
+	conn            *clientConn
 	peer            transport.Peer
 	header          http.Header
-	body            []byte
-	out             writer
-	// charged pays for the request. It may end before the request does.
+	// body is the whole request body. It is nil for a method with a client stream.
+	body []byte
+	out  writer
+	// charged is the caller whose principal is charged for the request's memory and quota. It stays the same even if it ends first.
 	charged *caller
-	held    int
-	// sessions must be bound before each frame.
+	// reserved is the number of bytes currently charged for the request. end releases them.
+	reserved int
+	// sessions lists the sessions that the request acts for. Each attempt binds them first, because its caller may be new.
 	sessions []session
-	// counted is set once a frame has counted towards the principal's quota.
+	// counted is set once the request has counted towards the principal's quota. Every request counts at least once.
 	counted bool
 }
 
@@ -49,7 +51,7 @@ func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
 // ask returns the answer to a frame. It retries through a change of leader, which is safe for every request.
 // A refusal is a *serve.RefusalError, and an outcome in doubt is a problem with CODE_UNKNOWN_OUTCOME.
 func (c *call) ask(ctx context.Context, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
-	retry := serve.Retry{Clock: c.visit.clock, Deadline: c.visit.clock.Now().Add(retryDeadline)}
+	retry := serve.Retry{Clock: c.conn.clock, Deadline: c.conn.clock.Now().Add(retryDeadline)}
 	answer, err := retry.Do(ctx, func(bool) (*lockstepv1.NodeFrame, error) { return c.attempt(ctx, f) })
 	doubt, inDoubt := errors.AsType[*serve.InDoubtError](err)
 	switch {
@@ -70,14 +72,14 @@ func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 	from := c.charged
 	if from.Ended() {
 		var err error
-		from, err = c.visit.caller(c.peer)
+		from, err = c.conn.caller(c.peer)
 		if err != nil {
 			return nil, err
 		}
 	}
 	c.counted = c.counted || ctx.Err() == nil
 	answer, err := c.bindAndHandle(ctx, from, f)
-	if codeOf(err) == lockstepv1.Code_CODE_NOT_BOUND { // the leader forgets sessions that are gone: binding says why
+	if codeOf(err) == lockstepv1.Code_CODE_NOT_BOUND { // the leader forgets ended sessions; binding again returns the reason
 		from.forget()
 		return c.bindAndHandle(ctx, from, f)
 	}
@@ -86,7 +88,7 @@ func (c *call) attempt(ctx context.Context, f *lockstepv1.ClientFrame) (*lockste
 
 func (c *call) bindAndHandle(ctx context.Context, from *caller, f *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	for _, s := range c.sessions {
-		if err := from.bind(ctx, s); err != nil && !s.leftOut(f, err) {
+		if err := from.bind(ctx, s); err != nil && !s.skipHeartbeat(f, err) {
 			return nil, err
 		}
 	}
@@ -102,9 +104,8 @@ func handle(ctx context.Context, from *serve.Caller, f *lockstepv1.ClientFrame) 
 	return answer, err
 }
 
-// count lets a request that has led to no frame count towards the quota, like a malformed frame.
-// It returns an error if the quota is used up.
-func (c *call) count() error {
+// chargeQuota counts the request towards the quota, unless Handle has already done so. It fails if the quota is used up.
+func (c *call) chargeQuota() error {
 	if c.counted {
 		return nil
 	}
@@ -112,10 +113,10 @@ func (c *call) count() error {
 	return c.charged.Charge()
 }
 
-// pause reports whether ctx has lasted for d.
-func (c *call) pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx ends first.
+func (c *call) sleep(ctx context.Context, d time.Duration) bool {
 	select {
-	case <-c.visit.clock.After(d):
+	case <-c.conn.clock.After(d):
 		return true
 	case <-ctx.Done():
 		return false

@@ -16,16 +16,16 @@ import (
 	"lockstep/transport"
 )
 
-// input is a request before it is decoded. The methods decode it themselves, so that its errors are typed like all others.
+// input is a request that is not decoded yet. The handlers decode it themselves, so that a decoding error gets a reason like any other.
 type input struct {
 	data []byte
 	json bool
 }
 
-// output is an answer before it is encoded.
+// output is a response that is not encoded yet.
 type output struct{ proto.Message }
 
-// codec has the name of its encoding.
+// codec is a connect.Codec for input and output. Its value is the name of the encoding.
 type codec string
 
 var _ connect.Codec = codec("")
@@ -39,7 +39,7 @@ func (c codec) Unmarshal(data []byte, into any) error {
 
 func (c codec) Marshal(from any) ([]byte, error) { return c.MarshalAppend(nil, from) }
 
-// MarshalAppend takes an output, or the status of gRPC.
+// MarshalAppend accepts an *output or a gRPC status.
 func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 	if c == "proto" {
 		return proto.MarshalOptions{}.MarshalAppend(dst, from.(proto.Message))
@@ -47,7 +47,7 @@ func (c codec) MarshalAppend(dst []byte, from any) ([]byte, error) {
 	return appendJSON(dst, from.(*output).Message)
 }
 
-// appendJSON writes no spaces. protojson adds some, differently in each build, and shell scripts would trip over them.
+// appendJSON writes compact JSON. protojson inserts spaces that vary from build to build, which would break shell scripts.
 func appendJSON(dst []byte, m proto.Message) ([]byte, error) {
 	spaced, err := protojson.Marshal(m)
 	out := bytes.NewBuffer(dst)
@@ -62,8 +62,11 @@ func (in *input) decode(m proto.Message) (err error) {
 	}
 	if in.json {
 		err = protojson.Unmarshal(in.data, m)
-	} else if err = transport.DecodeMessage(in.data, m); err == nil && hasUnknown(m) {
-		return invalid("the request has a field that this node does not know: is the client newer than the node?")
+	} else {
+		err = transport.DecodeMessage(in.data, m)
+		if err == nil && hasUnknown(m) {
+			return invalid("the request has a field that this node does not know: is the client newer than the node?")
+		}
 	}
 	if err == nil {
 		return nil

@@ -17,6 +17,7 @@ import (
 	"lockstep/nodes/serve"
 )
 
+// headerReason is the response header that names the reason for an error.
 const headerReason = "Lockstep-Reason"
 
 // reasonOf returns the reason of a refusal, or 0 for other errors.
@@ -50,7 +51,7 @@ func failure(code connect.Code, reason, format string, args ...any) *connect.Err
 	return err
 }
 
-// codes has the code of each reason. The others are a failed precondition. docs/http.md has the same table.
+// codes maps reasons to status codes. Any other reason is a failed precondition. docs/http.md has the same table.
 var codes = func() map[string]connect.Code {
 	all := map[string]connect.Code{}
 	for code, reasons := range map[connect.Code]string{
@@ -68,19 +69,19 @@ var codes = func() map[string]connect.Code {
 	return all
 }()
 
-// renamed has the problems whose names are also those of refusals.
+// renamed gives new names to the problems whose names clash with those of refusals.
 var renamed = map[string]string{"resource_exhausted": "busy", "version": "old_member"}
 
-// typed returns the error that a caller gets. It returns nil for nil.
-func typed(err error) error {
+// toConnectError converts err into the error that the client receives. It returns nil for nil.
+func toConnectError(err error) error {
 	if _, is := errors.AsType[*connect.Error](err); is || err == nil {
 		return err
 	}
 	if refused, is := errors.AsType[*serve.RefusalError](err); is {
-		return detailed(wordOf(refused.Refusal.GetReason()), refused.Refusal)
+		return detailed(reasonName(refused.Refusal.GetReason()), refused.Refusal)
 	}
 	if failed, is := errors.AsType[*serve.ProblemError](err); is {
-		word := wordOf(failed.Problem.GetCode())
+		word := reasonName(failed.Problem.GetCode())
 		return detailed(cmp.Or(renamed[word], word), failed.Problem)
 	}
 	code := connect.CodeUnavailable
@@ -90,8 +91,8 @@ func typed(err error) error {
 	return failure(code, "unknown_outcome", "the request was interrupted: repeat it, at any node (%v)", err)
 }
 
-// wordOf turns REASON_NOT_HOLDER into not_holder.
-func wordOf(value fmt.Stringer) string {
+// reasonName turns REASON_NOT_HOLDER into not_holder.
+func reasonName(value fmt.Stringer) string {
 	_, word, _ := strings.Cut(strings.ToLower(value.String()), "_")
 	return word
 }
@@ -103,9 +104,10 @@ type cause interface {
 	GetRetryAfterNs() int64
 }
 
+// detailed returns an error that carries a refusal or a problem as its detail.
 func detailed(reason string, of cause) error {
 	err := failure(cmp.Or(codes[reason], connect.CodeFailedPrecondition), reason, "%s", of.GetDetail())
-	if detail, unfit := connect.NewErrorDetail(of); unfit == nil {
+	if detail, detailErr := connect.NewErrorDetail(of); detailErr == nil {
 		err.AddDetail(detail)
 	}
 	if wait := time.Duration(of.GetRetryAfterNs()); wait > 0 {
@@ -118,5 +120,5 @@ var errorWriter = connect.NewErrorWriter()
 
 // writeError answers with an error, in the protocol of the request.
 func writeError(w http.ResponseWriter, r *http.Request, err error) {
-	_ = errorWriter.Write(w, r, typed(err)) // it fails if the caller has gone
+	_ = errorWriter.Write(w, r, toConnectError(err)) // fails only if the client is gone
 }

@@ -20,24 +20,25 @@ import (
 const (
 	defaultTTL = 30 * time.Second
 	headerKey  = "Idempotency-Key"
-	// minKey is the length below which a key could be guessed.
+	// minKey is the minimum length of an idempotency key. A shorter one could be guessed.
 	minKey = 16
 	// quotaBackoff is how long a waiting lease pauses when its principal is over its request quota.
 	quotaBackoff = 250 * time.Millisecond
 )
 
+// acquire implements LeaseService.Acquire.
 func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.LeaseServiceAcquireResponse, error) {
 	request, err := c.leaseFor(m)
 	if err != nil {
 		return nil, err
 	}
-	drawn := len(request.GetSecret()) == 0
-	if drawn {
+	generated := len(request.GetSecret()) == 0
+	if generated {
 		request.Secret = []byte(rand.Text())
 	}
 	lease, waited, err := c.claim(ctx, request)
 	if err != nil {
-		if drawn {
+		if generated {
 			c.withdraw(ctx, request.GetSecret(), err)
 		}
 		return nil, err
@@ -45,15 +46,16 @@ func (c *call) acquire(ctx context.Context, m *lockstepv1.LeaseServiceAcquireReq
 	g := lease.GetGrant()
 	return &lockstepv1.LeaseServiceAcquireResponse{
 		Secret: string(request.GetSecret()), Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), And: further(lease), Lease: lease.GetSession(),
+		ValidForMs: validFor(lease, waited), WaitedMs: milliseconds(waited), And: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 
-// leaseFor fills in the defaults. The secret stays empty if the caller has sent neither one nor a key.
+// leaseFor validates a request and fills in the defaults. The secret stays empty if the client sent neither a secret nor an
+// idempotency key.
 func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.AcquireLease, error) {
-	key, wrongKey := c.key()
-	hold, wrongTTL := holdOf(m.TtlMs)
-	switch err := cmp.Or(wrongKey, wrongTTL); {
+	key, keyErr := c.idempotencyKey()
+	hold, ttlErr := holdOf(m.TtlMs)
+	switch err := cmp.Or(keyErr, ttlErr); {
 	case err != nil:
 		return nil, err
 	case m.GetUntilReleased() && hold != 0:
@@ -61,7 +63,7 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 	case m.GetPermits() > 0 && m.GetOf() == 0:
 		return nil, invalid("the request has permits, but not their total: add `of`")
 	case m.GetWaitMs() < -1:
-		return nil, invalid("waitMs is %d: write -1 to wait without a limit", m.GetWaitMs())
+		return nil, invalid("waitMs is %d: use -1 to wait without a limit", m.GetWaitMs())
 	case !m.GetUntilReleased():
 		hold = cmp.Or(hold, defaultTTL)
 	}
@@ -80,12 +82,13 @@ func (c *call) leaseFor(m *lockstepv1.LeaseServiceAcquireRequest) (*lockstepv1.A
 	return request, nil
 }
 
-// label names a program with its host.
+// label returns the name under which listings show the client: "program at host".
 func (c *call) label(program string) string {
-	host := c.visit.address[:max(0, strings.LastIndexByte(c.visit.address, ':'))]
+	host := c.conn.address[:max(0, strings.LastIndexByte(c.conn.address, ':'))]
 	return strings.ToValidUTF8(program[:min(len(program), engine.MaxLabelBytes/2)], "") + " at " + host
 }
 
+// modeOf fills in the default mode and number of permits. of is the semaphore's total, or 0 for a plain lock.
 func modeOf(mode lockstepv1.Mode, permits, of uint32) (lockstepv1.Mode, uint32) {
 	if of > 0 {
 		return cmp.Or(mode, lockstepv1.Mode_MODE_PERMIT), cmp.Or(permits, 1)
@@ -93,7 +96,7 @@ func modeOf(mode lockstepv1.Mode, permits, of uint32) (lockstepv1.Mode, uint32) 
 	return cmp.Or(mode, lockstepv1.Mode_MODE_EXCLUSIVE), permits
 }
 
-// holdOf returns 0 if the TTL is unset.
+// holdOf validates a TTL and converts it to a duration. It returns 0 if the TTL is unset.
 func holdOf(ttlMs *uint32) (time.Duration, error) {
 	if ttlMs == nil {
 		return 0, nil
@@ -105,27 +108,27 @@ func holdOf(ttlMs *uint32) (time.Duration, error) {
 	return hold, nil
 }
 
-// key returns 16 bytes that follow from the request's idempotency key and its principal, or nil if it has no key.
-func (c *call) key() ([]byte, error) {
+// idempotencyKey derives 16 bytes from the Idempotency-Key header and the principal. It returns nil if the header is missing.
+func (c *call) idempotencyKey() ([]byte, error) {
 	keys := c.header[headerKey]
 	if len(keys) == 0 {
 		return nil, nil
 	}
 	if len(keys[0]) < minKey {
-		return nil, invalid("the header %s has %d bytes: it takes at least %d random ones", headerKey, len(keys[0]), minKey)
+		return nil, invalid("the header %s has %d bytes: it needs at least %d random bytes", headerKey, len(keys[0]), minKey)
 	}
 	sum := sha256.Sum256([]byte(c.peer.Principal + "\x00" + keys[0]))
 	return sum[:minKey], nil
 }
 
-// claim repeats a request until the lease has its grants. waited is the log time between the first answer and the last one.
-// If the caller or this node goes away, the repetitions end, and the engine withdraws the request.
+// claim repeats a request until the lease is granted. Each repetition keeps the lease's place in the queue, so the engine
+// withdraws the request if the client or this node goes away. waited is the log time between the first answer and the last.
 func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lease *lockstepv1.Leased, waited time.Duration, err error) {
 	var first *lockstepv1.Leased
 	for {
 		answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_AcquireLease{AcquireLease: request}})
-		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.pause(ctx, quotaBackoff) {
-			continue // other requests of its principal should not cost the caller its place
+		if first != nil && codeOf(err) == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED && c.sleep(ctx, quotaBackoff) {
+			continue // the principal's other requests should not cost this one its place in the queue
 		}
 		if err != nil {
 			return nil, 0, err
@@ -141,23 +144,24 @@ func (c *call) claim(ctx context.Context, request *lockstepv1.AcquireLease) (lea
 	}
 }
 
-// withdraw tries once to release a lease whose request has failed, and whose secret nobody else knows.
+// withdraw tries once to release the lease of a failed request. The gateway generated its secret, so nobody else could release it.
 func (c *call) withdraw(ctx context.Context, secret []byte, failed error) {
 	if code := codeOf(failed); reasonOf(failed) != 0 || code != 0 && code != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
-		return // no answer can have had its grants
+		return // the lease was certainly not claimed
 	}
-	own, err := c.visit.admit(c.peer) // the connection may have ended
+	dedicated, err := c.conn.admit(c.peer) // the connection may have ended
 	if err != nil {
 		return
 	}
-	defer own.Close()
+	defer dedicated.Close()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	_, _ = handle(ctx, own, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
+	_, _ = handle(ctx, dedicated, frameOf(&lockstepv1.ReleaseLease{Secret: secret}))
 }
 
-// validFor returns how long after sending its request a caller may act, or nil if the lease has no end. The service decided the
-// request after the caller had sent it, and the lease ends no earlier than the wait and the rest of the hold after that.
+// validFor returns how long the client may act, counted from when it sent its request, or nil if the lease does not expire. This
+// is safe because the cluster decided the request after it was sent, and the lease lasts for the wait plus the remaining TTL
+// from then.
 func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
 	if lease.GetHoldRemainingNs() == 0 {
 		return nil
@@ -167,17 +171,18 @@ func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
 
 func milliseconds(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }
 
-func further(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) {
+func additionalLocks(lease *lockstepv1.Leased) (locks []*lockstepv1.LeasedLock) {
 	for _, g := range lease.GetAnd() {
 		locks = append(locks, &lockstepv1.LeasedLock{Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor())})
 	}
 	return locks
 }
 
+// extend implements LeaseService.Extend.
 func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendRequest) (*lockstepv1.LeaseServiceExtendResponse, error) {
-	key, wrongKey := c.key()
-	hold, wrongTTL := holdOf(m.TtlMs)
-	if err := cmp.Or(wrongKey, wrongTTL); err != nil {
+	key, keyErr := c.idempotencyKey()
+	hold, ttlErr := holdOf(m.TtlMs)
+	if err := cmp.Or(keyErr, ttlErr); err != nil {
 		return nil, err
 	}
 	request := &lockstepv1.ExtendLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken(), HoldNs: int64(hold)}
@@ -186,23 +191,25 @@ func (c *call) extend(ctx context.Context, m *lockstepv1.LeaseServiceExtendReque
 	}
 	answer, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ExtendLease{ExtendLease: request}})
 	if err != nil {
-		return nil, passing(err)
+		return nil, retryableLimit(err)
 	}
 	lease, g := answer.GetLeased(), answer.GetLeased().GetGrant()
 	return &lockstepv1.LeaseServiceExtendResponse{
 		Path: g.GetPath(), Token: g.GetToken(), Floor: new(g.GetFloor()),
-		ValidForMs: validFor(lease, 0 /* waited */), And: further(lease), Lease: lease.GetSession(),
+		ValidForMs: validFor(lease, 0 /* waited */), And: additionalLocks(lease), Lease: lease.GetSession(),
 	}, nil
 }
 
+// release implements LeaseService.Release.
 func (c *call) release(ctx context.Context, m *lockstepv1.LeaseServiceReleaseRequest) (*lockstepv1.LeaseServiceReleaseResponse, error) {
 	request := &lockstepv1.ReleaseLease{Secret: []byte(m.GetSecret()), Path: m.GetPath(), Token: m.GetToken()}
 	_, err := c.ask(ctx, &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: request}})
-	return new(lockstepv1.LeaseServiceReleaseResponse), passing(err)
+	return new(lockstepv1.LeaseServiceReleaseResponse), retryableLimit(err)
 }
 
-// passing turns a limit into a problem, after which callers repeat their request. An extension or a release keeps no such refusal.
-func passing(err error) error {
+// retryableLimit turns a refusal for an exhausted limit into a problem, which clients retry. The engine does not remember such a
+// refusal of an extension or a release, so a retry can succeed.
+func retryableLimit(err error) error {
 	if reasonOf(err) != lockstepv1.Reason_REASON_RESOURCE_EXHAUSTED {
 		return err
 	}

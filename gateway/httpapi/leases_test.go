@@ -54,16 +54,16 @@ func TestOldAndForeignSecretsTouchNothing(t *testing.T) {
 		old := a.want("200", "Lease/Acquire", `{"path":"/open/x","ttlMs":1000}`).field("secret")
 		clock.Sleep(time.Second)
 		a.want("404 lease_ended", "Lease/Extend", bySecret, old)
-		own := other.want("200", "Lease/Acquire", `{"path":"/open/x","secret":"own:0123456789abcdef"}`).field("secret")
+		dedicated := other.want("200", "Lease/Acquire", `{"path":"/open/x","secret":"own:0123456789abcdef"}`).field("secret")
 		a.want("404 lease_ended", "Lease/Release", bySecret, old)
-		a.want("404 lease_unknown", "Lease/Release", bySecret, own)
+		a.want("404 lease_unknown", "Lease/Release", bySecret, dedicated)
 		mine := a.want("200", "Lease/Acquire", `{"path":"/open/y"}`).field("secret")
 		a.want("404 not_holder", "Lease/Release", `{"secret":%q,"path":"/open/x"}`, mine)
 		a.want("400 secret_reused", "Lease/Acquire", `{"secret":%q,"path":"/open/z"}`, mine)
 		require.NotContains(t, stranger.want("403 forbidden", "Lease/Release", bySecret, mine).body, "/open")
 		stranger.want("403 forbidden", "Lease/Acquire", `{"path":"/open/x"}`)
 		other.want("429 quota", "Lease/Acquire", `{"path":"/open/z"}`)
-		other.want("200", "Lease/Extend", bySecret, own)
+		other.want("200", "Lease/Extend", bySecret, dedicated)
 		a.want("200", "Lease/Extend", bySecret, mine)
 	})
 }
@@ -171,7 +171,7 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 		node := b.Leader()
 		greedy, other := b.user("a", node).overHTTP2(), b.user("b", node)
 		greedy.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{StrictMaxConcurrentRequests: true} // as gRPC clients do
-		own := greedy.want("200", "Lease/Acquire", `{"path":"/y"}`).field("secret")
+		dedicated := greedy.want("200", "Lease/Acquire", `{"path":"/y"}`).field("secret")
 		other.want("200", "Lease/Acquire", forever, rand.Text())
 		outcomes, counts := make(chan string, 10_000), map[string]int{}
 		for i := range cap(outcomes) {
@@ -182,12 +182,12 @@ func TestTenThousandWaitersOfOnePrincipalLeaveRoomForOthers(t *testing.T) {
 			}
 		}
 		other.want("409 timed_out", "Lease/Acquire", `{"path":"/x","waitMs":100}`)
-		greedy.leavingAfter(time.Second).want("200", "Lease/Extend", bySecret, own)
+		greedy.leavingAfter(time.Second).want("200", "Lease/Extend", bySecret, dedicated)
 		for range cap(outcomes) {
 			counts[<-outcomes]++
 		}
 		require.Equal(t, map[string]int{"409 timed_out": 2048, "429 resource_exhausted": 7952}, counts)
-		clock.Sleep(2 * idleFor)
+		clock.Sleep(2 * idleTimeout)
 		for _, kind := range share.Kinds() {
 			require.Zero(t, b.Node(node).Stats().Peers.Used[kind].Used, kind)
 		}

@@ -13,7 +13,7 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// maxReflection bounds the bytes of all questions on one stream of server reflection. Their answers are much larger.
+// maxReflection limits the total size of the requests on one server reflection stream. The responses are much larger.
 const maxReflection = 4 << 10
 
 // methods returns the methods of all services.
@@ -32,7 +32,7 @@ func pathOf(m protoreflect.MethodDescriptor) string {
 	return fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
 }
 
-// routes follow from the definitions. So a new request needs no code in this package.
+// routes derives the routes from the protobuf services, so a new method needs no code in this package.
 func routes() map[string]route {
 	all := map[string]route{}
 	var services []string
@@ -43,32 +43,33 @@ func routes() map[string]route {
 		}
 	}
 	reflector := grpcreflect.NewStaticReflector(services...)
-	path, handler := grpcreflect.NewHandlerV1(reflector, bounded(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{Handler: handler, most: maxReflection, streams: true, talks: true}
-	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, bounded(maxReflection))
-	all[path+"ServerReflectionInfo"] = route{Handler: handler, most: maxReflection, streams: true, talks: true}
+	path, handler := grpcreflect.NewHandlerV1(reflector, readLimit(maxReflection))
+	all[path+"ServerReflectionInfo"] = route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true}
+	path, handler = grpcreflect.NewHandlerV1Alpha(reflector, readLimit(maxReflection))
+	all[path+"ServerReflectionInfo"] = route{Handler: handler, maxBytes: maxReflection, serverStreams: true, clientStreams: true}
 	return all
 }
 
-// bounded also turns compression off, so that a caller pays for each byte that the node reads.
-func bounded(most int) connect.HandlerOption {
-	return connect.WithHandlerOptions(connect.WithReadMaxBytes(most), connect.WithCompression("gzip", nil, nil))
+// readLimit limits the size of a message. It also disables compression, so that a small request cannot expand into a large one.
+func readLimit(maxBytes int) connect.HandlerOption {
+	return connect.WithHandlerOptions(connect.WithReadMaxBytes(maxBytes), connect.WithCompression("gzip", nil, nil))
 }
 
 func routeOf(m protoreflect.MethodDescriptor) route {
-	to, requests, responses := route{most: maxBody, streams: m.IsStreamingServer()}, typeOf(m.Input()), typeOf(m.Output())
+	to := route{maxBytes: maxBody, serverStreams: m.IsStreamingServer()}
+	requests, responses := typeOf(m.Input()), typeOf(m.Output())
 	if m.Name() == "SetACL" {
-		to.most = maxList
+		to.maxBytes = maxACLBody
 	}
-	options := connect.WithHandlerOptions(bounded(int(to.most)),
+	options := connect.WithHandlerOptions(readLimit(int(to.maxBytes)),
 		connect.WithCodec(codec("proto")), connect.WithCodec(codec("json")), connect.WithCodec(codec("json; charset=utf-8")))
-	if to.streams {
+	if to.serverStreams {
 		stream := func(ctx context.Context, in *input, out *connect.ServerStream[output]) error {
 			c, request := callOf(ctx), requests.New().Interface()
 			if err := in.decode(request); err != nil {
-				return typed(err)
+				return toConnectError(err)
 			}
-			return typed(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
+			return toConnectError(c.stream(ctx, request, func(m proto.Message) error { return out.Send(&output{m}) }))
 		}
 		to.Handler = connect.NewServerStreamHandlerSimple(pathOf(m), stream, options)
 		return to
@@ -76,10 +77,10 @@ func routeOf(m protoreflect.MethodDescriptor) route {
 	unary := func(ctx context.Context, in *input) (*output, error) {
 		request := requests.New().Interface()
 		if err := in.decode(request); err != nil {
-			return nil, typed(err)
+			return nil, toConnectError(err)
 		}
 		response, err := callOf(ctx).answer(ctx, request, responses)
-		return &output{response}, typed(err)
+		return &output{response}, toConnectError(err)
 	}
 	to.Handler = connect.NewUnaryHandlerSimple(pathOf(m), unary, options)
 	return to
@@ -90,6 +91,8 @@ func typeOf(m protoreflect.MessageDescriptor) protoreflect.MessageType {
 	return found
 }
 
+// answer executes a unary method. Except in LeaseService, a request is the body of a ClientFrame, and a response has the same
+// field numbers as NodeFrame.
 func (c *call) answer(ctx context.Context, request proto.Message, responses protoreflect.MessageType) (proto.Message, error) {
 	switch m := request.(type) {
 	case *lockstepv1.LeaseServiceAcquireRequest:
@@ -99,14 +102,14 @@ func (c *call) answer(ctx context.Context, request proto.Message, responses prot
 	case *lockstepv1.LeaseServiceReleaseRequest:
 		return c.release(ctx, m)
 	}
-	if err := c.nameSessions(request); err != nil {
+	if err := c.parseSessions(request); err != nil {
 		return nil, err
 	}
 	answer, err := c.ask(ctx, frameOf(request))
 	if err != nil {
 		return nil, err
 	}
-	c.tellSession(request, answer)
+	c.setSessionHeader(request, answer)
 	response := responses.New()
 	answer.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, value protoreflect.Value) bool {
 		if same := response.Descriptor().Fields().ByNumber(f.Number()); same != nil {
@@ -117,7 +120,7 @@ func (c *call) answer(ctx context.Context, request proto.Message, responses prot
 	return response.Interface(), nil
 }
 
-// frameOf returns the frame whose body is a request.
+// frameOf wraps a request in a ClientFrame.
 func frameOf(request proto.Message) *lockstepv1.ClientFrame {
 	f, body := new(lockstepv1.ClientFrame), request.ProtoReflect()
 	fields := f.ProtoReflect().Descriptor().Fields()

@@ -14,19 +14,19 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-const descriptionPath = "/openapi.json"
+const openAPIPath = "/openapi.json"
 
-// object is an object of JSON.
+// object is a JSON object.
 type object = map[string]any
 
-// describe needs no credentials: the description is the same for all clusters.
-func describe(w http.ResponseWriter) {
+// serveOpenAPI needs no credentials, because the document is the same for all clusters.
+func serveOpenAPI(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(description()) // it fails if the caller has gone
+	_, _ = w.Write(openAPIDocument()) // fails only if the client is gone
 }
 
-// description returns the API in OpenAPI 3.0, with the mapping of https://protobuf.dev/programming-guides/json/.
-var description = sync.OnceValue(func() []byte {
+// openAPIDocument describes the API in OpenAPI 3.0, using the JSON mapping of https://protobuf.dev/programming-guides/json/.
+var openAPIDocument = sync.OnceValue(func() []byte {
 	text := object{"type": "string"}
 	d := describer{comments: comments(), schemas: object{"Error": object{"type": "object", "properties": object{
 		"code": text, "message": text, "details": object{"type": "array", "items": object{"type": "object"}},
@@ -35,10 +35,10 @@ var description = sync.OnceValue(func() []byte {
 	for _, m := range methods() {
 		paths[pathOf(m)] = object{"post": d.operation(m)}
 	}
-	data, _ := json.Marshal(object{ // it has nothing but maps, lists and strings
+	data, _ := json.Marshal(object{ // maps, slices and strings always encode
 		"openapi": "3.0.3", "servers": []object{{"url": "/"}}, "paths": paths,
 		"security": []object{{"basic": []string{}}, {"bearer": []string{}}, {}},
-		"info":     object{"title": "Lockstep", "version": "1", "description": "Show a certificate or a password. See docs/http.md."},
+		"info":     object{"title": "Lockstep", "version": "1", "description": "Authenticate with a certificate or a password. See docs/http.md."},
 		"components": object{"schemas": d.schemas, "securitySchemes": object{
 			"basic": object{"type": "http", "scheme": "basic"}, "bearer": object{"type": "http", "scheme": "bearer"},
 		}},
@@ -46,6 +46,7 @@ var description = sync.OnceValue(func() []byte {
 	return data
 })
 
+// describer converts protobuf descriptors to OpenAPI. It collects the schemas of the messages that it has seen.
 type describer struct {
 	comments map[string]string
 	schemas  object
@@ -58,7 +59,8 @@ func nameOf(d protoreflect.Descriptor) string {
 func reference(name string) object { return object{"$ref": "#/components/schemas/" + name} }
 
 func (d describer) operation(m protoreflect.MethodDescriptor) object {
-	media, header, text := "application/json", headerSession, object{"type": "string"}
+	media, header := "application/json", headerSession
+	text := object{"type": "string"}
 	if m.IsStreamingServer() {
 		media = "application/connect+json"
 	}
@@ -129,11 +131,11 @@ func valuesOf(enum protoreflect.EnumDescriptor) (names []protoreflect.Name) {
 	return names
 }
 
-// comments returns the comments of messages, fields and methods by their names. It relies on one declaration in each line.
+// comments returns the comments of messages, fields and methods, by name. It assumes one declaration per line.
 func comments() map[string]string {
 	declaration := regexp.MustCompile(`^(?:message|enum|service|rpc) (\w+)|(\w+) = \d+;`)
 	all := map[string]string{}
-	files, _ := fs.Glob(lockstepv1.Sources, "*") // they are part of the program
+	files, _ := fs.Glob(lockstepv1.Sources, "*") // the files are embedded
 	for _, file := range files {
 		source, _ := lockstepv1.Sources.ReadFile(file)
 		scopes, comment := []string{""}, ""

@@ -7,16 +7,17 @@ import (
 	"connectrpc.com/connect"
 )
 
-// servesOrigin reports whether a request goes on. It refuses web pages that are not configured, and answers the preflights of the others.
-// Browsers send an Origin with every method that changes something, and add their users' credentials.
-func (s *Server) servesOrigin(w http.ResponseWriter, r *http.Request) bool {
+// handleCORS rejects requests from origins that are not configured, and answers preflight requests. It returns false if it has
+// responded. This prevents cross-site request forgery: browsers attach their users' credentials, but also send Origin with every
+// method that changes something.
+func (s *Server) handleCORS(w http.ResponseWriter, r *http.Request) bool {
 	origins := r.Header["Origin"]
 	if len(origins) == 0 {
 		return true
 	}
 	if len(origins) > 1 || !slices.Contains(s.cfg.Origins, origins[0]) {
-		turnAway(w, r, failure(connect.CodePermissionDenied, "not_permitted",
-			"web pages of %.100q may not use this API: an operator can add them to http.origins", origins[0]))
+		reject(w, r, failure(connect.CodePermissionDenied, "not_permitted",
+			"web pages from %.100q may not use this API: an operator can add them to http.origins", origins[0]))
 		return false
 	}
 	h := w.Header()

@@ -25,18 +25,18 @@ import (
 )
 
 const (
-	// readWithin is how long a caller may take to send a request, and writeWithin to read an answer or a message of a stream.
-	readWithin  = 10 * time.Second
-	writeWithin = 30 * time.Second
-	// idleFor is how long a connection stays open without requests.
-	idleFor = 2 * time.Minute
-	// maxHeader bounds the bytes of a request's headers, and maxBody those of its body. An access control list may have maxList.
-	maxHeader = 16 << 10
-	maxBody   = 64 << 10
-	maxList   = 1 << 20
-	// overhead is about what a request takes beside its body: a stack, headers and buffers.
-	overhead = 16 << 10
-	// maxStreams is more than a principal may have waiting leases. Otherwise a gRPC client would queue a release behind them.
+	// readTimeout limits how long a client may take to send a request, and writeTimeout to read a response or a stream message.
+	readTimeout  = 10 * time.Second
+	writeTimeout = 30 * time.Second
+	// idleTimeout is how long a connection stays open without requests.
+	idleTimeout = 2 * time.Minute
+	// maxHeader limits the size of a request's headers, and maxBody that of its body. SetACL has the larger limit maxACLBody.
+	maxHeader  = 16 << 10
+	maxBody    = 64 << 10
+	maxACLBody = 1 << 20
+	// requestOverhead estimates the memory that a request needs besides its body: a stack, headers and buffers.
+	requestOverhead = 16 << 10
+	// maxStreams exceeds the number of waiting leases that a principal may have. Otherwise a gRPC client could queue a release behind them.
 	maxStreams = 4096
 )
 
@@ -63,50 +63,50 @@ type Config struct {
 
 // Server serves HTTP/1.1 and HTTP/2. Its methods may be called from any goroutine.
 type Server struct {
-	cfg    Config
-	node   Node
-	clock  clockwork.Clock
-	routes map[string]route
-	http   *http.Server
-	door   door
+	cfg      Config
+	node     Node
+	clock    clockwork.Clock
+	routes   map[string]route
+	http     *http.Server
+	listener listener
 }
 
-// route is what a path leads to.
+// route is the handler and the limits for one URL path.
 type route struct {
 	http.Handler
-	// most bounds the bytes of a body.
-	most int64
-	// streams is set if the answer is a stream, and talks if the request is one, too.
-	streams, talks bool
+	// maxBytes limits the size of the request body.
+	maxBytes int64
+	// serverStreams is set if the response is a stream, and clientStreams if the request is one, too.
+	serverStreams, clientStreams bool
 }
 
-// New starts a Server. Close must follow. The clock must be the one by which connections measure their deadlines.
+// New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
-	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes(), door: door{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes(), listener: listener{conns: make(chan net.Conn), closed: make(chan struct{})}}
 	s.http = &http.Server{
-		Handler: surviving(http.HandlerFunc(s.serve), logger), ReadTimeout: readWithin, IdleTimeout: idleFor, MaxHeaderBytes: maxHeader,
+		Handler: recoverPanics(http.HandlerFunc(s.serve), logger), ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: 16 << 10,
 			MaxReceiveBufferPerConnection: 2 * maxBody, MaxReceiveBufferPerStream: maxBody,
 		},
-		// Anybody can cause these lines.
+		// Unauthenticated peers can trigger these messages, so they must not fill the log.
 		ErrorLog:    slog.NewLogLogger(logger.Handler(), slog.LevelDebug),
-		ConnContext: func(ctx context.Context, v net.Conn) context.Context { return context.WithValue(ctx, visitKey{}, v) },
+		ConnContext: func(ctx context.Context, v net.Conn) context.Context { return context.WithValue(ctx, connKey{}, v) },
 	}
 	s.http.Protocols.SetHTTP1(true)
-	s.http.Protocols.SetUnencryptedHTTP2(true) // a Conn has decrypted it
-	go func() { _ = s.http.Serve(&s.door) }()  // it fails only after Close
+	s.http.Protocols.SetUnencryptedHTTP2(true)    // Conn has already handled TLS
+	go func() { _ = s.http.Serve(&s.listener) }() // it fails only after Close
 	return s
 }
 
-// Serve begins to serve a connection, and closes it in the end.
+// Serve serves a connection in the background, and closes it when done.
 func (s *Server) Serve(conn Conn) {
 	// net/http sets no deadline until it knows the protocol, so a silent peer could keep the connection forever.
-	_ = conn.SetReadDeadline(s.clock.Now().Add(readWithin)) // fails only if the connection is closed
+	_ = conn.SetReadDeadline(s.clock.Now().Add(readTimeout)) // fails only if the connection is closed
 	select {
-	case s.door.conns <- &visit{Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}:
-	case <-s.door.closed:
+	case s.listener.conns <- &clientConn{Conn: conn, node: s.node, clock: s.clock, address: conn.RemoteAddr().String()}:
+	case <-s.listener.closed:
 		_ = conn.Close()
 	}
 }
@@ -116,17 +116,18 @@ func (s *Server) Close() {
 	_ = s.http.Close() // closing the listener never fails
 }
 
+// serve handles every request. It reads no body before it has authenticated the client and reserved the memory.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
-	if !s.servesOrigin(w, r) {
+	if !s.handleCORS(w, r) {
 		return
 	}
-	if r.URL.Path == descriptionPath && r.Method == http.MethodGet {
-		answerAndClose(w, r, func() { describe(w) })
+	if r.URL.Path == openAPIPath && r.Method == http.MethodGet {
+		answerAndClose(w, r, func() { serveOpenAPI(w) })
 		return
 	}
-	c, err := visitOf(r).call(w, r)
+	c, err := connOf(r).newCall(w, r)
 	if err != nil {
-		turnAway(w, r, err)
+		reject(w, r, err)
 		return
 	}
 	defer c.end()
@@ -135,27 +136,27 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		err = c.begin(w, r, to)
 	}
 	if err != nil {
-		turnAway(w, r, err)
+		reject(w, r, err)
 		return
 	}
 	r = r.WithContext(c)
-	if !to.talks {
+	if !to.clientStreams {
 		r.Body = io.NopCloser(bytes.NewReader(c.body))
 	}
 	to.ServeHTTP(&c.out, r)
 }
 
-// begin charges the caller for a request, and reads the body. end must follow, also after an error.
+// begin reserves memory for the request, and reads its body. The caller must call end, even after an error.
 func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err error) {
 	size := r.ContentLength
 	if size < 0 {
-		size, r.Body = to.most, http.MaxBytesReader(w, r.Body, to.most)
+		size, r.Body = to.maxBytes, http.MaxBytesReader(w, r.Body, to.maxBytes)
 	}
-	if to.streams {
-		err = c.count()
+	if to.serverStreams {
+		err = c.chargeQuota()
 	}
-	err = cmp.Or(err, c.hold(int(size)+overhead))
-	if err != nil || to.talks {
+	err = cmp.Or(err, c.reserve(int(size)+requestOverhead))
+	if err != nil || to.clientStreams {
 		return err
 	}
 	c.body, err = readBody(r)
@@ -163,20 +164,22 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 		return err
 	}
 	c.charged.Decoding(c, len(c.body))
-	return c.hold(len(c.body) + overhead)
+	return c.reserve(len(c.body) + requestOverhead)
 }
 
-// hold sets how many bytes the caller is charged for.
-func (c *call) hold(bytes int) error {
-	err := c.charged.Hold(bytes - c.held)
+// reserve sets the number of bytes that the principal is charged for this request.
+func (c *call) reserve(bytes int) error {
+	err := c.charged.Hold(bytes - c.reserved)
 	if err == nil {
-		c.held = bytes
+		c.reserved = bytes
 	}
 	return err
 }
 
+// end releases the request's memory, and makes sure that it has counted towards the quota.
 func (c *call) end() {
-	_, _ = c.count(), c.hold(0) // the request is over
+	_ = c.chargeQuota() // it is too late to reject the request
+	_ = c.reserve(0)    // releasing never fails
 }
 
 // readBody reads a body whose size is bounded.
@@ -191,58 +194,59 @@ func readBody(r *http.Request) (body []byte, err error) {
 	case is:
 		return nil, tooLarge(large.Limit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, failure(connect.CodeInvalidArgument, "too_slow", "the request was not complete after %v: send it at once", readWithin)
+		return nil, failure(connect.CodeInvalidArgument, "too_slow", "the request was not complete after %v: send it without pausing", readTimeout)
 	case err != nil:
 		return nil, invalid("the body is incomplete: %v", err)
 	}
 	return body, nil
 }
 
-func tooLarge(most int64) error {
-	return failure(connect.CodeResourceExhausted, "too_large", "the body is too large: send at most %d bytes", most)
+func tooLarge(maxBytes int64) error {
+	return failure(connect.CodeResourceExhausted, "too_large", "the body is too large: send at most %d bytes", maxBytes)
 }
 
-// route returns where a request goes, or what is wrong with its first line or its headers.
+// route finds the route for a request, and validates its method and headers.
 func (s *Server) route(r *http.Request) (route, error) {
 	to, found := s.routes[r.URL.Path]
 	media := r.Header.Get("Content-Type")
 	grpc := strings.HasPrefix(media, "application/grpc")
 	switch {
-	case ofTerraform(r):
-		to = route{Handler: http.HandlerFunc(terraform), most: maxBody}
+	case isTerraform(r):
+		to = route{Handler: http.HandlerFunc(terraform), maxBytes: maxBody}
 	case !found && grpc:
 		return to, failure(connect.CodeUnimplemented, "unknown_method", "there is no method %.100q: server reflection lists them", r.URL.Path)
 	case !found && strings.HasPrefix(r.URL.Path, "/terraform/"):
 		return to, invalid("Lockstep stores no state: use this URL as lock_address and unlock_address") // 404 would mean an empty state
 	case !found:
-		return to, failure(connect.CodeNotFound, "unknown_method", "there is no method %.100q: GET %s lists them", r.URL.Path, descriptionPath)
+		return to, failure(connect.CodeNotFound, "unknown_method", "there is no method %.100q: GET %s lists them", r.URL.Path, openAPIPath)
 	case r.Method != http.MethodPost:
 		return to, invalid("the method is %.20q: use POST, with a JSON object as the body", r.Method)
 	case r.Header["Content-Encoding"] != nil && r.Header.Get("Content-Encoding") != "identity":
-		return to, invalid("the body is compressed: send it as it is")
-	case grpc, to.streams && strings.HasPrefix(media, "application/connect+"):
-	case to.streams:
+		return to, invalid("the body is compressed: send it uncompressed")
+	case grpc, to.serverStreams && strings.HasPrefix(media, "application/connect+"):
+	case to.serverStreams:
 		return to, invalid("this method answers with a stream: use gRPC, gRPC-Web, or the content type application/connect+json")
 	case media != "application/json" && media != "application/proto":
-		r.Header.Set("Content-Type", "application/json") // curl -d calls everything a form
+		r.Header.Set("Content-Type", "application/json") // curl -d labels every body as a form
 	}
-	if r.ContentLength > to.most {
-		return to, tooLarge(to.most)
+	if r.ContentLength > to.maxBytes {
+		return to, tooLarge(to.maxBytes)
 	}
 	return to, nil
 }
 
-func turnAway(w http.ResponseWriter, r *http.Request, err error) {
+// reject responds with an error, and closes the connection.
+func reject(w http.ResponseWriter, r *http.Request, err error) {
 	answerAndClose(w, r, func() { writeError(w, r, err) })
 }
 
-// surviving logs a panic as an error. It ends only its request.
-func surviving(next http.Handler, logger *slog.Logger) http.Handler {
+// recoverPanics logs a panic in a handler as an error, and aborts only that request.
+func recoverPanics(next http.Handler, logger *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			if bug := recover(); bug != nil {
 				if bug != http.ErrAbortHandler { //nolint:errorlint // net/http compares it likewise
-					logger.Error("a bug has ended an HTTP request; please report it", "bug", bug, "stack", string(debug.Stack()))
+					logger.Error("panic in an HTTP request; please report this bug", "bug", bug, "stack", string(debug.Stack()))
 				}
 				panic(http.ErrAbortHandler)
 			}
@@ -251,14 +255,14 @@ func surviving(next http.Handler, logger *slog.Logger) http.Handler {
 	})
 }
 
-// door is the net.Listener through which connections reach net/http.
-type door struct {
+// listener is a net.Listener that passes the connections from Server.Serve to net/http.
+type listener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (d *door) Accept() (net.Conn, error) {
+func (d *listener) Accept() (net.Conn, error) {
 	select {
 	case conn := <-d.conns:
 		return conn, nil
@@ -267,9 +271,9 @@ func (d *door) Accept() (net.Conn, error) {
 	}
 }
 
-func (d *door) Close() error {
+func (d *listener) Close() error {
 	d.once.Do(func() { close(d.closed) })
 	return nil
 }
 
-func (*door) Addr() net.Addr { return new(net.TCPAddr) }
+func (*listener) Addr() net.Addr { return new(net.TCPAddr) }

@@ -47,7 +47,7 @@ func TestBadInputGetsATypedError(t *testing.T) {
 			{u.with("Content-Encoding", "gzip").post("Lease/Acquire", `{}`), "400 invalid", "compressed"},
 			{u.send(http.MethodGet, "/terraform/x", nil), "400 invalid", "no state"},
 			{u.post("Lock/Watch", `{}`), "400 invalid", "stream"},
-			{u.post("Lease/Take", `{}`), "404 unknown_method", descriptionPath},
+			{u.post("Lease/Take", `{}`), "404 unknown_method", openAPIPath},
 			{u.send(http.MethodGet, acquirePath, nil), "400 invalid", "use POST"},
 			{u.send(http.MethodPost, acquirePath, strings.NewReader(huge)), "429 too_large", "65536"},
 			{u.send(http.MethodPost, acquirePath, io.MultiReader(strings.NewReader(huge))), "429 too_large", "65536"},
@@ -74,7 +74,7 @@ func TestSlowCallersAreCutOff(t *testing.T) {
 			_, _ = io.WriteString(conn, sent)
 			answer, _ := io.ReadAll(conn)
 			assert.Contains(t, string(answer), told)
-			assert.Less(t, clock.Since(began), 2*readWithin+time.Second)
+			assert.Less(t, clock.Since(began), 2*readTimeout+time.Second)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestMalformedRequestsCountTowardsTheQuota(t *testing.T) {
 
 func TestTheDescriptionHasEveryMethodAndEachIsServed(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		d := b.user("", "n1").send(http.MethodGet, descriptionPath, nil)
+		d := b.user("", "n1").send(http.MethodGet, openAPIPath, nil)
 		require.Contains(t, d.field("components", "schemas", "LeaseServiceAcquireRequest", "properties", "ttlMs", "description"), "30 seconds")
 		for _, name := range regexp.MustCompile(`#/components/schemas/([\w.]+)`).FindAllStringSubmatch(d.body, -1) {
 			require.Contains(t, d.body, `"`+name[1]+`":{`)

@@ -13,8 +13,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// HTTP clients and proxies choose connections as they like. So each request shows the secret of its session, and the gateway binds
-// the session where the request arrives.
+// HTTP clients and proxies may send a request over any connection. So each request carries its session's secret, and the gateway
+// binds the session (presents the secret to the leader) on the connection where the request arrives.
 
 const (
 	headerSession = "Lockstep-Session"
@@ -23,7 +23,7 @@ const (
 	maxBound = 64
 )
 
-// session is the content of a header Lockstep-Session.
+// session is the value of a Lockstep-Session header.
 type session struct {
 	id          uint64
 	incarnation uint32
@@ -35,7 +35,7 @@ func (s session) String() string { return fmt.Sprintf(sessionFormat, s.id, s.inc
 // sessionsOf returns the sessions for which a request acts.
 func sessionsOf(request proto.Message) (ids []uint64) {
 	switch m := request.(type) {
-	case *lockstepv1.BindSession, *lockstepv1.TakeOverSession: // they have the secret
+	case *lockstepv1.BindSession, *lockstepv1.TakeOverSession: // they carry the secret themselves
 	case *lockstepv1.SendHeartbeats:
 		for _, h := range m.GetHeartbeats() {
 			ids = append(ids, h.GetSession())
@@ -51,64 +51,65 @@ func sessionsOf(request proto.Message) (ids []uint64) {
 }
 
 var errNoSession = invalid("the request names no session: send the header " + headerSession +
-	" that OpenSession has returned, or use LeaseService, which needs none")
+	" that OpenSession returned, or use LeaseService, which needs none")
 
-// fillIn lets a request that names no session act for those in its headers.
-func fillIn(request proto.Message, shown []session) {
+// defaultSessions makes a request that names no session act for the sessions in its headers.
+func defaultSessions(request proto.Message, presented []session) {
 	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
-		for _, s := range shown {
+		for _, s := range presented {
 			m.Heartbeats = append(m.Heartbeats, &lockstepv1.Heartbeat{Session: s.id, Incarnation: s.incarnation})
 		}
 	}
-	if len(shown) != 1 || !slices.Equal(sessionsOf(request), []uint64{0}) {
+	if len(presented) != 1 || !slices.Equal(sessionsOf(request), []uint64{0}) {
 		return
 	}
 	m := request.ProtoReflect()
 	if f := m.Descriptor().Fields().ByName("header"); f != nil {
 		header := m.Mutable(f).Message().Interface().(*lockstepv1.RequestHeader)
-		header.Session, header.Incarnation = shown[0].id, shown[0].incarnation
+		header.Session, header.Incarnation = presented[0].id, presented[0].incarnation
 	} else if f := m.Descriptor().Fields().ByName("session"); f != nil {
-		m.Set(f, protoreflect.ValueOfUint64(shown[0].id))
+		m.Set(f, protoreflect.ValueOfUint64(presented[0].id))
 	}
 }
 
-// nameSessions takes the sessions of a request from its headers.
-func (c *call) nameSessions(request proto.Message) error {
+// parseSessions sets c.sessions from the headers. Every session that the request acts for must have a header, even if an earlier
+// request has bound it on this connection.
+func (c *call) parseSessions(request proto.Message) error {
 	if m, binds := request.(*lockstepv1.BindSession); binds {
 		m.WithoutEvents = true // only Follow passes them on
 	}
 	var all []session
-	shown := map[uint64]session{}
+	presented := map[uint64]session{}
 	for _, line := range c.header[headerSession] {
 		for text := range strings.SplitSeq(line, ",") {
 			var s session
 			if _, err := fmt.Sscanf(text, sessionFormat+"\n", &s.id, &s.incarnation, &s.secret); err != nil {
-				return invalid("the header %s is malformed: send it as OpenSession has returned it", headerSession)
+				return invalid("the header %s is malformed: send it as OpenSession returned it", headerSession)
 			}
-			shown[s.id], all = s, append(all, s)
+			presented[s.id], all = s, append(all, s)
 		}
 	}
-	fillIn(request, all)
+	defaultSessions(request, all)
 	if m, is := request.(*lockstepv1.SendHeartbeats); is && len(m.GetHeartbeats()) == 0 {
 		return errNoSession
 	}
 	for _, id := range sessionsOf(request) {
-		s, found := shown[id]
+		s, found := presented[id]
 		switch {
 		case id == 0:
 			return errNoSession
 		case !found:
 			return problem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
-				"the request has no header %s for session %d, or names that twice: send the header that OpenSession has returned", headerSession, id))
+				"the request has no header %s for session %d, or names the session twice: send the header that OpenSession returned", headerSession, id))
 		}
-		delete(shown, id)
+		delete(presented, id)
 		c.sessions = append(c.sessions, s)
 	}
 	return nil
 }
 
-// tellSession sets the header for a session that was opened or taken over.
-func (c *call) tellSession(request proto.Message, answer *lockstepv1.NodeFrame) {
+// setSessionHeader sets the response header for a session that was opened or taken over.
+func (c *call) setSessionHeader(request proto.Message, answer *lockstepv1.NodeFrame) {
 	switch m := request.(type) {
 	case *lockstepv1.OpenSession:
 		c.out.Header().Set(headerSession, session{answer.GetSessionOpened().GetSession(), 1, string(m.GetSecret())}.String())
@@ -121,9 +122,9 @@ func (s session) binding(withoutEvents bool) *lockstepv1.ClientFrame {
 	return frameOf(&lockstepv1.BindSession{Session: s.id, Incarnation: s.incarnation, Secret: []byte(s.secret), WithoutEvents: withoutEvents})
 }
 
-// leftOut reports whether a frame goes on although binding a session has failed with err. The heartbeats of other sessions do. That of
-// this session gets an incarnation that nobody has bound, so its result says so.
-func (s session) leftOut(f *lockstepv1.ClientFrame, err error) bool {
+// skipHeartbeat reports whether f should still be sent after binding s failed with err. One refused session must not stop the
+// heartbeats of the others. Its own heartbeat gets an incarnation that nobody has bound, so its result is "not bound".
+func (s session) skipHeartbeat(f *lockstepv1.ClientFrame, err error) bool {
 	heartbeats := f.GetSendHeartbeats().GetHeartbeats()
 	if len(heartbeats) < 2 || reasonOf(err) == 0 {
 		return false
@@ -156,7 +157,7 @@ func (c *caller) bind(ctx context.Context, s session) error {
 	return nil
 }
 
-// forget lets the next requests bind their sessions again.
+// forget clears the cache, so that later requests bind their sessions again.
 func (c *caller) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

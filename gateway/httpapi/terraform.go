@@ -15,12 +15,12 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// This file has the lock half of Terraform's backend "http": https://developer.hashicorp.com/terraform/language/backend/http.
+// This file implements the locking part of Terraform's "http" backend: https://developer.hashicorp.com/terraform/language/backend/http.
 //
-// Terraform knows a lock by an ID that it shows to others, and uses the same ID for all its attempts. So the ID cannot be the secret.
-// Each attempt draws one that counts only for its principal, and stores it in the lock's value.
+// Terraform identifies a lock by an ID that it shows to others and reuses for all its attempts, so the ID cannot be the lease's
+// secret. Instead, each attempt generates a secret that is valid only for its principal, and stores it in the lock's value.
 
-// lockInfo is how Terraform describes a holder.
+// lockInfo is Terraform's description of a lock holder.
 type lockInfo struct {
 	ID, Operation, Info, Who, Version string
 	Created                           time.Time
@@ -39,8 +39,9 @@ type lockedError struct{ lockInfo }
 
 func (l *lockedError) Error() string { return "locked by " + l.Who }
 
-func ofTerraform(r *http.Request) bool { return r.Method == "LOCK" || r.Method == "UNLOCK" }
+func isTerraform(r *http.Request) bool { return r.Method == "LOCK" || r.Method == "UNLOCK" }
 
+// terraform handles the methods LOCK and UNLOCK.
 func terraform(w http.ResponseWriter, r *http.Request) {
 	c := callOf(r.Context())
 	var info lockInfo
@@ -58,12 +59,13 @@ func terraform(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set(headerReason, "held")
 		w.WriteHeader(http.StatusLocked)
-		_ = json.NewEncoder(w).Encode(locked.lockInfo) // it fails if the caller has gone
+		_ = json.NewEncoder(w).Encode(locked.lockInfo) // fails only if the client is gone
 	} else if err != nil {
 		writeError(w, r, err)
 	}
 }
 
+// lockState acquires the lock without waiting and without a TTL. It returns a *lockedError if someone else holds it.
 func (c *call) lockState(path string, info lockInfo) error {
 	secret := serve.OwnSecret + rand.Text()
 	value, err := json.Marshal(stateLock{lockInfo: info, Secret: secret})
@@ -88,7 +90,8 @@ func (c *call) lockState(path string, info lockInfo) error {
 	return &lockedError{holder.lockInfo}
 }
 
-// unlockState frees the lock with an ID, or with any if id is empty. The latter, and the lock of another principal, need the right force.
+// unlockState releases the lock if it has the given ID, or regardless of its ID if id is empty. An empty id, or a lock of
+// another principal, requires the "force" right.
 func (c *call) unlockState(path, id string) error {
 	holder, err := c.stateHolder(path)
 	switch {
@@ -105,7 +108,7 @@ func (c *call) unlockState(path, id string) error {
 	return c.force(path, holder.token)
 }
 
-// force ends a grant at once. Only a session can do that.
+// force revokes a grant immediately. It opens a temporary session, because only sessions can revoke.
 func (c *call) force(path string, token uint64) error {
 	secret := rand.Text()
 	answer, err := c.ask(c, frameOf(&lockstepv1.OpenSession{
@@ -133,7 +136,7 @@ func (c *call) stateHolder(path string) (holder stateLock, err error) {
 	}
 	holder = stateLock{lockInfo: lockInfo{ID: "none", Path: path, Info: fmt.Sprintf("see `lockstep explain %s`", path)}}
 	for _, g := range lock.GetHolders()[:min(1, len(lock.GetHolders()))] {
-		holder.token, holder.Created = g.GetToken(), c.visit.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
+		holder.token, holder.Created = g.GetToken(), c.conn.clock.Now().Add(-time.Duration(lock.GetNowNs()-g.GetSinceNs())).UTC()
 		for _, s := range answer.GetExplanation().GetSessions() {
 			if s.GetSession() == g.GetSession() {
 				holder.Who = s.GetPrincipal() + " (" + s.GetLabel() + ")"

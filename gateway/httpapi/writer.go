@@ -9,16 +9,16 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// writer charges a caller for the answers that it has not read yet, and bounds how long it may take.
+// writer is an http.ResponseWriter that charges the principal for unread responses, and limits how long the client may take to read.
 type writer struct {
 	http.ResponseWriter
 	clock   clockwork.Clock
 	charged *serve.Caller
-	// multiplexed is set if the caller can stall this answer alone. Otherwise the connection has a deadline.
+	// multiplexed is set for HTTP/2, where a client can stall a single response. With HTTP/1.1, the connection's write deadline suffices.
 	multiplexed bool
 }
 
-// WriteHeader adds a reason to the errors that package connect finds itself.
+// WriteHeader adds a reason to the errors that package connect generates itself.
 func (w *writer) WriteHeader(status int) {
 	if h := w.Header(); status >= http.StatusBadRequest && h.Get(headerReason) == "" {
 		h.Set(headerReason, "invalid")
@@ -28,22 +28,22 @@ func (w *writer) WriteHeader(status int) {
 
 func (w *writer) Write(p []byte) (n int, err error) {
 	if w.multiplexed {
-		w.finishBy(w.clock.Now().Add(writeWithin))
+		w.setDeadline(w.clock.Now().Add(writeTimeout))
 	}
 	if w.charged.Sending(len(p), func() { n, err = w.ResponseWriter.Write(p) }) != nil {
-		panic(http.ErrAbortHandler) // an empty body would look like an answer, and this caller reads no errors either
+		panic(http.ErrAbortHandler) // an empty body would look like a success, and this client would not read an error
 	}
 	return n, err
 }
 
-// Flush implements http.Flusher. A stream may be quiet for any time afterwards.
+// Flush implements http.Flusher. It clears the deadline, because a stream may then be idle indefinitely.
 func (w *writer) Flush() {
 	_ = http.NewResponseController(w.ResponseWriter).Flush() // the next Write fails, too
 	if w.multiplexed {
-		w.finishBy(time.Time{})
+		w.setDeadline(time.Time{})
 	}
 }
 
-func (w *writer) finishBy(deadline time.Time) {
+func (w *writer) setDeadline(deadline time.Time) {
 	_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(deadline) // it fails only if the connection has ended
 }

@@ -67,7 +67,7 @@ func (b *bed) close() {
 	b.Net().HealAll()
 	for _, s := range b.servers {
 		s.Close()
-		assert.Empty(b.t, s.links.of)
+		assert.Empty(b.t, s.links.byPeer)
 	}
 	clock.Sleep(5 * time.Second)
 	assert.Nil(b.t, b.bug.Load())

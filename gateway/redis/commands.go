@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// command says how to execute one command of Redis. It has onKeys or onConn.
+// command describes a Redis command. Exactly one of onKeys and onConn is set.
 type command struct {
-	// arity counts the words with the name, as in Redis: -n stands for n or more.
+	// arity is the number of arguments including the command's name, as in Redis: -n means n or more.
 	arity int
 	// onKeys may run several times, and has no effect beyond its transaction. An error undoes what it has changed.
 	onKeys func(t *txn, args []string) (reply, error)
@@ -16,14 +16,14 @@ type command struct {
 	onConn func(c *conn, args []string)
 	// writes is set if onKeys itself may change keys.
 	writes bool
-	// open is set if the command needs no login, and atOnce if MULTI does not queue it.
-	open, atOnce bool
+	// noAuth is set if the command is allowed before authentication, and noQueue if it runs immediately inside MULTI.
+	noAuth, noQueue bool
 }
 
-// commands has all commands by their names in lower case.
+// commands maps lower-case names to commands.
 var commands map[string]*command
 
-func init() { // scripts call commands, so the table cannot be an initial value
+func init() { // scripts call commands, so a plain initializer would be an initialization cycle
 	commands = map[string]*command{
 		"get":            {arity: 2, onKeys: get},
 		"mget":           {arity: -2, onKeys: getMany},
@@ -38,8 +38,8 @@ func init() { // scripts call commands, so the table cannot be an initial value
 		"psetex":  {arity: 4, onKeys: setWith("px"), writes: true},
 		"getset":  {arity: 3, onKeys: getSet, writes: true},
 		"mset":    {arity: -3, onKeys: setMany, writes: true},
-		"setnx":   {arity: 3, onKeys: setFree, writes: true},
-		"msetnx":  {arity: -3, onKeys: setFree, writes: true},
+		"setnx":   {arity: 3, onKeys: setNX, writes: true},
+		"msetnx":  {arity: -3, onKeys: setNX, writes: true},
 		"del":     {arity: -2, onKeys: del, writes: true},
 		"unlink":  {arity: -2, onKeys: del, writes: true},
 		"getdel":  {arity: 2, onKeys: getDel, writes: true},
@@ -59,74 +59,76 @@ func init() { // scripts call commands, so the table cannot be an initial value
 		"evalsha": {arity: -3, onKeys: eval((*conn).findScript)},
 		"script":  {arity: -2, onConn: replying((*conn).script)},
 
-		"multi":   {arity: 1, onConn: replying((*conn).begin), atOnce: true},
-		"exec":    {arity: 1, onConn: (*conn).exec, atOnce: true},
-		"discard": {arity: 1, onConn: replying((*conn).discard), atOnce: true},
-		"watch":   {arity: -2, onConn: replying((*conn).watch), atOnce: true},
+		"multi":   {arity: 1, onConn: replying((*conn).begin), noQueue: true},
+		"exec":    {arity: 1, onConn: (*conn).exec, noQueue: true},
+		"discard": {arity: 1, onConn: replying((*conn).discard), noQueue: true},
+		"watch":   {arity: -2, onConn: replying((*conn).watch), noQueue: true},
 		"unwatch": {arity: 1, onConn: replying((*conn).unwatch)},
 
-		"hello":   {arity: -1, onConn: (*conn).hello, open: true},
-		"auth":    {arity: -2, onConn: replying((*conn).auth), open: true},
-		"quit":    {arity: -1, onConn: replying((*conn).quit), open: true, atOnce: true},
-		"select":  {arity: 2, onConn: replying((*conn).choose)},
+		"hello":   {arity: -1, onConn: (*conn).hello, noAuth: true},
+		"auth":    {arity: -2, onConn: replying((*conn).auth), noAuth: true},
+		"quit":    {arity: -1, onConn: replying((*conn).quit), noAuth: true, noQueue: true},
+		"select":  {arity: 2, onConn: replying((*conn).selectDB)},
 		"client":  {arity: -2, onConn: replying((*conn).client)},
-		"command": {arity: -1, onConn: (*conn).describe},
+		"command": {arity: -1, onConn: (*conn).commandInfo},
 		"info":    {arity: -1, onKeys: info},
 		"ping":    {arity: -1, onKeys: ping},
 		"echo":    {arity: 2, onKeys: ping},
 		"wait":    {arity: 3, onKeys: wait},
-		"post":    {arity: -1, onConn: (*conn).browser, open: true, atOnce: true},
-		"host:":   {arity: -1, onConn: (*conn).browser, open: true, atOnce: true},
+		"post":    {arity: -1, onConn: (*conn).rejectHTTP, noAuth: true, noQueue: true},
+		"host:":   {arity: -1, onConn: (*conn).rejectHTTP, noAuth: true, noQueue: true},
 	}
 }
 
-// call is a command with its words. The first is its name.
+// call is a command with its arguments. args[0] is the command's name.
 type call struct {
 	*command
 	args []string
-	// wrong is set if there is no such command. onConn then says so.
-	wrong error
+	// invalid is the error for an unknown command or a wrong number of arguments. onConn then replies with it.
+	invalid error
 }
 
+// callOf looks up a command, and checks its arity. args must not be empty.
 func callOf(args []string) call {
-	var room [16]byte
-	name := room[:copy(room[:], args[0])] // no name fills it
+	var buf [16]byte
+	name := buf[:copy(buf[:], args[0])] // every command name is shorter
 	for i, c := range name {
 		if 'A' <= c && c <= 'Z' {
 			name[i] = c + 'a' - 'A'
 		}
 	}
-	var wrong error
+	var invalid error
 	switch found := commands[string(name)]; {
 	case found == nil:
-		wrong = errUnknown("command", args[0])
+		invalid = errUnknown("command", args[0])
 	case len(args) != found.arity && (found.arity > 0 || len(args) < -found.arity):
-		wrong = errArity(args[0])
+		invalid = errArity(args[0])
 	default:
 		return call{command: found, args: args}
 	}
-	return refusing(wrong)
+	return invalidCall(invalid)
 }
 
-func refusing(wrong error) call {
-	return call{wrong: wrong, command: &command{onConn: func(c *conn, _ []string) { c.out.reply(failure(wrong)) }}}
+func invalidCall(invalid error) call {
+	return call{invalid: invalid, command: &command{onConn: func(c *conn, _ []string) { c.out.reply(failure(invalid)) }}}
 }
 
+// replying adapts a function that returns its reply to command.onConn.
 func replying(execute func(*conn, []string) (reply, error)) func(*conn, []string) {
-	return func(c *conn, args []string) { c.out.reply(either(execute(c, args))) }
+	return func(c *conn, args []string) { c.out.reply(replyOrError(execute(c, args))) }
 }
 
-func either(r reply, err error) reply {
+func replyOrError(r reply, err error) reply {
 	if err != nil {
 		return failure(err)
 	}
 	return r
 }
 
-// is reports whether a word is an option, which is given in lower case.
+// is reports whether word equals option, ignoring case.
 func is(word, option string) bool { return len(word) == len(option) && strings.EqualFold(word, option) }
 
-// number accepts only the shortest form of a number, as Redis does.
+// number parses an integer. Like Redis, it rejects a plus sign and leading zeros.
 func number(word string) (int64, error) {
 	n, err := strconv.ParseInt(word, 10, 64)
 	if err != nil || word[0] == '+' || word != "0" && strings.TrimPrefix(word, "-")[0] == '0' {

@@ -11,53 +11,54 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// roundsTogether is how often several commands of a pipeline try to share a request. After that, one busy key would delay all.
-const roundsTogether = 3
+// maxBatchRounds is how many round trips a batch of pipelined commands gets before it is split. Otherwise one contended key
+// would delay all of them.
+const maxBatchRounds = 3
 
-// pipeline replies to commands on keys. As many as possible share a transaction, and so a log entry.
+// pipeline executes commands on keys, and replies to them. As many as possible share a transaction, and therefore a log entry.
 func (c *conn) pipeline(calls []call) {
-	for most := len(calls); len(calls) > 0 && c.goesOn(); {
-		n, err := c.transact(calls[:min(most, len(calls))])
+	for limit := len(calls); len(calls) > 0 && c.active(); {
+		n, err := c.transact(calls[:min(limit, len(calls))])
 		switch {
 		case err == nil:
 			c.send(c.txn.replies)
 		case n > 1 && !errors.Is(err, errInDoubt) && !errors.Is(err, errTokenLost):
-			most, n = n/2, 0 // nothing has happened, and the error may be that of one command
+			limit, n = n/2, 0 // nothing took effect, and a single command may be to blame: retry with half as many
 		default:
 			c.send(slices.Repeat([]reply{failure(err)}, n))
 		}
 		c.txn.reset()
-		c.settle()
+		c.payDebt()
 		calls = calls[n:]
 	}
 }
 
-// send writes replies. The principal pays for large ones until the client has read them.
+// send writes replies. Large ones are charged to the principal until the client has read them.
 func (c *conn) send(replies []reply) {
-	if size := sizeOf(replies); size <= usualBytes {
+	if size := sizeOf(replies); size <= bufferSize {
 		c.out.replies(replies)
-	} else if c.hold(size) {
+	} else if c.reserve(size) {
 		c.out.replies(replies)
-		c.hold(-size)
+		c.reserve(-size)
 	}
 }
 
-// transact executes the first n calls at one instant. Without an error, c.txn has their replies. txn.reset must follow.
+// transact executes the first n calls atomically. On success, c.txn.replies holds their replies. The caller must call txn.reset.
 //
-// The calls run on a guess of their keys. The cluster makes the changes if the guess is right, and otherwise answers with a
-// linearizable read, on which the calls run again. So no reply and no change ever rests on a wrong guess.
+// The calls run on a guess of their keys' states. The cluster commits the changes if the guess is right. Otherwise it answers
+// with a linearizable read, on which the calls run again. So no reply and no change ever depends on a wrong guess.
 func (c *conn) transact(calls []call) (n int, err error) {
 	t := &c.txn
 	t.run(calls)
-	if !t.changes() && t.remembered() {
+	if !t.changes() && t.usedCache() {
 		t.phase = guessFree // the leader must be asked anyway, and the holder may be gone
 		t.run(calls)
 		t.phase = guessCached
 	}
-	deadline := c.server.clocks.Mono.Now().Add(patience)
+	deadline := c.server.clocks.Mono.Now().Add(commandTimeout)
 	for round := 0; t.changes() || t.guessed(); round++ {
 		n = len(t.replies)
-		if n > 1 && round >= roundsTogether {
+		if n > 1 && round >= maxBatchRounds {
 			return n, errContended // pipeline splits the batch
 		}
 		if round > 0 && c.server.clocks.Mono.Until(deadline) < serve.RetryInterval {
@@ -65,7 +66,7 @@ func (c *conn) transact(calls []call) (n int, err error) {
 		}
 		answer, err := c.submit(len(calls) == 1, deadline)
 		switch {
-		case errors.Is(err, errNoRight) && t.remembered(): // a script may have built the path from a value that is now gone or hidden
+		case errors.Is(err, errNoRight) && t.usedCache(): // a script may have built the path from a value that is now gone or hidden
 			t.phase = guessFree
 		case err != nil:
 			return n, err
@@ -93,7 +94,7 @@ func (c *conn) submit(alone bool, deadline time.Time) (*lockstepv1.NodeFrame, er
 	return c.ask(t.request(changes), changes, deadline)
 }
 
-// request returns the request for the last run, and sorts its keys alike.
+// request builds the request for the last run. Without changes, it is a read. request sorts t.keys into the order of the answer.
 func (t *txn) request(changes bool) *lockstepv1.ClientFrame {
 	c := t.conn
 	binary.BigEndian.PutUint64(c.secret[:], binary.BigEndian.Uint64(c.secret[:])+1)
@@ -114,11 +115,11 @@ func (t *txn) sort() {
 	slices.SortFunc(t.keys, func(a, b key) int { return strings.Compare(a.path, b.path) })
 }
 
-// learn notes the states on which the next run begins. After a change, those are the states that the change has confirmed.
+// learn records the states from which the next run starts. After a commit, these are the states from just before it.
 func (t *txn) learn(answer *lockstepv1.Keys) {
 	t.known = t.known[:0]
 	for i, m := range answer.GetKeys() {
-		k := key{path: t.keys[i].path, was: stateOf(m), sure: true}
+		k := key{path: t.keys[i].path, was: stateOf(m), confirmed: true}
 		t.conn.server.guesses.note(t.conn.principal(), k.path, k.was, t.keys[i].was.token)
 		if answer.GetChanged() {
 			k.was = t.keys[i].was
@@ -138,7 +139,7 @@ func (t *txn) fillInTokens(calls []call, answer *lockstepv1.Keys) error {
 	t.phase = replayTokens
 	t.tokens = map[string]uint64{}
 	for i, m := range answer.GetKeys() {
-		done[i].sure = true
+		done[i].confirmed = true
 		if m.GetMade() {
 			t.tokens[done[i].path] = m.GetToken()
 		}
@@ -151,20 +152,21 @@ func (t *txn) fillInTokens(calls []call, answer *lockstepv1.Keys) error {
 	return nil
 }
 
-// reset prepares the next transaction. An idle connection keeps nothing large.
+// reset prepares for the next transaction. It drops large buffers, so that idle connections stay small.
 func (t *txn) reset() {
 	*t = txn{
 		conn:         t.conn,
-		known:        emptied(t.known),
-		runState:     runState{keys: emptied(t.keys), replies: emptied(t.replies), saved: emptied(t.saved)},
-		commandState: commandState{before: emptied(t.before)},
+		known:        recycle(t.known),
+		runState:     runState{keys: recycle(t.keys), replies: recycle(t.replies), saved: recycle(t.saved)},
+		commandState: commandState{before: recycle(t.before)},
 	}
 }
 
-func emptied[T any](room []T) []T {
-	if cap(room) > 8 {
+// recycle clears a small slice for reuse, and returns nil for a large one.
+func recycle[T any](buf []T) []T {
+	if cap(buf) > 8 {
 		return nil
 	}
-	clear(room[:cap(room)])
-	return room[:0]
+	clear(buf[:cap(buf)])
+	return buf[:0]
 }

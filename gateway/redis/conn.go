@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	// usualBytes is the size of the buffers for which no principal pays. It bounds a command before the login, and maxCommand after it.
-	usualBytes = 8 << 10
+	// bufferSize is the size of the buffers that are not charged to any principal. It limits a command before authentication, and
+	// maxCommand limits it afterwards.
+	bufferSize = 8 << 10
 	maxCommand = 512 << 10
-	// copies is how often the bytes of a buffer count: its words are copied, and each has a header.
-	copies = 3
+	// bufferOverhead is the factor by which a larger buffer is charged: its arguments are copied, and each has a string header.
+	bufferOverhead = 3
 	// maxBatch bounds the commands of one transaction.
 	maxBatch = 256
-	// together is how long the rest of a long pipeline may take to be read.
-	together = 100 * time.Millisecond
-	// farewell is how long a connection stays after its last reply. Closing it with unread bytes would destroy that reply.
-	farewell = 250 * time.Millisecond
+	// pipelineGap is how soon further input must be read to count as the rest of the same pipeline.
+	pipelineGap = 100 * time.Millisecond
+	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can lose the last reply.
+	drainTimeout = 250 * time.Millisecond
 )
 
 // conn is the connection of one client. One goroutine serves it.
@@ -27,40 +28,42 @@ type conn struct {
 	server *Server
 	socket Conn
 	id     int64
-	// in holds the bytes that have arrived and are not executed yet. words and calls are room for what they say.
+	// in holds the input that has not been executed yet. words and calls are reusable buffers for parsing it.
 	in    []byte
 	words [8][]byte
 	calls []call
 	out   writer
 	ahead readAhead
-	// leaving is set when the connection takes no further command.
-	leaving bool
+	// closing is set once the connection accepts no more commands. It is never cleared.
+	closing bool
 
-	// login is nil until the client has shown who it is. strange counts the commands until then, and unknown says what is missing.
-	login   *login
-	strange int
-	unknown error
-	// refused counts the wrong passwords.
-	refused int
-	// name is what the client calls itself, and label how listings describe it.
+	// login is nil until the client has authenticated. Until then, unauthCommands counts its commands, and authErr is the reply to them.
+	login          *login
+	unauthCommands int
+	authErr        error
+	// authFailures counts the wrong passwords.
+	authFailures int
+	// name is set by CLIENT SETNAME. label describes the client in listings.
 	name, label string
 	db          int
 	multi       multi
 	txn         txn
 	polling     polling
 
-	// secret is that of the last request.
+	// secret identifies the last request, so that the engine recognizes its retries. It starts at random, and each request increments it.
 	secret [16]byte
-	// gaveUp is the reply to the commands that have arrived together with one that found no leader. They have waited as long.
-	// behind is set if the last read may have left some of them, and gaveUpAt is the time of the first read after the reply.
-	gaveUp   error
-	behind   bool
-	gaveUpAt time.Time
+	// pipelineErr is set when a request has failed, usually for lack of a leader. The rest of its pipeline has waited just as long, and
+	// fails with this error without being sent. read clears it at the end of the pipeline.
+	pipelineErr error
+	// bufferWasFull is set if the last read filled the buffer, so the pipeline may continue.
+	bufferWasFull bool
+	// pipelineErrAt is the time of the first read after pipelineErr was set, or zero.
+	pipelineErrAt time.Time
 	debt
 }
 
 func newConn(s *Server, socket Conn, id int64) *conn {
-	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, usualBytes), out: writer{to: socket}, ahead: readAhead{from: socket}}
+	c := &conn{server: s, socket: socket, id: id, in: make([]byte, 0, bufferSize), out: writer{to: socket}, ahead: readAhead{from: socket}}
 	c.txn.conn = c
 	c.setName("")
 	_, _ = rand.Read(c.secret[:]) // it never fails
@@ -68,101 +71,105 @@ func newConn(s *Server, socket Conn, id int64) *conn {
 }
 
 func (c *conn) serve() {
-	c.greet()
-	for c.goesOn() && c.read() {
+	c.autoLogIn()
+	for c.active() && c.read() {
 		rest := c.executeAll(c.in)
-		c.keep(rest)
+		c.keepPartial(rest)
 		c.out.flush()
-		c.settle()
+		c.payDebt()
 	}
 }
 
-func (c *conn) goesOn() bool {
-	return !c.leaving && c.out.failed == nil && c.server.running.Err() == nil && (c.login == nil || !c.login.own.Ended())
+// active reports whether the connection may execute another command.
+func (c *conn) active() bool {
+	return !c.closing && c.out.failed == nil && c.server.running.Err() == nil && (c.login == nil || !c.login.account.Ended())
 }
 
 // interrupt ends the wait for the next command. Any goroutine may call it.
 func (c *conn) interrupt() { _ = c.socket.SetReadDeadline(time.Unix(1, 0)) }
 
-// leave ends the connection with an error.
-func (c *conn) leave(why error) {
+// closeWith replies with an error, and marks the connection for closing.
+func (c *conn) closeWith(why error) {
 	c.out.reply(failure(why))
-	c.leaving = true
+	c.closing = true
 }
 
 func (c *conn) close() {
 	c.out.flush()
-	if c.leaving && (len(c.in) > 0 || c.login == nil) && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(farewell)) == nil {
+	if c.closing && (len(c.in) > 0 || c.login == nil) && c.socket.SetReadDeadline(c.server.clocks.Mono.Now().Add(drainTimeout)) == nil {
 		_, _ = io.CopyN(io.Discard, &c.ahead, 32*maxCommand)
 	}
 	c.logOut()
 	_ = c.socket.Close()
 }
 
+// read appends input to c.in. It returns false if the connection was closed or interrupted.
 func (c *conn) read() bool {
-	if c.gaveUp != nil && c.gaveUpAt.IsZero() {
-		c.gaveUpAt = c.server.clocks.Mono.Now()
+	if c.pipelineErr != nil && c.pipelineErrAt.IsZero() {
+		c.pipelineErrAt = c.server.clocks.Mono.Now()
 	}
-	n, _ := c.ahead.Read(c.in[len(c.in):cap(c.in)]) // an error comes again
-	if c.gaveUp != nil && (!c.behind && len(c.in) == 0 || c.server.clocks.Mono.Since(c.gaveUpAt) > together) {
-		c.gaveUp, c.gaveUpAt = nil, time.Time{}
+	n, _ := c.ahead.Read(c.in[len(c.in):cap(c.in)]) // the next read returns the error again
+	newPipeline := !c.bufferWasFull && len(c.in) == 0
+	if c.pipelineErr != nil && (newPipeline || c.server.clocks.Mono.Since(c.pipelineErrAt) > pipelineGap) {
+		c.pipelineErr, c.pipelineErrAt = nil, time.Time{}
 	}
-	c.in, c.behind = c.in[:len(c.in)+n], len(c.in)+n == cap(c.in)
-	c.work += workOfRead + workOfByte*time.Duration(len(c.in)) // the beginning of a command is parsed again
+	c.in = c.in[:len(c.in)+n]
+	c.bufferWasFull = len(c.in) == cap(c.in)
+	c.work += costPerRead + costPerByte*time.Duration(len(c.in)) // a partial command is parsed again
 	return n > 0
 }
 
-// keep moves the beginning of a command to a buffer with room for more.
-func (c *conn) keep(rest []byte) {
+// keepPartial moves a partial command to the front of the buffer. It grows a full buffer, and shrinks an empty one.
+func (c *conn) keepPartial(rest []byte) {
 	size := cap(c.in)
 	switch {
 	case len(rest) == 0:
-		size = usualBytes
-	case len(rest) < size || !c.goesOn():
+		size = bufferSize
+	case len(rest) < size || !c.active():
 	case c.login == nil:
-		c.leave(errors.New("ERR Protocol error: a command is too long for a client that has not logged in"))
+		c.closeWith(errors.New("ERR Protocol error: a command is too long for a client that has not logged in"))
 	case size == maxCommand:
-		c.leave(fmt.Errorf("ERR Protocol error: a command has more than %d bytes: %s", maxCommand, onlyLocks))
+		c.closeWith(fmt.Errorf("ERR Protocol error: a command has more than %d bytes: %s", maxCommand, onlyLocks))
 	default:
 		size *= 4
 	}
-	if size != cap(c.in) && c.hold(copies*(size-cap(c.in))) {
+	if size != cap(c.in) && c.reserve(bufferOverhead*(size-cap(c.in))) {
 		c.in = make([]byte, 0, size)
 	}
 	c.in = append(c.in[:0], rest...)
 }
 
-// executeAll executes the complete commands, and returns the bytes behind them.
+// executeAll executes all complete commands, and returns the remaining input.
 func (c *conn) executeAll(in []byte) (rest []byte) {
-	for more := true; more && c.goesOn(); {
+	for more := true; more && c.active(); {
 		calls := c.calls[:0]
-		var wrong error
-		for most := c.work + littleWork; more && len(calls) < maxBatch && c.work < most; {
+		var invalid error
+		for limit := c.work + maxDebt; more && len(calls) < maxBatch && c.work < limit; {
 			var args []string
-			args, in, more, wrong = c.parse(in)
+			args, in, more, invalid = c.parse(in)
 			if len(args) > 0 {
 				calls = append(calls, callOf(args))
 			}
 		}
-		for todo := calls; len(todo) > 0 && c.goesOn(); {
+		for todo := calls; len(todo) > 0 && c.active(); {
 			todo = todo[c.execute(todo):]
-			c.settle()
+			c.payDebt()
 		}
-		c.settle() // for empty lines
-		c.calls = emptied(calls)
-		if wrong != nil && c.goesOn() {
-			c.leave(wrong)
+		c.payDebt() // for empty lines
+		c.calls = recycle(calls)
+		if invalid != nil && c.active() {
+			c.closeWith(invalid)
 		}
 	}
 	return in
 }
 
-// execute replies to at least one of the first calls, and returns to how many.
+// execute executes one or more calls from the front, and returns how many.
 func (c *conn) execute(calls []call) int {
 	first := calls[0]
 	switch {
-	case c.login == nil && !c.toleratesStranger(first):
-	case c.multi.open && !first.atOnce:
+	case c.login == nil && !c.allowUnauthenticated(first):
+	case c.multi.open && !first.noQueue:
 		c.out.reply(c.enqueue(first))
 	case first.onConn != nil:
 		first.onConn(c, first.args)
@@ -177,11 +184,12 @@ func (c *conn) execute(calls []call) int {
 	return 1
 }
 
-// hold charges the principal for more bytes, or gives some back. It ends the connection if the principal has too many.
-func (c *conn) hold(bytes int) bool {
-	err := c.login.hold(bytes)
+// reserve charges the principal for more bytes, or releases bytes if the number is negative. It closes the connection if the
+// principal is over its limit.
+func (c *conn) reserve(bytes int) bool {
+	err := c.login.reserve(bytes)
 	if err != nil {
-		c.leave(err)
+		c.closeWith(err)
 	}
 	return err == nil
 }

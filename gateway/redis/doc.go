@@ -1,3 +1,3 @@
-// Package redis lets the lock libraries of Redis use a node, and refuses everything that is no lock. docs/redis.md describes it for
-// users, and DESIGN.md how it works.
+// Package redis lets Redis lock libraries use a node, and refuses commands that have nothing to do with locks. docs/redis.md
+// describes it for users, and DESIGN.md explains how it works.
 package redis

@@ -9,7 +9,7 @@ import (
 	"lockstep/engine"
 )
 
-// The text of an error is its reply. Clients read the first words, so those are the same as in Redis.
+// An error's message is sent as the reply. Clients match on its first words, so those are the same as in Redis.
 
 const onlyLocks = "Lockstep serves only locks, see docs/redis.md"
 
@@ -18,25 +18,26 @@ var (
 	errLongInline  = errors.New("ERR Protocol error: too big inline request: send it as an array, as libraries do")
 	errNotInScript = errors.New("ERR This Redis command is not allowed from script")
 	errBusy        = errors.New("TRYAGAIN your principal's scripts have used up its share of this node, and the command was not executed")
-	errAfterToken  = errors.New("ERR nothing may write or fail after LOCKSTEP.TOKEN of a key that is not granted yet: ask for the token last")
+	errAfterToken  = errors.New("ERR call LOCKSTEP.TOKEN last: a script must not write or fail after reading the token of a new key")
 
 	errSyntax    = errors.New("ERR syntax error")
 	errInteger   = errors.New("ERR value is not an integer or out of range")
-	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password of `lockstep passwords issue`")
+	errNoAuth    = errors.New("NOAUTH Authentication required. Log in with a password from `lockstep passwords issue`")
 	errNoRight   = errors.New("NOPERM")
 	errNoScript  = errors.New("NOSCRIPT No matching script. Please use EVAL")
 	errLongValue = fmt.Errorf("ERR the value has more than %d bytes: %s", engine.MaxValueBytes, onlyLocks)
-	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
+	errManyKeys  = fmt.Errorf("ERR a command, a script or a transaction may use at most %d keys: %s", engine.MaxLocksAtOnce, onlyLocks)
 	errManySteps = fmt.Errorf("ERR this transaction takes too many steps: %s", onlyLocks)
 	errContended = errors.New("TRYAGAIN others keep changing these keys, and the command was not executed: try again")
-	errTokenLost = errors.New("ERR the keys were changed, but the token is not known: a new key has ended already, " +
+	errTokenLost = errors.New("ERR the keys were changed, but the token is not known: a new key is already gone, " +
 		"or the script's changes depend on the token. Take the lock again")
-	// errInDoubt and errNoLeader begin the errors of requests whose time is over. More clients repeat a command after LOADING.
+	// errInDoubt and errNoLeader are the prefixes for requests that ran out of time. More clients retry after LOADING than after
+	// TRYAGAIN, so LOADING is used only when a retry is safe.
 	errInDoubt  = errors.New("TRYAGAIN the command may have taken effect, but no leader has confirmed it")
 	errNoLeader = errors.New("LOADING the command was not executed, try again")
 	// errStopping ends a connection, so that its client finds another node.
-	errStopping = errors.New("LOADING this node does not serve now: use another one")
-	errLate     = fmt.Errorf("no leader has answered within %v", patience)
+	errStopping = errors.New("LOADING this node is not serving requests: use another one")
+	errTimeout  = fmt.Errorf("no leader answered within %v", commandTimeout)
 )
 
 func errArity(name string) error {
@@ -61,7 +62,7 @@ func errRefused(r *lockstepv1.Refusal) error {
 	case reason == lockstepv1.Reason_REASON_HELD:
 		return errors.New("ERR the key cannot get another value, because a client of another protocol waits for its lock: delete the key")
 	case reason == lockstepv1.Reason_REASON_LEASE_ENDED:
-		return errors.New("ERR the key's time is over, or the cluster was restored: stop the work, and delete the key")
+		return errors.New("ERR the key has expired, or the cluster was restored: stop the work, and delete the key")
 	default:
 		return errors.New("ERR " + r.GetDetail())
 	}

@@ -36,24 +36,26 @@ func eval(find func(*conn, string) (*lua.Script, error)) func(*txn, []string) (r
 	}
 }
 
-// interpret runs a script at once if it is light, as those of locks are. Any other begins again when its principal has a turn.
+// interpret first tries a script under the lua.Light limits, which suffice for lock scripts. If it exceeds them, it starts again
+// as a heavy task.
 func (t *txn) interpret(s *lua.Script, keys, args []string) (r reply, err error) {
-	if t.conn.work < littleWork {
-		t.conn.lightly(func() { r, err = t.runScript(s, lua.Light, keys, args) })
+	if t.conn.work < maxDebt {
+		t.conn.runThrottled(func() { r, err = t.runScript(s, lua.Light, keys, args) })
 		if !errors.Is(err, lua.ErrHeavy) {
 			return r, err
 		}
 	}
-	return t.runInTurn(s, keys, args)
+	return t.runHeavyScript(s, keys, args)
 }
 
-func (t *txn) runInTurn(s *lua.Script, keys, args []string) (r reply, err error) {
-	if busy := t.conn.inTurn(func() { r, err = t.runScript(s, lua.Heavy, keys, args) }); busy != nil {
+func (t *txn) runHeavyScript(s *lua.Script, keys, args []string) (r reply, err error) {
+	if busy := t.conn.runHeavy(func() { r, err = t.runScript(s, lua.Heavy, keys, args) }); busy != nil {
 		return null, busy
 	}
 	return r, err
 }
 
+// runScript runs a script once. If the script fails, its changes are undone.
 func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (reply, error) {
 	db, usedPlaceholder := t.db, t.usedPlaceholder
 	mark := t.save()
@@ -62,8 +64,8 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 	sealed := t.script == scriptSealed
 	t.script = noScript
 	t.db = db
-	t.spend(used.Steps)
-	t.conn.work += workOfByte * time.Duration(max(used.Bytes-2*usualBytes, 0)) // for new pages, and for the collector
+	t.charge(used.Steps)
+	t.conn.work += costPerByte * time.Duration(max(used.Bytes-2*bufferSize, 0)) // page faults and garbage collection
 	t.restore(mark, err)
 	if err != nil {
 		t.usedPlaceholder = usedPlaceholder
@@ -75,8 +77,8 @@ func (t *txn) runScript(s *lua.Script, class lua.Class, keys, args []string) (re
 			t.batching = batchAlone
 		}
 	}
-	t.bytes += used.Bytes // a short reply or value can be a part of a long string
-	if full := t.conn.borrow(t.bytes); full != nil {
+	t.bytes += used.Bytes // a short reply or value can keep a long string alive
+	if full := t.conn.reserveForScripts(t.bytes); full != nil {
 		t.exceed(full)
 	}
 	return r, err
@@ -87,19 +89,20 @@ func (t *txn) Call(args []string) (r reply, steps int) {
 	before := t.steps
 	r = t.fromScript(callOf(args))
 	steps = t.steps - before
-	t.spend(-steps) // they come back with those of the script
+	t.charge(-steps) // runScript charges them as part of the script's steps
 	return r, steps
 }
 
+// fromScript executes a command for redis.call or redis.pcall.
 func (t *txn) fromScript(c call) reply {
 	switch {
-	case c.wrong != nil:
-		return failure(c.wrong)
+	case c.invalid != nil:
+		return failure(c.invalid)
 	case is(c.args[0], "select"):
-		return either(ok, t.conn.server.choose(&t.db, c.args[1]))
+		return replyOrError(ok, t.conn.server.selectDB(&t.db, c.args[1]))
 	case c.onKeys == nil:
 		return failure(errNotInScript)
-	case len(c.args) > 1+2*engine.MaxLocksAtOnce: // no bound on steps ends a command
+	case len(c.args) > 1+2*engine.MaxLocksAtOnce: // the step limit cannot interrupt a command
 		return failure(errManyKeys)
 	case c.writes && t.noWrites:
 		return failure(errors.New("ERR Write commands are not allowed from read-only scripts"))

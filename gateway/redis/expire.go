@@ -12,11 +12,11 @@ import (
 )
 
 func errExpiry(command string) error {
-	return fmt.Errorf("ERR invalid expire time in '%s' command: it takes 1 ms to 100 years", strings.ToLower(command))
+	return fmt.Errorf("ERR invalid expire time in '%s' command: it must be between 1 ms and 100 years", strings.ToLower(command))
 }
 
-// span returns the time until an end that is given as with the options EX, PX, EXAT or PXAT. It returns 0 for the past.
-func (t *txn) span(command, end, amount string) (time.Duration, error) {
+// parseExpiry converts the argument of EX, PX, EXAT or PXAT to a TTL. It returns 0 for a time in the past.
+func (t *txn) parseExpiry(command, end, amount string) (time.Duration, error) {
 	ms, err := number(amount)
 	if err != nil {
 		return 0, err
@@ -39,12 +39,15 @@ func expire(end string) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
 		var nx, xx, gt, lt bool
 		for _, word := range args[3:] {
-			nx, xx, gt, lt = nx || is(word, "nx"), xx || is(word, "xx"), gt || is(word, "gt"), lt || is(word, "lt")
+			nx = nx || is(word, "nx")
+			xx = xx || is(word, "xx")
+			gt = gt || is(word, "gt")
+			lt = lt || is(word, "lt")
 			if option(word, "nx", "xx", "gt", "lt") == "" || nx && (xx || gt || lt) || gt && lt {
 				return null, errors.New("ERR syntax error: the options are NX, or XX with one of GT and LT")
 			}
 		}
-		d, err := t.span(args[0], end, args[2])
+		d, err := t.parseExpiry(args[0], end, args[2])
 		if err != nil {
 			return null, err
 		}

@@ -9,7 +9,7 @@ import (
 func get(t *txn, args []string) (reply, error) { return t.key(args[1]).get(), nil }
 
 func getMany(t *txn, args []string) (reply, error) {
-	if len(args)-1 > engine.MaxLocksAtOnce { // also if they are all the same
+	if len(args)-1 > engine.MaxLocksAtOnce { // even if they are all the same key
 		return null, errManyKeys
 	}
 	values := make([]reply, len(args)-1)
@@ -45,7 +45,7 @@ func length(t *txn, args []string) (reply, error) {
 func exists(t *txn, args []string) (reply, error) {
 	found := integer(0)
 	for _, name := range args[1:] {
-		found.Int += truth(t.key(name).exists()).Int
+		found.Int += boolean(t.key(name).exists()).Int
 	}
 	return found, nil
 }
@@ -57,7 +57,7 @@ func typeOf(t *txn, args []string) (reply, error) {
 	return status("none"), nil
 }
 
-// placeholder stands for a token that the cluster has not drawn yet. Like that one, it is larger than all earlier tokens.
+// placeholder stands in for a token that the cluster has not assigned yet. Like the real token, it is larger than all earlier ones.
 const placeholder = 1 << 53
 
 // token is LOCKSTEP.TOKEN key [value]. Without the value, a client that has lost the lock gets the token of its successor.
@@ -72,12 +72,12 @@ func token(t *txn, args []string) (reply, error) {
 	case k.action != put:
 		return integer(int64(k.was.token)), nil
 	}
-	k.fenced = true
+	k.tokenRead = true
 	if t.script == scriptRunning {
 		t.script = scriptSealed
 	}
-	if drawn := t.tokens[k.path]; drawn != 0 {
-		return integer(int64(drawn)), nil
+	if assigned := t.tokens[k.path]; assigned != 0 {
+		return integer(int64(assigned)), nil
 	}
 	t.usedPlaceholder = true // no client sees this reply: see txn.fillInTokens
 	return integer(placeholder), nil

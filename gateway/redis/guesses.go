@@ -5,11 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// maxGuessed bounds the bytes of a value that guesses keeps.
+// maxGuessed is the size of the largest value that is cached.
 const maxGuessed = 512
 
-// guesses remembers some of the keys that the leader has reported. A right guess saves a round trip, and a wrong one costs no more than
-// none. A principal gets only what was reported to itself, because the time that a script takes could tell it a value.
+// guesses is a direct-mapped cache of the key states that the leader has reported. It is safe for concurrent use. Entries may be
+// stale: a right guess saves a round trip, and a wrong one costs no more than a miss. Entries are per principal, because a
+// script's running time could otherwise leak a value that the principal may not read.
 type guesses struct {
 	seed  maphash.Seed
 	slots [1 << 14]atomic.Pointer[guess]
@@ -24,6 +25,7 @@ func (g *guesses) slot(principal, path string) *atomic.Pointer[guess] {
 	return &g.slots[(maphash.String(g.seed, principal)+maphash.String(g.seed, path))%uint64(len(g.slots))]
 }
 
+// of returns the cached state of a key. On a miss, it guesses that the key does not exist.
 func (g *guesses) of(principal, path string) state {
 	if last := g.slot(principal, path).Load(); last != nil && last.principal == principal && last.path == path {
 		return last.state
@@ -31,7 +33,8 @@ func (g *guesses) of(principal, path string) state {
 	return state{}
 }
 
-// note remembers the answer to a request that has expected a token. The answers to a release and to its successor come in any order.
+// note caches the state from an answer. expected is the token that the request assumed. The answers to a release and to the next
+// acquire can arrive in either order, so an entry with a newer token stays.
 func (g *guesses) note(principal, path string, s state, expected uint64) {
 	slot := g.slot(principal, path)
 	last := slot.Load()

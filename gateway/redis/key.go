@@ -7,13 +7,16 @@ import (
 	"lockstep/engine"
 )
 
-// foreign is the value of a key whose lock is held or waited for through another protocol.
-const foreign = "lockstep: held through another protocol"
+// foreignValue is the value of a key whose lock is held or waited for through another protocol.
+const foreignValue = "lockstep: held through another protocol"
 
-// state is a key as the engine has it; see lockstepv1.KeyState.
+// state is a key's state in the engine; see lockstepv1.KeyState. The zero value is a free key.
 type state struct {
-	token   uint64
-	until   int64
+	// token is the fencing token of the key's grant, or 0 if the key does not exist.
+	token uint64
+	// until is the log time at which the key expires, or 0 if it has no TTL.
+	until int64
+	// blocked is set if the lock is held or waited for through another protocol. token is then 0.
 	blocked bool
 	data    string
 }
@@ -22,24 +25,29 @@ func stateOf(m *lockstepv1.KeyState) state {
 	return state{token: m.GetToken(), until: m.GetUntilNs(), blocked: m.GetBlocked(), data: string(m.GetData())}
 }
 
-// key is a key as the commands of a transaction have left it.
+// key is a key within a transaction: its assumed state, and the change that the commands have made so far.
 type key struct {
 	path string
-	// was is the state on which the commands run. It is a guess unless sure is set.
-	was  state
-	sure bool
-	// action, data, hold and forced are those of lockstepv1.KeyChange.
+	// was is the state before the transaction. Commands never modify it. It is a guess unless confirmed is set.
+	was       state
+	confirmed bool
+	// action is the net change, or 0 for none. data is the new value for put. hold is the new TTL, or 0 for no expiry.
+	//
+	// Invariant: action is 0 if was.blocked is set, and is 0 or put if was.token is 0.
 	action lockstepv1.KeyAction
 	data   string
 	hold   time.Duration
+	// forced is set if the key is deleted or replaced without a look at its value. Its grant then counts as broken, not released.
 	forced bool
-	// compared is set if the present command has read the value. made counts how often the transaction has made the key.
+	// compared is set if the current command has read the value.
 	compared bool
-	made     int
-	// fenced is set if the present command has read the token of the new key. The key must then get its grant.
-	fenced bool
+	// creations counts how often this run has created the key; see undoesAGrant.
+	creations int
+	// tokenRead is set if the current command has read the token of the new key. It must not delete the key afterwards.
+	tokenRead bool
 }
 
+// The actions on a key: put creates it with a new token, hold changes only its TTL, and remove deletes it.
 const (
 	put    = lockstepv1.KeyAction_KEY_ACTION_PUT
 	hold   = lockstepv1.KeyAction_KEY_ACTION_HOLD
@@ -56,13 +64,13 @@ func (k *key) value() string {
 	case k.action == put || k.action == remove:
 		return k.data
 	case k.was.blocked:
-		return foreign
+		return foreignValue
 	default:
 		return k.was.data
 	}
 }
 
-// get returns the value to a client, which can then know whether the key is its own.
+// get returns the value, and records that the client was able to check whether it owns the key.
 func (k *key) get() reply {
 	k.compared = true
 	if !k.exists() {
@@ -73,7 +81,7 @@ func (k *key) get() reply {
 
 func (k *key) has(value string) bool { return k.get().Text == value && k.exists() }
 
-// set gives the key a value and a hold, which is 0 for no end. Redlock extends its keys this way, so the same value keeps its token.
+// set sets the value and the TTL; 0 means no expiry. Setting the same value keeps the token, because Redlock extends keys this way.
 func (k *key) set(value string, d time.Duration) error {
 	switch {
 	case len(value) > engine.MaxValueBytes:
@@ -85,11 +93,11 @@ func (k *key) set(value string, d time.Duration) error {
 		return err
 	}
 	k.action, k.data, k.hold = put, value, d
-	k.made++
+	k.creations++
 	return nil
 }
 
-// expire gives an existing key a hold, which is 0 for no end.
+// expire sets the TTL of an existing key; 0 means no expiry.
 func (k *key) expire(d time.Duration) error {
 	if k.was.blocked {
 		return errBlocked(k.path)
@@ -105,7 +113,7 @@ func (k *key) delete() error {
 	switch {
 	case k.was.blocked:
 		return errBlocked(k.path)
-	case k.fenced:
+	case k.tokenRead:
 		return errAfterToken
 	case k.was.token == 0:
 		k.action = 0

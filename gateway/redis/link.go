@@ -15,51 +15,53 @@ import (
 )
 
 const (
-	// patience is how long a command may wait for a leader or for CPU time.
-	patience = serve.RetryTimeout
-	// perLink bounds the connections of a link. A caller may have twice as many reads in progress.
-	perLink = 128
+	// commandTimeout is how long a command may wait for a leader or for CPU time.
+	commandTimeout = serve.RetryTimeout
+	// maxConnsPerLink limits the connections that share a link. A serve.Caller allows twice as many concurrent reads.
+	maxConnsPerLink = 128
 )
 
-// link sends the requests of connections with the same credentials and the same host. A follower relays them in one stream, so
-// that they share packets.
+// link is a serve.Caller shared by connections with the same credentials and host. A follower relays their requests over one
+// stream, so that they share packets.
 type link struct {
 	peer transport.Peer
-	// users is guarded by links.mu.
-	users int
+	// refs counts the connections that use the link. The last one to leave closes the caller. links.mu guards it.
+	refs int
 
+	// mu guards caller, which is nil until the first request.
 	mu     sync.Mutex
 	caller *serve.Caller
 }
 
 // links holds the newest link of each peer.
 type links struct {
-	mu sync.Mutex
-	of map[transport.Peer]*link
+	mu     sync.Mutex
+	byPeer map[transport.Peer]*link
 }
 
+// join returns a link for one more connection. The caller must call leave.
 func (all *links) join(peer transport.Peer) *link {
 	peer.Address = hostOf(peer.Address)
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	l := all.of[peer]
-	if l == nil || l.users == perLink {
+	l := all.byPeer[peer]
+	if l == nil || l.refs == maxConnsPerLink {
 		l = &link{peer: peer}
-		all.of[peer] = l
+		all.byPeer[peer] = l
 	}
-	l.users++
+	l.refs++
 	return l
 }
 
 func (all *links) leave(l *link) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	l.users--
-	if l.users > 0 {
+	l.refs--
+	if l.refs > 0 {
 		return
 	}
-	if all.of[l.peer] == l {
-		delete(all.of, l.peer)
+	if all.byPeer[l.peer] == l {
+		delete(all.byPeer, l.peer)
 	}
 	if l.caller != nil {
 		l.caller.Close()
@@ -81,8 +83,10 @@ func (l *link) open(node Node) (*serve.Caller, error) {
 	return l.caller, nil
 }
 
-// road is one connection's use of a link. Its requests reuse the context and the timer that ends it.
-type road struct {
+// requestSender sends one connection's requests over a link, one at a time. Its requests reuse one context, and the timer that cancels it.
+//
+// Invariant: ctx, cancel and timer are valid only while caller is not nil. The timer is stopped between requests.
+type requestSender struct {
 	link   *link
 	caller *serve.Caller
 	ctx    context.Context //nolint:containedctx // see above
@@ -90,7 +94,7 @@ type road struct {
 	timer  clockwork.Timer
 }
 
-func (r *road) close() {
+func (r *requestSender) close() {
 	if r.caller != nil {
 		r.cancel()
 		r.caller = nil
@@ -98,7 +102,7 @@ func (r *road) close() {
 }
 
 // send is serve.Handle with a deadline, after which it returns context.Canceled.
-func (r *road) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
+func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time.Time) (*lockstepv1.NodeFrame, error) {
 	left := max(s.clocks.Mono.Until(deadline), serve.RetryInterval)
 	if r.caller != nil && !r.caller.Ended() {
 		r.timer.Reset(left)
@@ -124,15 +128,15 @@ var alsoRetried = []lockstepv1.Code{lockstepv1.Code_CODE_NO_QUORUM, lockstepv1.C
 // ask returns the answer to a request, or the error for the client. Until the deadline, it retries through changes of
 // leader, and waits for the principal's quota. changes says whether the request is a ChangeKeys with actions.
 func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) (*lockstepv1.NodeFrame, error) {
-	if c.gaveUp != nil {
-		return nil, c.gaveUp
+	if c.pipelineErr != nil {
+		return nil, c.pipelineErr
 	}
 	retry := serve.Retry{Clock: c.server.clocks.Mono, Deadline: deadline, AlsoOn: alsoRetried, ReadOnly: !changes}
 	answer, err := retry.Do(context.Background(), func(inDoubt bool) (*lockstepv1.NodeFrame, error) {
 		if inDoubt {
 			f.GetChangeKeys().Again = true
 		}
-		return c.login.road.send(c.server, f, deadline)
+		return c.login.sender.send(c.server, f, deadline)
 	})
 	if err == nil {
 		c.credit(len(answer.GetKeys().GetKeys()))
@@ -144,7 +148,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	}
 	refusal, refused := errors.AsType[*serve.RefusalError](err)
 	if !refused { // the rest of the pipeline would fail in the same way
-		c.gaveUp = c.notExecuted(err, retry.Retryable(err))
+		c.pipelineErr = c.notExecuted(err, retry.Retryable(err))
 	}
 	switch {
 	case inDoubt:
@@ -152,7 +156,7 @@ func (c *conn) ask(f *lockstepv1.ClientFrame, changes bool, deadline time.Time) 
 	case refused:
 		return nil, errRefused(refusal.Refusal)
 	default:
-		return nil, c.gaveUp
+		return nil, c.pipelineErr
 	}
 }
 
@@ -178,5 +182,5 @@ func causeOf(err error) string {
 	if p := serve.ProblemOf(err); p != nil && p.GetCode() != lockstepv1.Code_CODE_UNKNOWN_OUTCOME {
 		return p.GetDetail()
 	}
-	return errLate.Error()
+	return errTimeout.Error()
 }

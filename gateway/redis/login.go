@@ -13,33 +13,35 @@ import (
 	"lockstep/transport/certs"
 )
 
-// maxStrange bounds the commands of a connection before its login, and maxRefused its wrong passwords.
-const maxStrange, maxRefused = 64, 10
+// maxUnauthCommands limits a connection's commands before authentication, and maxAuthFailures its wrong passwords.
+const maxUnauthCommands, maxAuthFailures = 64, 10
 
-// login is what a connection has as one principal.
+// login is the state of an authenticated connection. Another successful AUTH replaces it.
 type login struct {
-	// own counts the connection, and pays for it. It sends no request, so it ends only when the node stops or the credentials
-	// are revoked. held is the number of bytes that it was charged.
-	own     *serve.Caller
-	held    int
+	// account counts as one connection of the principal, and is charged for its memory and CPU time. It sends no requests, so it
+	// survives changes of leader. It ends only when the node stops or the credentials are revoked.
+	account *serve.Caller
+	// reserved is the number of bytes charged to account. logOut releases them.
+	reserved int
+	// release stops watching for the end of account.
 	release func()
-	road    road
+	sender  requestSender
 }
 
-func (l *login) hold(bytes int) error {
-	if err := l.own.Hold(bytes); err != nil {
+func (l *login) reserve(bytes int) error {
+	if err := l.account.Hold(bytes); err != nil {
 		return fmt.Errorf("TRYAGAIN %s", causeOf(err))
 	}
-	l.held += bytes
+	l.reserved += bytes
 	return nil
 }
 
-// greet logs a client in that needs no password.
-func (c *conn) greet() {
+// autoLogIn logs in a client that needs no password: by its certificate, or as the anonymous principal.
+func (c *conn) autoLogIn() {
 	peer, err := c.socket.Certified()
 	switch anonymous := c.server.cfg.Anonymous; {
 	case errors.Is(err, certs.ErrNoCertificate) && anonymous == "":
-		c.unknown = errNoAuth
+		c.authErr = errNoAuth
 		return
 	case errors.Is(err, certs.ErrNoCertificate):
 		peer = transport.Peer{
@@ -47,29 +49,29 @@ func (c *conn) greet() {
 			Issued: time.Unix(1, 0), // so that a revocation of the principal outlasts a restart
 		}
 	case err != nil:
-		c.unknown = fmt.Errorf("NOAUTH %w", err)
+		c.authErr = fmt.Errorf("NOAUTH %w", err)
 		return
 	}
 	if err := c.logIn(peer); err != nil {
-		c.leave(c.notAdmitted("NOAUTH", err))
+		c.closeWith(c.notAdmitted("NOAUTH", err))
 	}
 }
 
-// toleratesStranger replies to a command that needs a login, or returns true.
-func (c *conn) toleratesStranger(first call) bool {
-	c.strange++
-	if c.strange > maxStrange {
-		c.dismiss()
-	} else if !first.open {
-		c.out.reply(failure(c.unknown))
+// allowUnauthenticated reports whether a command may run before authentication. If not, it has replied with an error.
+func (c *conn) allowUnauthenticated(first call) bool {
+	c.unauthCommands++
+	if c.unauthCommands > maxUnauthCommands {
+		c.dropUnauthenticated()
+	} else if !first.noAuth {
+		c.out.reply(failure(c.authErr))
 	}
-	return first.open && !c.leaving
+	return first.noAuth && !c.closing
 }
 
-// dismiss ends a connection that has sent too much without a login. Reports bound how often its host can come again.
-func (c *conn) dismiss() {
-	c.socket.Report(errors.New("it has sent much to the Redis port, and has not logged in"))
-	c.leave(c.unknown)
+// dropUnauthenticated closes a connection that has sent too much without authenticating. Reporting it limits how fast its host can reconnect.
+func (c *conn) dropUnauthenticated() {
+	c.socket.Report(errors.New("it sent too much to the Redis port without logging in"))
+	c.closeWith(c.authErr)
 }
 
 // auth is AUTH [user] password.
@@ -85,12 +87,12 @@ func (c *conn) auth(args []string) (reply, error) {
 }
 
 func (c *conn) authenticate(user, password string) error {
-	if user == "default" { // libraries write it for no user
+	if user == "default" { // libraries send this name if no user is configured
 		user = ""
 	}
 	s := c.server
-	c.work += workOfLogin
-	retry := serve.Retry{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(patience), ReadOnly: true}
+	c.work += costPerLogin
+	retry := serve.Retry{Clock: s.clocks.Mono, Deadline: s.clocks.Mono.Now().Add(commandTimeout), ReadOnly: true}
 	_, err := retry.Do(s.running, func(bool) (*lockstepv1.NodeFrame, error) {
 		peer, err := s.node.Authenticate(s.running, user, password, c.socket.RemoteAddr().String())
 		if err != nil {
@@ -104,18 +106,18 @@ func (c *conn) authenticate(user, password string) error {
 	return nil
 }
 
-// notAdmitted translates an error of Node. refused is the code for wrong credentials.
+// notAdmitted translates an error of Authenticate or Admit. refused is the error prefix for wrong credentials.
 func (c *conn) notAdmitted(refused string, err error) error {
 	p := serve.ProblemOf(err)
 	if p.GetCode() == lockstepv1.Code_CODE_NOT_PERMITTED {
 		c.socket.Report(err)
-		c.refused++
-		if c.refused >= maxRefused {
-			c.leaving = true
+		c.authFailures++
+		if c.authFailures >= maxAuthFailures {
+			c.closing = true
 		}
 		return fmt.Errorf("%s %s", refused, p.GetDetail())
 	}
-	c.leaving = true // the next commands would get NOAUTH, which no client repeats
+	c.closing = true // the next commands would get NOAUTH, which no client repeats
 	if p.GetCode() == lockstepv1.Code_CODE_RESOURCE_EXHAUSTED {
 		return fmt.Errorf("ERR max number of clients reached: %s", p.GetDetail())
 	}
@@ -125,23 +127,24 @@ func (c *conn) notAdmitted(refused string, err error) error {
 	return errStopping
 }
 
+// logIn switches the connection to a principal, which takes over the reserved bytes. After an error, the old login remains.
 func (c *conn) logIn(peer transport.Peer) error {
 	own, err := c.server.node.Admit(peer)
 	if err != nil {
 		return err
 	}
-	next := &login{own: own}
+	next := &login{account: own}
 	if c.login != nil {
-		next.held = c.login.held
+		next.reserved = c.login.reserved
 	}
-	if err := own.Hold(next.held); err != nil {
+	if err := own.Hold(next.reserved); err != nil {
 		own.Close()
 		return err
 	}
 	lasts, cancel := own.Within(context.Background())
 	stop := context.AfterFunc(lasts, c.interrupt)
 	next.release = func() { stop(); cancel() }
-	next.road.link = c.server.links.join(peer)
+	next.sender.link = c.server.links.join(peer)
 	c.logOut()
 	c.login = next
 	c.socket.MarkAuthenticated()
@@ -151,14 +154,14 @@ func (c *conn) logIn(peer transport.Peer) error {
 func (c *conn) logOut() {
 	if l := c.login; l != nil {
 		l.release()
-		l.road.close()
-		c.server.links.leave(l.road.link)
-		_ = l.own.Hold(-l.held) // giving back never fails
-		l.own.Close()
+		l.sender.close()
+		c.server.links.leave(l.sender.link)
+		_ = l.account.Hold(-l.reserved) // releasing never fails
+		l.account.Close()
 	}
 }
 
-func (c *conn) principal() string { return c.login.own.Principal() }
+func (c *conn) principal() string { return c.login.account.Principal() }
 
 func hostOf(address string) string {
 	if host, _, err := net.SplitHostPort(address); err == nil {

@@ -49,9 +49,9 @@ func TestAnonymousClientsHaveTheRightsOfTheirPrincipal(t *testing.T) {
 
 func TestStrangersAndGuessersAreSentAway(t *testing.T) {
 	inBed(t, func(t *testing.T, b *bed) {
-		require.Equal(t, maxStrange+1, slices.Index(b.dial("", "n1").oneByOne(numbered(100, "PING")...), closed))
+		require.Equal(t, maxUnauthCommands+1, slices.Index(b.dial("", "n1").oneByOne(numbered(100, "PING")...), closed))
 		for _, principal := range []string{"", "a"} {
-			require.Equal(t, maxRefused, slices.Index(b.dial(principal, "n1").oneByOne(numbered(100, "AUTH #")...), closed))
+			require.Equal(t, maxAuthFailures, slices.Index(b.dial(principal, "n1").oneByOne(numbered(100, "AUTH #")...), closed))
 		}
 	})
 }

@@ -8,16 +8,17 @@ import (
 	"lockstep/gateway/redis/lua"
 )
 
-// manySteps is the number of steps after which EXEC gives up.
-const manySteps = 100_000
+// maxExecSteps is the number of steps after which EXEC gives up.
+const maxExecSteps = 100_000
 
-// multi is what a connection has collected for EXEC. Libraries from before Redis 8.4 compare and delete with WATCH.
+// multi is a connection's state for MULTI, WATCH and EXEC. Libraries for Redis before 8.4 use WATCH to compare and delete.
 type multi struct {
-	// open is set after MULTI, and spoiled after a command that could not be queued.
-	open, spoiled bool
+	// open is set between MULTI and EXEC. aborted is set if a command could not be queued, or if WATCH failed. EXEC then fails.
+	open, aborted bool
 	queued        []call
-	watched       []key
-	// bytes is what the principal pays for both.
+	// watched holds the keys as WATCH read them. EXEC runs only if they are unchanged.
+	watched []key
+	// bytes is the memory charged to the principal for queued and watched.
 	bytes int
 }
 
@@ -30,7 +31,9 @@ func (c *conn) begin([]string) (reply, error) {
 }
 
 func (c *conn) enqueue(next call) reply {
-	m, size, err := &c.multi, 0, next.wrong
+	m := &c.multi
+	err := next.invalid
+	size := 0
 	for _, word := range next.args {
 		size += 32 + len(word)
 	}
@@ -39,19 +42,19 @@ func (c *conn) enqueue(next call) reply {
 	case next.onKeys == nil:
 		err = errors.New("ERR Command not allowed inside a transaction")
 	case len(m.queued) == maxBatch || m.bytes+size > maxCommand:
-		err = fmt.Errorf("ERR a transaction may have %d commands and %d bytes: %s", maxBatch, maxCommand, onlyLocks)
+		err = fmt.Errorf("ERR a transaction may have at most %d commands and %d bytes: %s", maxBatch, maxCommand, onlyLocks)
 	default:
-		err = c.collect(size)
+		err = c.reserveForMulti(size)
 		if err == nil {
 			m.queued = append(m.queued, next)
 		}
 	}
-	m.spoiled = m.spoiled || err != nil
-	return either(status("QUEUED"), err)
+	m.aborted = m.aborted || err != nil
+	return replyOrError(status("QUEUED"), err)
 }
 
-func (c *conn) collect(bytes int) error {
-	err := c.login.hold(bytes)
+func (c *conn) reserveForMulti(bytes int) error {
+	err := c.login.reserve(bytes)
 	if err == nil {
 		c.multi.bytes += bytes
 	}
@@ -64,7 +67,7 @@ func (c *conn) exec([]string) {
 		return
 	}
 	defer c.endMulti()
-	if c.multi.spoiled {
+	if c.multi.aborted {
 		c.out.reply(failure(errors.New("EXECABORT Transaction discarded because of previous errors")))
 	} else if r := c.atomically(c.multi.run); r.Kind == lua.Null {
 		c.out.null("*-1\r\n")
@@ -73,7 +76,7 @@ func (c *conn) exec([]string) {
 	}
 }
 
-// atomically executes a function like a command.
+// atomically runs onKeys in a transaction of its own.
 func (c *conn) atomically(onKeys func(*txn, []string) (reply, error)) reply {
 	defer c.txn.reset()
 	if _, err := c.transact([]call{{command: &command{onKeys: onKeys}}}); err != nil {
@@ -82,6 +85,7 @@ func (c *conn) atomically(onKeys func(*txn, []string) (reply, error)) reply {
 	return c.txn.replies[0]
 }
 
+// run executes the queued commands as one. It returns null if a watched key has changed.
 func (m *multi) run(t *txn, _ []string) (reply, error) {
 	for _, watched := range m.watched {
 		k := t.keyAt(watched.path)
@@ -92,7 +96,7 @@ func (m *multi) run(t *txn, _ []string) (reply, error) {
 	}
 	replies := make([]reply, len(m.queued))
 	for i, c := range m.queued {
-		if t.steps > manySteps {
+		if t.steps > maxExecSteps {
 			return null, errManySteps
 		}
 		replies[i] = t.nested(c)
@@ -129,10 +133,10 @@ func (c *conn) watch(args []string) (reply, error) {
 		return ok, nil
 	})
 	if r.Kind != lua.Error {
-		r = either(r, c.collect(len(more)*(engine.MaxPathBytes+engine.MaxValueBytes)))
+		r = replyOrError(r, c.reserveForMulti(len(more)*(engine.MaxPathBytes+engine.MaxValueBytes)))
 	}
 	if r.Kind == lua.Error {
-		m.spoiled = true // a client that has sent its EXEC already must not delete the lock of another
+		m.aborted = true // an EXEC that is already pipelined must not delete another client's lock
 	} else {
 		m.watched = append(m.watched, more...)
 	}
@@ -145,6 +149,6 @@ func (c *conn) unwatch([]string) (reply, error) {
 }
 
 func (c *conn) endMulti() {
-	c.hold(-c.multi.bytes)
+	c.reserve(-c.multi.bytes)
 	c.multi = multi{}
 }

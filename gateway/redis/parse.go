@@ -10,18 +10,19 @@ import (
 )
 
 const (
-	// maxArguments bounds the words of a command.
+	// maxArguments limits the number of arguments of a command.
 	maxArguments = 1024
-	// maxInline bounds the spaces of an inline command times its length, because redcon allocates the rest of the line for each word.
+	// maxInline limits the number of spaces in an inline command times its length, because redcon allocates the rest of the line for
+	// each argument.
 	maxInline = 64 << 10
 )
 
-// parse returns the first command, if that is complete.
+// parse returns the first command, if it is complete.
 func (c *conn) parse(in []byte) (args []string, rest []byte, complete bool, err error) {
 	if len(in) == 0 {
 		return nil, in, false, nil
 	}
-	if err := c.screen(in); err != nil {
+	if err := c.precheck(in); err != nil {
 		return nil, in, false, err
 	}
 	complete, words, rest, err := nextCommand(in, c.words[:])
@@ -43,8 +44,9 @@ func (c *conn) parse(in []byte) (args []string, rest []byte, complete bool, err 
 	return args, rest, true, nil
 }
 
-// screen refuses the first command if redcon would take much memory for it, or read it in the protocol of Tile38.
-func (c *conn) screen(in []byte) error {
+// precheck rejects the first command if redcon would allocate too much for it, or would parse it as Tile38, another protocol that
+// it supports.
+func (c *conn) precheck(in []byte) error {
 	words := 0
 	switch in[0] {
 	case '$':
@@ -65,20 +67,20 @@ func (c *conn) screen(in []byte) error {
 		if words > 0 && len(line) > maxInline/words {
 			return errLongInline
 		}
-		c.work += workOfByte * time.Duration(words*len(line))
+		c.work += costPerByte * time.Duration(words*len(line))
 	}
-	c.work += workOfCommand + workOfWord*time.Duration(words)
+	c.work += costPerCommand + costPerArg*time.Duration(words)
 	return nil
 }
 
-// nextCommand survives lengths that are negative or overflow, at which redcon 1.6 panics.
-func nextCommand(in []byte, room [][]byte) (complete bool, words [][]byte, rest []byte, err error) {
+// nextCommand calls redcon, and recovers from the panics of redcon 1.6 on negative or overflowing lengths.
+func nextCommand(in []byte, buf [][]byte) (complete bool, words [][]byte, rest []byte, err error) {
 	defer func() {
 		if recover() != nil {
 			err = errMalformed
 		}
 	}()
-	complete, words, _, rest, err = redcon.ReadNextCommand(in, room)
+	complete, words, _, rest, err = redcon.ReadNextCommand(in, buf)
 	if err != nil {
 		err = fmt.Errorf("ERR %w", err)
 	}

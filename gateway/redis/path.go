@@ -9,18 +9,18 @@ import (
 	"lockstep/engine"
 )
 
-// shownOfLongKey is how many bytes of a path stay in front of a hash.
-const shownOfLongKey = 128
+// longKeyPrefix is how many bytes of an overlong path are kept before the hash.
+const longKeyPrefix = 128
 
-// Path returns the lock of a key: /redis/DB/KEY. The key is one segment, so that no key covers another. Slashes, percent signs, spaces,
-// control characters and invalid UTF-8 are written as in a URL, and so are the keys "." and "..". The empty key is "%". If the path would
+// Path returns the lock path for a key: /redis/DB/KEY. The key is one segment, so that keys never nest. Slashes, percent signs, spaces,
+// control characters and invalid UTF-8 are percent-encoded, and so are the keys "." and "..". The empty key is "%". If the path would
 // be too long, it ends in "%%" and the key's SHA-256.
 //
 // Path must never change: nodes of two versions would give one key to two holders.
 func Path(db int, key string) string {
 	const digits = "0123456789ABCDEF"
-	var room [shownOfLongKey]byte
-	path := append(strconv.AppendInt(append(room[:0], "/redis/"...), int64(db), 10), '/')
+	var buf [longKeyPrefix]byte
+	path := append(strconv.AppendInt(append(buf[:0], "/redis/"...), int64(db), 10), '/')
 	if key == "" {
 		return string(path) + "%"
 	}
@@ -33,7 +33,7 @@ func Path(db int, key string) string {
 		} else {
 			path, i = append(path, '%', digits[c>>4], digits[c&15]), i+1
 		}
-		if len(path) <= shownOfLongKey {
+		if len(path) <= longKeyPrefix {
 			shown = len(path)
 		} else if len(path) > engine.MaxPathBytes {
 			sum := sha256.Sum256([]byte(key))

@@ -26,14 +26,14 @@ func array(items ...reply) reply { return reply{Kind: lua.Array, Items: items} }
 // failure returns the reply for an error whose text begins with the code that clients read.
 func failure(err error) reply { return reply{Kind: lua.Error, Text: err.Error()} }
 
-func truth(is bool) reply {
+func boolean(is bool) reply {
 	if is {
 		return integer(1)
 	}
 	return integer(0)
 }
 
-// sizeOf returns about how many bytes replies take.
+// sizeOf estimates the memory of replies, in bytes.
 func sizeOf(replies []reply) (bytes int) {
 	for i := range replies {
 		bytes += 64 + len(replies[i].Text) + sizeOf(replies[i].Items)
@@ -41,11 +41,12 @@ func sizeOf(replies []reply) (bytes int) {
 	return bytes
 }
 
-// writer encodes replies. It drops all that follow a failed write.
+// writer encodes and buffers replies. After a failed write, it discards all further output.
 type writer struct {
-	to      io.Writer
-	resp3   bool
-	buffer  []byte
+	to     io.Writer
+	resp3  bool
+	buffer []byte
+	// written counts the bytes flushed since the last call of work.
 	written int
 	failed  error
 }
@@ -66,7 +67,7 @@ func (w *writer) reply(r reply) {
 		w.buffer = redcon.AppendArray(w.buffer, len(r.Items))
 		w.replies(r.Items)
 	}
-	if len(w.buffer) >= usualBytes {
+	if len(w.buffer) >= bufferSize {
 		w.flush()
 	}
 }
@@ -77,7 +78,7 @@ func (w *writer) replies(all []reply) {
 	}
 }
 
-// null writes a null, of which RESP2 has two.
+// null writes a null. RESP2 has two encodings for it, and RESP3 one.
 func (w *writer) null(encoding string) {
 	if w.resp3 {
 		encoding = "_\r\n"
@@ -101,13 +102,13 @@ func (w *writer) flush() {
 	}
 	w.written += len(w.buffer)
 	w.buffer = w.buffer[:0]
-	if cap(w.buffer) > 2*usualBytes {
+	if cap(w.buffer) > 2*bufferSize {
 		w.buffer = nil
 	}
 }
 
-// work returns what the replies since its last call have cost.
+// work returns the estimated CPU time of the replies since its last call.
 func (w *writer) work() time.Duration {
 	defer func() { w.written = 0 }()
-	return workOfByte * time.Duration(w.written)
+	return costPerByte * time.Duration(w.written)
 }

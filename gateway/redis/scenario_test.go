@@ -48,7 +48,8 @@ func (s scenario) play(t *testing.T, d *datadriven.TestData) string {
 
 func (s scenario) client(t *testing.T, d *datadriven.TestData) *client {
 	principal, node := "a", s.Followers()[0]
-	if d.MaybeScanArgs(t, "as", &principal); d.HasArg("at") {
+	d.MaybeScanArgs(t, "as", &principal)
+	if d.HasArg("at") {
 		node = s.Leader()
 	}
 	if s.clients[principal+node] == nil {

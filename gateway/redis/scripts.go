@@ -11,32 +11,33 @@ import (
 	"lockstep/nodes/serve"
 )
 
-// shortSource is the length up to which a script is compiled without a turn.
+// shortSource is the length up to which compiling a script counts as a short task.
 const shortSource = 1024
 
-// compile returns the script with a text. Other nodes can then find it by its name.
+// compile returns the compiled script for a source. Other nodes can then find it by its SHA-1.
 func (c *conn) compile(text string) (*lua.Script, error) { return c.load(text, false /* again */) }
 
-// load gives the leader a text that is new to this node. With again, it gives it any text: the leader may be another one by now.
+// load compiles a script that is not cached, and sends its source to the leader. With again, it also sends a cached one, because
+// the leader may have changed.
 func (c *conn) load(text string, again bool) (s *lua.Script, err error) {
 	s, found := c.server.scripts.Get(c.principal(), serve.ScriptName([]byte(text)))
 	if !found {
-		s, err = c.keepScript([]byte(text))
+		s, err = c.compileAndCache([]byte(text))
 	}
 	if err == nil && (again || !found) {
-		_, _ = c.shareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // without it, another node answers NOSCRIPT, which clients expect
+		_, _ = c.shareScript(&lockstepv1.ShareScript{Text: []byte(text)}) // on failure, other nodes answer NOSCRIPT, which clients handle
 	}
 	return s, err
 }
 
-func (c *conn) keepScript(text []byte) (s *lua.Script, err error) {
+func (c *conn) compileAndCache(text []byte) (s *lua.Script, err error) {
 	compile := func() {
-		c.work += workOfSource * time.Duration(min(len(text), lua.MaxSource))
+		c.work += costPerSourceByte * time.Duration(min(len(text), lua.MaxSource))
 		s, err = lua.Compile(string(text))
 	}
-	if len(text) <= shortSource && c.work < littleWork {
-		c.lightly(func() { aside(compile) })
-	} else if busy := c.inTurn(compile); busy != nil {
+	if len(text) <= shortSource && c.work < maxDebt {
+		c.runThrottled(func() { onNewStack(compile) })
+	} else if busy := c.runHeavy(compile); busy != nil {
 		return nil, busy
 	}
 	if err != nil {
@@ -46,7 +47,7 @@ func (c *conn) keepScript(text []byte) (s *lua.Script, err error) {
 	return s, nil
 }
 
-// findScript returns the script with a name, which another node may have got.
+// findScript returns the script with a SHA-1. If it is not cached, findScript asks the leader for the source.
 func (c *conn) findScript(name string) (*lua.Script, error) {
 	name = strings.ToLower(name)
 	if s, found := c.server.scripts.Get(c.principal(), name); found {
@@ -62,12 +63,12 @@ func (c *conn) findScript(name string) (*lua.Script, error) {
 	case len(text) == 0:
 		return nil, errNoScript
 	}
-	return c.keepScript(text)
+	return c.compileAndCache(text)
 }
 
 func (c *conn) shareScript(m *lockstepv1.ShareScript) (text []byte, err error) {
 	f := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_ShareScript{ShareScript: m}}
-	answer, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(patience))
+	answer, err := c.ask(f, false /* changes */, c.server.clocks.Mono.Now().Add(commandTimeout))
 	return answer.GetScript().GetText(), err
 }
 
@@ -81,7 +82,7 @@ func (c *conn) script(args []string) (reply, error) {
 		var known []reply
 		for _, name := range args[2:] {
 			_, err := c.findScript(name)
-			known = append(known, truth(err == nil))
+			known = append(known, boolean(err == nil))
 		}
 		return array(known...), nil
 	case is(args[1], "flush"):

@@ -37,9 +37,9 @@ type Conn interface {
 
 // Config configures a Server.
 type Config struct {
-	// Anonymous is the principal of clients that show neither a password nor a certificate. Empty: they must show one.
+	// Anonymous is the principal of clients that present neither a password nor a certificate. If it is empty, they must authenticate.
 	Anonymous string
-	// Databases bounds the numbers for SELECT. 0 stands for DefaultDatabases.
+	// Databases is the number of databases that SELECT accepts. 0 means DefaultDatabases.
 	Databases int
 }
 
@@ -51,30 +51,31 @@ type Server struct {
 	logger  *slog.Logger
 	scripts *share.Cache[*lua.Script]
 	guesses guesses
-	// unpaid is for the light scripts of connections without a credit.
-	unpaid *share.FairSemaphore
-	links  links
-	// running ends when connections shall take no further commands, and lasting when they are closed.
-	running, lasting context.Context //nolint:containedctx // they are no request's
-	stop, cut        context.CancelFunc
-	serving          sync.WaitGroup
+	// shortTasks lets connections without credit run one short task at a time; see runThrottled.
+	shortTasks *share.FairSemaphore
+	links      links
+	// running is canceled when connections must stop accepting commands, and alive when their sockets must be closed.
+	running, alive context.Context //nolint:containedctx // they belong to the server, not to a request
+	stop, abort    context.CancelFunc
+	serving        sync.WaitGroup
 
+	// mu guards lastID. It also ensures that Serve adds no connection after Close has called stop.
 	mu     sync.Mutex
 	lastID int64
 }
 
-// New returns a Server. Close must follow.
+// New returns a Server. The caller must call Close.
 func New(cfg Config, node Node, clocks clocks.Clocks, logger *slog.Logger) *Server {
 	cfg.Databases = cmp.Or(cfg.Databases, DefaultDatabases)
 	s := &Server{cfg: cfg, node: node, clocks: clocks, logger: logger, scripts: serve.NewScripts[*lua.Script]()}
-	s.guesses.seed, s.links.of = maphash.MakeSeed(), map[transport.Peer]*link{}
-	s.unpaid = share.NewFairSemaphore(1)
-	s.lasting, s.cut = context.WithCancel(context.Background())
-	s.running, s.stop = context.WithCancel(s.lasting)
+	s.guesses.seed, s.links.byPeer = maphash.MakeSeed(), map[transport.Peer]*link{}
+	s.shortTasks = share.NewFairSemaphore(1)
+	s.alive, s.abort = context.WithCancel(context.Background())
+	s.running, s.stop = context.WithCancel(s.alive)
 	return s
 }
 
-// Serve begins to serve a connection, and closes it in the end.
+// Serve serves a connection in the background, and closes it when done.
 func (s *Server) Serve(socket Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,27 +87,27 @@ func (s *Server) Serve(socket Conn) {
 	c := newConn(s, socket, s.lastID)
 	s.serving.Go(func() {
 		defer context.AfterFunc(s.running, c.interrupt)()
-		defer context.AfterFunc(s.lasting, func() { _ = socket.Close() })()
-		defer s.survive()
+		defer context.AfterFunc(s.alive, func() { _ = socket.Close() })()
+		defer s.recoverPanic()
 		defer c.close()
 		c.serve()
 	})
 }
 
-// survive lets a bug end one connection.
-func (s *Server) survive() {
+// recoverPanic logs a panic, so that it ends only one connection. It must be deferred.
+func (s *Server) recoverPanic() {
 	if bug := recover(); bug != nil {
-		s.logger.Error("a bug has ended a Redis connection: please report it", "panic", bug, "stack", string(debug.Stack()))
+		s.logger.Error("panic in a Redis connection; please report this bug", "panic", bug, "stack", string(debug.Stack()))
 	}
 }
 
-// Close ends all connections. Commands that have begun get their replies first, for about two seconds. So a node that stops in
-// order leaves no client in doubt whether it has a lock.
+// Close closes all connections. It first gives running commands about two seconds to finish, so that a graceful shutdown leaves
+// no client in doubt about its lock.
 func (s *Server) Close() {
 	s.mu.Lock()
 	s.stop()
 	s.mu.Unlock()
-	defer s.clocks.Mono.AfterFunc(patience+100*time.Millisecond, s.cut).Stop()
+	defer s.clocks.Mono.AfterFunc(commandTimeout+100*time.Millisecond, s.abort).Stop()
 	s.serving.Wait()
-	s.cut()
+	s.abort()
 }

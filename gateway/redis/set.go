@@ -23,7 +23,7 @@ func (c condition) holds(k *key) bool {
 	return true
 }
 
-// option returns the one of some options that a word is, or "".
+// option returns the option that matches word, or "".
 func option(word string, options ...string) string {
 	if i := slices.IndexFunc(options, func(o string) bool { return is(word, o) }); i >= 0 {
 		return options[i]
@@ -31,14 +31,14 @@ func option(word string, options ...string) string {
 	return ""
 }
 
-// setting holds the options of SET. end is EX, PX, EXAT, PXAT or KEEPTTL.
-type setting struct {
-	when        condition
-	end, amount string
-	get         bool
+// setOptions holds the options of SET. expiry is "ex", "px", "exat", "pxat", "keepttl" or "".
+type setOptions struct {
+	when           condition
+	expiry, amount string
+	get            bool
 }
 
-func parseSetting(words []string) (s setting, err error) {
+func parseSetOptions(words []string) (s setOptions, err error) {
 	for len(words) > 0 {
 		name, value := option(words[0], "nx", "px", "ex", "xx", "ifeq", "ifne", "exat", "pxat", "keepttl", "get"), ""
 		words = words[1:]
@@ -55,7 +55,8 @@ func parseSetting(words []string) (s setting, err error) {
 		case "nx", "xx", "ifeq", "ifne":
 			earlier, s.when = s.when.name, condition{name, value}
 		default:
-			earlier, s.end, s.amount = s.end, name, value
+			earlier = s.expiry
+			s.expiry, s.amount = name, value
 		}
 		if cmp.Or(earlier, name) != name {
 			return s, errSyntax
@@ -65,7 +66,7 @@ func parseSetting(words []string) (s setting, err error) {
 }
 
 func set(t *txn, args []string) (reply, error) {
-	s, err := parseSetting(args[3:])
+	s, err := parseSetOptions(args[3:])
 	if err != nil {
 		return null, err
 	}
@@ -75,19 +76,19 @@ func set(t *txn, args []string) (reply, error) {
 // setWith returns SETEX or PSETEX.
 func setWith(end string) func(*txn, []string) (reply, error) {
 	return func(t *txn, args []string) (reply, error) {
-		return setting{end: end, amount: args[2]}.apply(t, args[0], args[1], args[3])
+		return setOptions{expiry: end, amount: args[2]}.apply(t, args[0], args[1], args[3])
 	}
 }
 
 func getSet(t *txn, args []string) (reply, error) {
-	return setting{get: true}.apply(t, args[0], args[1], args[2])
+	return setOptions{get: true}.apply(t, args[0], args[1], args[2])
 }
 
-func (s setting) apply(t *txn, command, name, value string) (r reply, err error) {
+func (s setOptions) apply(t *txn, command, name, value string) (r reply, err error) {
 	var d time.Duration
-	ends := s.end != "" && s.end != "keepttl"
+	ends := s.expiry != "" && s.expiry != "keepttl"
 	if ends {
-		d, err = t.span(command, s.end, s.amount)
+		d, err = t.parseExpiry(command, s.expiry, s.amount)
 		if err != nil {
 			return null, err
 		} else if s.amount[0] == '0' || s.amount[0] == '-' {
@@ -104,9 +105,9 @@ func (s setting) apply(t *txn, command, name, value string) (r reply, err error)
 	switch {
 	case !holds:
 		return r, nil
-	case s.end == "keepttl":
+	case s.expiry == "keepttl":
 		d = t.remaining(k)
-	case ends && d <= 0: // the time of day has passed
+	case ends && d <= 0: // the expiry time is in the past
 		return r, k.delete()
 	}
 	return r, k.set(value, d)
@@ -124,8 +125,8 @@ func setMany(t *txn, args []string) (reply, error) {
 	return ok, nil
 }
 
-// setFree is SETNX and MSETNX.
-func setFree(t *txn, args []string) (reply, error) {
+// setNX is SETNX and MSETNX.
+func setNX(t *txn, args []string) (reply, error) {
 	for i := 1; i < len(args) && len(args)%2 == 1; i += 2 {
 		if t.key(args[i]).exists() {
 			return integer(0), nil

@@ -119,9 +119,9 @@ func (t *txn) run(calls []call) {
 			t.undo(t.before)
 			t.usedPlaceholder = usedPlaceholder
 		}
-		t.replies = append(t.replies, either(r, err))
+		t.replies = append(t.replies, replyOrError(r, err))
 		for k := range t.keys {
-			t.keys[k].compared, t.keys[k].fenced = false, false
+			t.keys[k].compared, t.keys[k].tokenRead = false, false
 		}
 		if t.full() {
 			return
@@ -134,7 +134,7 @@ func (t *txn) full() bool {
 	if t.phase == replayTokens { // it must cover all committed commands
 		return false
 	}
-	return t.batching != batchAnywhere || t.steps > stepsOfKey*max(1, len(t.keys)) // one request pays for no more steps
+	return t.batching != batchAnywhere || t.steps > stepsPerKey*max(1, len(t.keys)) // one request pays for no more steps
 }
 
 // exceed makes the current command fail because it has reached a limit.
@@ -143,43 +143,44 @@ func (t *txn) exceed(limit error) {
 	t.batching = batchAlone
 }
 
-// undoesAGrant reports whether the present command has ended a key that an earlier one has made. That key would never get its grant.
+// undoesAGrant reports whether the current command has deleted or replaced a key that an earlier command created. Only the net
+// change is committed, so the earlier command would report a lock that was never granted.
 func (t *txn) undoesAGrant() bool {
 	for i := range t.before {
-		if t.before[i].action == put && (t.keys[i].action != put || t.keys[i].made != t.before[i].made) {
+		if t.before[i].action == put && (t.keys[i].action != put || t.keys[i].creations != t.before[i].creations) {
 			return true
 		}
 	}
 	return false
 }
 
-// undo takes back the changes since the keys were as before. All keys stay conditions, because the error may depend on them.
+// undo rolls the keys back to before. Keys used since then remain as conditions, because the error may depend on them.
 func (t *txn) undo(before []key) {
 	for i := copy(t.keys, before); i < len(t.keys); i++ {
 		k := &t.keys[i]
-		*k = key{path: k.path, was: k.was, sure: k.sure}
+		*k = key{path: k.path, was: k.was, confirmed: k.confirmed}
 	}
 }
 
-// nested executes a command of a script or of MULTI.
+// nested executes a command inside a script or MULTI. An error undoes only that command.
 func (t *txn) nested(c call) reply {
 	if !c.writes {
-		return either(c.onKeys(t, c.args))
+		return replyOrError(c.onKeys(t, c.args))
 	}
 	mark := t.save()
 	r, err := c.onKeys(t, c.args)
 	t.restore(mark, err)
-	return either(r, err)
+	return replyOrError(r, err)
 }
 
-// save notes the states of the keys. restore must follow.
+// save pushes a savepoint. The caller must call restore.
 func (t *txn) save() (mark int) {
-	t.spend(len(t.keys) / 4)
+	t.charge(len(t.keys) / 4)
 	mark, t.saved = len(t.saved), append(t.saved, t.keys...)
 	return mark
 }
 
-// restore undoes the changes since save if there is an error.
+// restore pops a savepoint, and rolls back to it if err is not nil.
 func (t *txn) restore(mark int, err error) {
 	if err != nil {
 		t.undo(t.saved[mark:])
@@ -187,12 +188,12 @@ func (t *txn) restore(mark int, err error) {
 	t.saved = t.saved[:mark]
 }
 
-func (t *txn) spend(steps int) {
+func (t *txn) charge(steps int) {
 	t.steps += steps
-	t.conn.work += workOfStep * time.Duration(steps)
+	t.conn.work += costPerStep * time.Duration(steps)
 }
 
-// key returns the key with a name in the present database. The pointer is valid until the next call.
+// key returns the named key in the current database. The pointer is valid until the next call.
 func (t *txn) key(name string) *key {
 	if last := &t.last; last.path == "" || last.db != t.db || last.name != name {
 		last.db, last.name, last.path = t.db, name, Path(t.db, name)
@@ -201,7 +202,7 @@ func (t *txn) key(name string) *key {
 }
 
 func (t *txn) keyAt(path string) *key {
-	t.spend(2 + len(path)/8 + len(t.keys)/4)
+	t.charge(2 + len(path)/8 + len(t.keys)/4)
 	if k := find(t.keys, path); k != nil {
 		return k
 	}
@@ -228,18 +229,23 @@ func find(keys []key, path string) *key {
 	return nil
 }
 
+// changes reports whether the last run changed a key.
 func (t *txn) changes() bool {
 	return slices.ContainsFunc(t.keys, func(k key) bool { return k.action != 0 })
 }
 
-func (t *txn) guessed() bool { return slices.ContainsFunc(t.keys, func(k key) bool { return !k.sure }) }
-
-// remembered reports whether the last run has guessed that a key exists.
-func (t *txn) remembered() bool {
-	return slices.ContainsFunc(t.keys, func(k key) bool { return !k.sure && k.was.token != 0 })
+// guessed reports whether the last run used a state that the leader has not confirmed.
+func (t *txn) guessed() bool {
+	return slices.ContainsFunc(t.keys, func(k key) bool { return !k.confirmed })
 }
 
-// remaining returns how long an existing key lasts, or 0 if it has no end. A key exists until the log has its end.
+// usedCache reports whether the last run has guessed that a key exists.
+func (t *txn) usedCache() bool {
+	return slices.ContainsFunc(t.keys, func(k key) bool { return !k.confirmed && k.was.token != 0 })
+}
+
+// remaining returns the TTL of an existing key, or 0 if it has none. A key exists until its expiry is in the log, so a TTL is
+// always positive.
 func (t *txn) remaining(k *key) time.Duration {
 	if k.action != 0 || k.was.until == 0 {
 		return k.hold

@@ -7,100 +7,105 @@ import (
 	"time"
 )
 
-// A request to the leader counts towards the principal's quota, and so pays for the work of ordinary lock commands. All other work
-// counts towards the principal's share of a processor. The numbers are estimates, because a clock would also count the work of others.
+// Each connection accounts for the CPU time that it uses. A request to the leader already counts towards the principal's quota,
+// so it earns a credit that covers ordinary lock commands. All other work is charged to the principal's share of CPU time. The
+// costs are estimates, because a clock would also measure the work of other goroutines.
 const (
-	workOfRead    = 2 * time.Microsecond
-	workOfCommand = 300 * time.Nanosecond
-	workOfWord    = 50 * time.Nanosecond
-	workOfByte    = 5 * time.Nanosecond
-	workOfStep    = 40 * time.Nanosecond
-	workOfSource  = 400 * time.Nanosecond // for a byte of the worst script
-	workOfLogin   = 100 * time.Microsecond
+	costPerRead       = 2 * time.Microsecond
+	costPerCommand    = 300 * time.Nanosecond
+	costPerArg        = 50 * time.Nanosecond
+	costPerByte       = 5 * time.Nanosecond
+	costPerStep       = 40 * time.Nanosecond
+	costPerSourceByte = 400 * time.Nanosecond // compiling, in the worst case
+	costPerLogin      = 100 * time.Microsecond
 
-	// A request pays creditOfKey for each of its keys. That suffices for three runs of stepsOfKey.
-	creditOfKey, stepsOfKey = 200 * time.Microsecond, 1000
-	// A connection may save maxCredit, and owe littleWork between its commands.
-	maxCredit, littleWork = 2 * time.Millisecond, 250 * time.Microsecond
+	// A request earns creditPerKey for each of its keys. That covers three runs of stepsPerKey.
+	creditPerKey, stepsPerKey = 200 * time.Microsecond, 1000
+	// A connection may save up to maxCredit. It must pay before its next transaction once it owes maxDebt.
+	maxCredit, maxDebt = 2 * time.Millisecond, 250 * time.Microsecond
 )
 
-// debt is what a connection has used and not paid or given back yet.
+// debt is the CPU time and memory that a connection has used, and not yet paid for or released.
 type debt struct {
-	// work is negative for a credit.
+	// work is the estimated CPU time that is not charged yet. A negative value is a credit, of at most maxCredit.
 	work time.Duration
-	// borrowed is the number of bytes that the principal holds for the scripts of the present transaction.
-	borrowed int
-	// busyAt is when that transaction stops waiting for turns. It is zero before the first.
-	busyAt time.Time
+	// scriptBytes is the memory charged to the principal for the scripts of the current transaction.
+	scriptBytes int
+	// heavyDeadline is when the current transaction stops waiting to run heavy tasks. It is zero before the first one.
+	heavyDeadline time.Time
 }
 
 // credit is called for a request that the leader has answered.
 func (d *debt) credit(keys int) {
-	d.work = max(d.work-creditOfKey*time.Duration(max(1, keys)), -maxCredit)
+	d.work = max(d.work-creditPerKey*time.Duration(max(1, keys)), -maxCredit)
 }
 
-// due returns the work that the share must pay for, if the connection owes at least so much.
-func (d *debt) due(least time.Duration) (work time.Duration) {
-	if d.work >= least {
+// due returns and clears the CPU time that the connection owes, if that is at least threshold. Otherwise it returns 0.
+func (d *debt) due(threshold time.Duration) (work time.Duration) {
+	if d.work >= threshold {
 		work, d.work = d.work, 0
 	}
 	return work
 }
 
-// settle is called between transactions. It waits if the connection owes work, and its principal has had more than its share.
-func (c *conn) settle() {
-	if c.borrowed > 0 {
-		c.hold(-c.borrowed)
+// payDebt runs between transactions. It releases the scripts' memory, and charges the CPU time to the principal. It blocks while
+// the principal is over its share.
+func (c *conn) payDebt() {
+	if c.scriptBytes > 0 {
+		c.reserve(-c.scriptBytes)
 	}
-	c.debt = (debt{work: c.work + c.out.work()})
+	c.debt = debt{work: c.work + c.out.work()}
 	switch {
-	case c.work < littleWork:
+	case c.work < maxDebt:
 	case c.login != nil:
-		c.out.flush() // the time of a lock runs already
-		c.login.own.Work(c.server.running, func() time.Duration { return c.due(littleWork) })
-	case c.work > maxCredit && !c.leaving:
-		c.dismiss()
+		c.out.flush() // do not delay the replies: a lock's TTL is already running
+		c.login.account.Work(c.server.running, func() time.Duration { return c.due(maxDebt) })
+	case c.work > maxCredit && !c.closing:
+		c.dropUnauthenticated()
 	}
 }
 
-// borrow lets the principal hold so many bytes in all until settle.
-func (c *conn) borrow(bytes int) (err error) {
-	if bytes > max(c.borrowed, usualBytes) {
-		err = c.login.hold(bytes - c.borrowed)
+// reserveForScripts raises the memory that is charged for scripts to bytes, until payDebt.
+func (c *conn) reserveForScripts(bytes int) (err error) {
+	if bytes > max(c.scriptBytes, bufferSize) {
+		err = c.login.reserve(bytes - c.scriptBytes)
 		if err == nil {
-			c.borrowed = bytes
+			c.scriptBytes = bytes
 		}
 	}
 	return err
 }
 
-// lightly runs what may take a few hundred microseconds. Thousands of new connections that did so at once would delay Raft's heartbeats.
-func (c *conn) lightly(light func()) {
+// runThrottled runs a short task, of up to a few hundred microseconds. Connections without credit run one at a time, because
+// thousands of them at once would delay Raft's heartbeats.
+func (c *conn) runThrottled(light func()) {
 	if c.work > 0 {
-		c.server.unpaid.Acquire(c.principal())
-		defer c.server.unpaid.Release()
+		c.server.shortTasks.Acquire(c.principal())
+		defer c.server.shortTasks.Release()
 	}
 	light()
 }
 
-// inTurn runs what may take milliseconds and megabytes, or returns errBusy. A principal does one such thing at a time.
-func (c *conn) inTurn(heavy func()) error {
+// runHeavy runs a task that may take milliseconds and megabytes. A principal runs one at a time. runHeavy returns errBusy if the
+// task cannot start before the deadline.
+func (c *conn) runHeavy(heavy func()) error {
 	clock := c.server.clocks.Mono
-	if c.busyAt.IsZero() {
-		c.busyAt = clock.Now().Add(patience)
+	if c.heavyDeadline.IsZero() {
+		c.heavyDeadline = clock.Now().Add(commandTimeout)
 	}
-	left := clock.Until(c.busyAt)
-	ctx, cancel := context.WithCancel(c.server.lasting)
+	left := clock.Until(c.heavyDeadline)
+	ctx, cancel := context.WithCancel(c.server.alive)
 	defer cancel()
 	defer clock.AfterFunc(left, cancel).Stop()
-	if left <= 0 || !c.login.own.Work(ctx, func() time.Duration { aside(heavy); return c.due(maxCredit) }) {
+	if left <= 0 || !c.login.account.Work(ctx, func() time.Duration { onNewStack(heavy); return c.due(maxCredit) }) {
 		return errBusy
 	}
 	return nil
 }
 
-// aside runs a recursive function on a stack of its own. That of the connection would stay large while the connection is idle.
-func aside(f func()) {
+// onNewStack runs a deeply recursive function on a new goroutine, and waits for it. The connection's own stack would stay large while
+// it is idle. A panic propagates to the caller.
+func onNewStack(f func()) {
 	bugs := make(chan string)
 	go func() {
 		defer close(bugs)

@@ -15,7 +15,7 @@ import (
 	"lockstep/transport"
 )
 
-// atOnce sends each command over a new connection, and reads nothing.
+// noQueue sends each command over a new connection, and reads nothing.
 func (b *bed) atOnce(principal string, commands []string) (all []*client) {
 	for i, command := range commands {
 		all = append(all, b.dial(principal, "n1"))
@@ -48,7 +48,7 @@ func TestHeavyScriptsOfManyConnectionsGetOneShare(t *testing.T) {
 						ran++
 					}
 				}
-			}), patience)
+			}), commandTimeout)
 			require.InDelta(t, 7, ran, 1)
 		})
 	}
@@ -137,5 +137,5 @@ func TestDeepScriptsLeaveNoLargeStacks(t *testing.T) {
 }
 
 func TestBugOnAnotherStackEndsOnlyItsConnection(t *testing.T) {
-	require.Panics(t, func() { aside(func() { panic("bug") }) })
+	require.Panics(t, func() { onNewStack(func() { panic("bug") }) })
 }

@@ -1,11 +1,11 @@
-// Package lua runs the Lua 5.1 of Redis lock scripts within fixed bounds, and reaches nothing but the Host that is handed in.
+// Package lua is a Lua 5.1 interpreter for Redis lock scripts. A script runs within fixed limits, and can access only its Host.
 //
-// The parser turns the source into Go functions in one pass, and gives each local variable a slot.
-// A machine holds all that one run changes. Scripts and libraries never change, so all runs share them.
+// The parser compiles the source to Go functions in one pass, and assigns each local variable a slot. A machine holds all
+// mutable state of one run. Scripts and libraries are immutable, so all runs share them.
 //
-// Every operation pays in steps for its time and in bytes for its memory: see limits.go.
-// Errors travel as panics of this package's own types. Compile and Run recover those, and no others.
+// Every operation is charged steps for its time and bytes for its memory; see limits.go. Errors propagate as panics with this
+// package's own types. Compile and Run recover only those.
 //
-// The syntax is complete. The library is not: what Redis has beyond it fails with an error that says so.
-// Where Lua leaves a result open, it may differ from that of Redis: the order of pairs, and the length of a table with holes.
+// The whole syntax is supported, but only part of the library. A function that only Redis has fails with an error that says so.
+// Results that Lua leaves unspecified may differ from Redis: the order of pairs, and the length of a table with holes.
 package lua

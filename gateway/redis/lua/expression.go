@@ -3,14 +3,14 @@ package lua
 // An expression yields one value, and leaves the stack as it was.
 type expression func(*machine) value
 
-// An operand is an expression with the other ways to use it.
+// An operand is a compiled expression. Some operands can also yield several values, or be assigned to.
 type operand struct {
 	eval   expression
 	name   label
-	known  value                                    // the value, if the parser knows it
-	spread func(*machine) (top int)                 // of a call or ...: pushes all values, and tells where they begin
-	place  []expression                             // of a field: the table and the key
-	store  func(m *machine, place []value, v value) // of what can be assigned to
+	known  value                                    // the value, if it is a constant
+	spread func(*machine) (top int)                 // for a call or ...: pushes all values, and returns where they start
+	place  []expression                             // for a field: the table and the key
+	store  func(m *machine, place []value, v value) // nil unless the operand is assignable
 }
 
 func constant(v value) operand {
@@ -21,7 +21,7 @@ func multiple(spread func(*machine) int) operand {
 	return operand{spread: spread, eval: func(m *machine) value { return nth(m.pop(spread(m)), 0) }}
 }
 
-// A list is expressions with commas between them. Only the last can yield several values.
+// A list is a comma-separated list of expressions. Only the last can yield several values.
 type list struct {
 	single []expression
 	last   func(*machine) int
@@ -38,7 +38,7 @@ func listOf(operands ...operand) (l list) {
 	return l
 }
 
-// push tells where on the stack the values begin.
+// push evaluates the list onto the stack, and returns the index of its first value.
 func (l list) push(m *machine) (top int) {
 	top = len(m.stack)
 	for _, e := range l.single {
@@ -158,7 +158,8 @@ func (p *parser) arguments() (args list, line int) {
 	if p.kind == "(" && line != p.lastLine {
 		p.failf("ambiguous syntax (function call x new statement)")
 	}
-	if p.expect("("); p.kind != ")" {
+	p.expect("(")
+	if p.kind != ")" {
 		args = p.list()
 	}
 	p.expect(")")

@@ -51,7 +51,7 @@ func (c conversion) apply(a arguments, i int) string {
 			return c.pad(a.m.display(number(n)))
 		}
 		if isExtreme(n) {
-			a.m.charge(extremeSteps)
+			a.m.charge(slowNumberSteps)
 		}
 		return fmt.Sprintf(head+cmp.Or(c.precision, ".6")+c.verb, n)
 	case "c":

@@ -2,13 +2,13 @@ package lua
 
 import "slices"
 
-// A function is the code of a definition. Each value that is made from it has its own upvalues.
+// A function is a compiled function definition. Each function value created from it has its own upvalues.
 type function struct {
 	body                      statement
 	parameters, slots, height int
 }
 
-// A scope is what the parser knows about the function that it is in.
+// A scope is the parser's state for the function being parsed.
 type scope struct {
 	outer    *scope
 	locals   []*variable // by slot
@@ -19,10 +19,10 @@ type scope struct {
 }
 
 type variable struct {
-	name   string
-	owner  *scope
-	slot   int
-	hidden *variable // the one that had the name before
+	name     string
+	owner    *scope
+	slot     int
+	shadowed *variable // the outer variable with the same name, or nil
 }
 
 // declare gives consecutive slots to new variables.
@@ -30,7 +30,7 @@ func (p *parser) declare(names ...string) (first int) {
 	s := p.scope
 	first = len(s.locals)
 	for i, name := range names {
-		p.visible[name] = &variable{name: name, owner: s, slot: first + i, hidden: p.visible[name]}
+		p.visible[name] = &variable{name: name, owner: s, slot: first + i, shadowed: p.visible[name]}
 		s.locals = append(s.locals, p.visible[name])
 	}
 	s.slots = max(s.slots, len(s.locals))
@@ -40,15 +40,15 @@ func (p *parser) declare(names ...string) (first int) {
 	return first
 }
 
-// forget ends the scope of the variables from a slot on.
-func (p *parser) forget(first int) {
+// closeScope ends the scope of the variables in slot first and above.
+func (p *parser) closeScope(first int) {
 	for _, v := range slices.Backward(p.scope.locals[first:]) {
-		p.visible[v.name] = v.hidden
+		p.visible[v.name] = v.shadowed
 	}
 	p.scope.locals = p.scope.locals[:first]
 }
 
-// upvalue returns the number under which the present function finds a variable of an outer one.
+// upvalue returns the index under which the current function finds a variable of an enclosing function.
 func (p *parser) upvalue(v *variable) int {
 	s := p.scope
 	if i := slices.Index(s.upvalues, v); i >= 0 {
@@ -92,14 +92,14 @@ func (p *parser) body(s *scope, parameters []string, end string) *function {
 	p.declare(parameters...)
 	body := p.statements()
 	p.expect(end)
-	p.forget(0)
+	p.closeScope(0)
 	p.scope = s.outer
 	f := &function{body: body, parameters: len(parameters), slots: s.slots, height: p.height}
 	p.leave(outer)
 	return f
 }
 
-// definition parses a function from its parenthesis on. A method brings the parameter self.
+// definition parses a function, starting at its opening parenthesis. For a method, the caller passes the parameter self.
 func (p *parser) definition(parameters ...string) operand {
 	s := &scope{}
 	p.expect("(")
@@ -135,7 +135,9 @@ func (p *parser) capture(v *variable) func(*machine) *value {
 
 func (f *function) run(m *machine, upvalues []*value, args []value) {
 	caller := m.frame
-	m.base, m.upvalues, m.varargs = len(m.slots), upvalues, args[min(f.parameters, len(args)):]
+	m.base = len(m.slots)
+	m.upvalues = upvalues
+	m.varargs = args[min(f.parameters, len(args)):]
 	m.descend(f.height)
 	m.charge(1 + f.slots)
 	checkStack(m.base + f.slots)

@@ -16,16 +16,16 @@ const (
 
 var keywords = strings.Fields("and break do else elseif end false for function if in local nil not or repeat return then true until while")
 
-// A lexer stands at one token. A copy of it can look ahead.
+// A lexer holds the current token. To look ahead, advance a copy.
 type lexer struct {
-	kind     string
-	spelling string
-	literal  value  // of a number or a string
-	rest     string // the source after the token
-	line     int
-	lastLine int // of the token before
-	extremes int // numbers that were slow to read
-	tokens   int // those that the parser has not yet put on the bill of a statement
+	kind        string
+	lexeme      string
+	literal     value  // of a number or a string
+	rest        string // the source after the token
+	line        int
+	lastLine    int // line of the previous token
+	slowNumbers int // numbers that were slow to read
+	tokens      int // tokens not yet charged to a statement
 }
 
 type syntaxError string
@@ -33,14 +33,14 @@ type syntaxError string
 func (e syntaxError) Error() string { return string(e) }
 
 func (l *lexer) failf(format string, args ...any) {
-	panic(syntaxError(oneLine(fmt.Sprintf("%s%s near '%.40s'", position(l.line), fmt.Sprintf(format, args...), l.spelling))))
+	panic(syntaxError(oneLine(fmt.Sprintf("%s%s near '%.40s'", position(l.line), fmt.Sprintf(format, args...), l.lexeme))))
 }
 
-func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
-func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
-func isWord(c byte) bool   { return isLetter(c) || isDigit(c) || c == '_' }
-func isBreak(c byte) bool  { return c == '\n' || c == '\r' }
-func isSpace(c byte) bool  { return c == ' ' || '\t' <= c && c <= '\r' }
+func isDigit(c byte) bool   { return '0' <= c && c <= '9' }
+func isLetter(c byte) bool  { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+func isWord(c byte) bool    { return isLetter(c) || isDigit(c) || c == '_' }
+func isNewline(c byte) bool { return c == '\n' || c == '\r' }
+func isSpace(c byte) bool   { return c == ' ' || '\t' <= c && c <= '\r' }
 
 // byteAt returns 0 outside the string.
 func byteAt(s string, i int) byte {
@@ -50,7 +50,7 @@ func byteAt(s string, i int) byte {
 	return s[i]
 }
 
-// skip passes the first of the prefixes that is there.
+// skip consumes the first prefix that matches.
 func (l *lexer) skip(prefixes ...string) (found bool) {
 	for _, prefix := range prefixes {
 		l.rest, found = strings.CutPrefix(l.rest, prefix)
@@ -71,16 +71,16 @@ func (l *lexer) skipWhile(in func(byte) bool) string {
 
 func (l *lexer) since(start string) string { return start[:len(start)-len(l.rest)] }
 
-func (l *lexer) restOfLine() string { return l.skipWhile(func(c byte) bool { return !isBreak(c) }) }
+func (l *lexer) restOfLine() string { return l.skipWhile(func(c byte) bool { return !isNewline(c) }) }
 
-// take passes one byte of the thing named. A line break of any system counts as one \n.
+// take consumes one byte, or a line break in any style, which it returns as \n. what names the construct in errors.
 func (l *lexer) take(what string) byte {
 	if l.rest == "" {
-		l.spelling = endToken
+		l.lexeme = endToken
 		l.failf("unfinished %s", what)
 	}
 	c := l.rest[0]
-	if isBreak(c) {
+	if isNewline(c) {
 		l.skip("\r\n", "\n\r", "\n", "\r")
 		l.line++
 		return '\n'
@@ -94,8 +94,8 @@ func (l *lexer) shebang() (noWrites bool) {
 	if !strings.HasPrefix(l.rest, "#!") {
 		return false
 	}
-	l.spelling = l.restOfLine()
-	words := strings.Fields(l.spelling)
+	l.lexeme = l.restOfLine()
+	words := strings.Fields(l.lexeme)
 	if words[0] != "#!lua" || l.rest == "" {
 		l.failf("a line with '#!lua' expected")
 	}
@@ -118,7 +118,7 @@ func (l *lexer) advance() {
 	start := l.rest
 	switch c := byteAt(start, 0); {
 	case start == "":
-		l.kind, l.spelling = endToken, endToken
+		l.kind, l.lexeme = endToken, endToken
 		return
 	case isDigit(c) || c == '.' && isDigit(byteAt(start, 1)):
 		l.kind, l.literal = numberToken, l.number()
@@ -135,7 +135,7 @@ func (l *lexer) advance() {
 		l.skip("...", "..", "==", "~=", "<=", ">=", start[:1])
 		l.kind = l.since(start)
 	}
-	l.spelling = l.since(start)
+	l.lexeme = l.since(start)
 }
 
 func (l *lexer) skipBlanks() {
@@ -158,15 +158,15 @@ func (l *lexer) number() value {
 	l.skipWhile(func(c byte) bool { return isDigit(c) || c == '.' })
 	l.skip("e+", "e-", "E+", "E-")
 	l.skipWhile(isWord)
-	l.spelling = l.since(start)
-	n, ok := parseNumber(l.spelling)
+	l.lexeme = l.since(start)
+	n, ok := parseNumber(l.lexeme)
 	if !ok {
 		l.failf("malformed number")
 	}
-	if wasSlow(l.spelling, n) {
-		l.extremes++
-		if l.extremes > maxExtremes {
-			l.failf("script has more than %d very large, small or long numbers", maxExtremes)
+	if wasSlow(l.lexeme, n) {
+		l.slowNumbers++
+		if l.slowNumbers > maxSlowNumbers {
+			l.failf("script has more than %d very large, small or long numbers", maxSlowNumbers)
 		}
 	}
 	return number(n)
@@ -176,8 +176,8 @@ func (l *lexer) quoted() value {
 	var s []byte
 	start := l.rest
 	for quote := l.take("string"); ; {
-		l.spelling = l.since(start)
-		if isBreak(byteAt(l.rest, 0)) {
+		l.lexeme = l.since(start)
+		if isNewline(byteAt(l.rest, 0)) {
 			l.failf("unfinished string")
 		}
 		switch c := l.take("string"); c {

@@ -11,11 +11,11 @@ var libraries = map[string]value{
 	"redis": redisLibrary, "server": redisLibrary, "string": stringLibrary, "table": tableLibrary, "math": mathLibrary,
 }
 
-// unsupportedGlobals are those that only Redis has.
+// unsupportedGlobals lists the globals that Redis has and this package lacks.
 var unsupportedGlobals = strings.Fields(`_G bit cjson cmsgpack collectgarbage coroutine gcinfo getmetatable load loadstring os
 	rawequal rawget rawset setmetatable struct xpcall`)
 
-// global resolves a name for good, because no script can change the globals.
+// global resolves a name at compile time, because scripts cannot change globals.
 func global(name string) operand {
 	v, ok := libraries[name]
 	if !ok {
@@ -42,7 +42,7 @@ func global(name string) operand {
 
 type builtins map[string]func(*machine, arguments)
 
-// newLibrary returns a read-only table. The functions that unsupported names are there, but fail.
+// newLibrary returns a read-only table. The functions listed in unsupported exist, but fail when called.
 func newLibrary(functions builtins, constants map[string]value, unsupported string) value {
 	for name := range strings.FieldsSeq(unsupported) {
 		functions[name] = func(m *machine, _ arguments) { m.failUnsupported("the function " + name) }
@@ -61,7 +61,7 @@ func builtin(name string, f func(*machine, arguments)) value {
 	return value{obj: &object{typeName: "function", run: func(m *machine, args []value) { f(m, arguments{m, name, args}) }}}
 }
 
-// arguments checks and converts what a function of the library gets. It counts from 0.
+// arguments checks and converts the arguments of a library function. Indexes start at 0.
 type arguments struct {
 	m        *machine
 	function string
@@ -113,7 +113,7 @@ func (a arguments) number(i int) float64 {
 	return n
 }
 
-// integer limits its result, so that no sum of positions overflows.
+// integer clamps its result, so that sums of positions cannot overflow.
 func (a arguments) integer(i int) int {
 	return int(max(math.MinInt32/2, min(truncate(a.number(i)), math.MaxInt32/2)))
 }
@@ -125,7 +125,7 @@ func (a arguments) integerOr(i, otherwise int) int {
 	return a.integer(i)
 }
 
-// write appends to a string that a function builds. It pays twice, because the builder copies when it grows.
+// write appends s to b. It charges twice the length, because the builder copies when it grows.
 func (m *machine) write(b *strings.Builder, s string) {
 	m.allocate(2 * len(s))
 	b.Grow(len(s))

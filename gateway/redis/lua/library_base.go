@@ -32,7 +32,8 @@ var listIterator = builtin("ipairs", func(m *machine, a arguments) {
 
 func baseNext(m *machine, a arguments) {
 	e := a.firstTable().after(m, a.optional(1))
-	if m.push(e.key); !e.key.isNil() {
+	m.push(e.key)
+	if !e.key.isNil() {
 		m.push(e.value)
 	}
 }
@@ -52,7 +53,9 @@ func baseError(m *machine, a arguments) {
 }
 
 func basePcall(m *machine, a arguments) {
-	f, top, slots, caller := a.first(), len(m.stack), len(m.slots), m.frame
+	f := a.first()
+	top, slots := len(m.stack), len(m.slots)
+	caller := m.frame
 	m.push(boolean(true))
 	m.pushAll(a.values[1:]...)
 	m.descend(4)
@@ -63,7 +66,7 @@ func basePcall(m *machine, a arguments) {
 		return
 	}
 	v := failure.(thrown).value
-	// Redis hands out the text of an error table, because redis.call threw strings before version 7.
+	// Redis returns the message of an error table, because redis.call threw strings before version 7.
 	if v.isTable() && v.obj.get(m, text("err")).isString() {
 		v = v.obj.get(m, text("err"))
 	}

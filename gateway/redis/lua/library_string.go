@@ -52,7 +52,7 @@ func stringChar(m *machine, a arguments) {
 	m.push(text(string(s)))
 }
 
-// changeCase moves the letters of ASCII to the alphabet that begins with the given one.
+// changeCase converts ASCII letters to lower case if alphabet is 'a', and to upper case if it is 'A'.
 func (m *machine) changeCase(s string, alphabet byte) value {
 	m.allocate(2 * len(s))
 	m.charge(len(s) / slowBytesPerStep)
@@ -80,9 +80,10 @@ func (x *matcher) locate(a arguments, isFind bool) (start, end int) {
 		pattern, anchored := strings.CutPrefix(pattern, "^")
 		return x.search(from, pattern, anchored)
 	}
-	// strings.Index is faster, but its worst case has no price that is fair to the others.
+	// strings.Index is faster, but charging for its worst case would overcharge ordinary searches.
 	for start = from; start+len(pattern) <= len(x.subject); start++ {
-		if x.m.charge(1 + len(pattern)/bytesPerStep); strings.HasPrefix(x.subject[start:], pattern) {
+		x.m.charge(1 + len(pattern)/bytesPerStep)
+		if strings.HasPrefix(x.subject[start:], pattern) {
 			return start, start + len(pattern)
 		}
 	}
@@ -110,7 +111,9 @@ func stringMatch(m *machine, a arguments) {
 
 func stringGmatch(m *machine, a arguments) {
 	m.allocate(objectBytes)
-	x, pattern, from := matcher{m: m, subject: a.text(0)}, a.text(1), 0
+	x := matcher{m: m, subject: a.text(0)}
+	pattern := a.text(1)
+	from := 0
 	m.push(m.newFunction(func(*machine, []value) {
 		if start, end := x.search(from, pattern, false /* anchored */); end != noMatch {
 			from = max(end, start+1)

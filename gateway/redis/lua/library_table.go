@@ -18,7 +18,8 @@ func tableConcat(m *machine, a arguments) {
 		if !ok {
 			m.failf("invalid value (%s) at index %d in table for 'concat'", v.typeName(), i)
 		}
-		if m.write(&b, s); i < last {
+		m.write(&b, s)
+		if i < last {
 			m.write(&b, separator)
 		}
 	}

@@ -5,62 +5,62 @@ import (
 	"fmt"
 )
 
-// MaxSource is the length of the longest script, in bytes.
+// MaxSource is the maximum length of a script, in bytes.
 const MaxSource = 32 << 10
 
-// The bounds of the syntax. The first three are those of Lua.
+// Limits at compile time. The first three are the same as in Lua.
 const (
-	maxNesting  = 200  // blocks and expressions inside each other
-	maxLocals   = 200  // variables of one function that are in scope at once
-	maxUpvalues = 60   // variables of outer functions that one function uses
-	maxExtremes = 50   // numbers like 5e-324, which take thousands of times as long to read as others
-	maxHeight   = 1000 // Go functions that call each other; unlike nesting, it grows with a chain like a+b+c
+	maxNesting     = 200  // blocks and expressions inside each other
+	maxLocals      = 200  // variables of one function that are in scope at once
+	maxUpvalues    = 60   // variables of outer functions that one function uses
+	maxSlowNumbers = 50   // numbers like 5e-324, which take thousands of times as long to read as others
+	maxHeight      = 1000 // height of the tree of compiled functions; unlike nesting, it grows with a chain like a+b+c
 )
 
-// The bounds of one run.
+// Limits of one run.
 const (
 	maxSteps      = 200_000
-	maxMemory     = 1 << 20 // bytes; nothing is given back during a run
+	maxMemory     = 1 << 20 // total bytes allocated; nothing is freed during a run
 	maxDepth      = 2000    // the sum of the heights of all running functions, which bounds Go's stack
-	maxStack      = 4096    // arguments and results under way; as many local variables
+	maxStack      = 4096    // pending arguments and results; local variables have the same limit
 	maxReplyDepth = 32
 	maxCaptures   = 32 // of one pattern, as in Lua
 )
 
-// A Class lowers the bounds of a run.
+// A Class selects the limits of a run.
 type Class struct{ fewerSteps, lessDepth int }
 
 var (
-	// Heavy has the full bounds.
+	// Heavy has the full limits.
 	Heavy = Class{}
-	// Light lets a run take about 0.1 ms, and little of its goroutine's stack.
+	// Light limits a run to about 0.1 ms and a small stack.
 	Light = Class{fewerSteps: maxSteps - 3000, lessDepth: maxDepth - 64}
 )
 
-// ErrHeavy is the error of a Light run that has reached a bound.
+// ErrHeavy is returned by Run if a Light run reaches a limit. The caller can run the script again as Heavy.
 var ErrHeavy = errors.New("the script needs a heavy run")
 
-// Usage is what a run has cost.
+// Usage is the cost of a run.
 type Usage struct{ Steps, Bytes int }
 
-// The prices. A step stands for at most about 50 ns: BenchmarkHostile measures that.
+// Costs of operations. A step takes at most about 50 ns, as measured by BenchmarkHostile.
 const (
 	tokensPerStep    = 2
 	bytesPerStep     = 64 // compared, copied, or hashed for a map
-	slowBytesPerStep = 16 // looked at one by one
+	slowBytesPerStep = 16 // processed byte by byte
 	powerSteps       = 4
 	hostSteps        = 30
 	formatSteps      = 50 // for one directive of string.format
 	errorSteps       = 60
-	extremeSteps     = 3000 // strconv needs big numbers for some very large, small or long numbers
+	slowNumberSteps  = 3000 // strconv needs big numbers for some very large, small or long numbers
 
 	valueBytes  = 64
-	itemBytes   = 128 // of a list, with the copies that it leaves behind when it grows
-	entryBytes  = 384 // with its share of the index
+	itemBytes   = 128 // per list element, including the garbage from growing the list
+	entryBytes  = 384 // per table entry, including its part of the index
 	objectBytes = 128
 )
 
-// exceeded is the panic that ends a run at a bound. No pcall catches it.
+// exceeded is the panic that aborts a run at a limit. pcall cannot catch it.
 type exceeded string
 
 func exceed(format string, bound int) {
@@ -74,7 +74,7 @@ func (m *machine) charge(steps int) {
 	}
 }
 
-// allocate pays for memory, and for the time that it takes to fill it.
+// allocate charges for memory, and for the time to fill it.
 func (m *machine) allocate(bytes int) {
 	m.memory += bytes
 	if m.memory > maxMemory {
@@ -83,7 +83,7 @@ func (m *machine) allocate(bytes int) {
 	m.charge(1 + bytes/bytesPerStep)
 }
 
-// descend pays for Go's stack. The caller restores m.depth.
+// descend charges for Go stack depth. The caller restores m.depth.
 func (m *machine) descend(height int) {
 	m.depth += height
 	if m.depth > maxDepth-m.lessDepth {

@@ -2,8 +2,8 @@ package lua
 
 // afterLoop returns the flow of a loop whose body has ended it.
 func (f flow) afterLoop() flow {
-	if f == breaks {
-		return goesOn
+	if f == flowBreak {
+		return flowNext
 	}
 	return f
 }
@@ -15,21 +15,21 @@ func (p *parser) loopBody(names ...string) (body statement, first int) {
 	p.scope.loops++
 	body = p.statements()
 	p.scope.loops--
-	p.forget(first)
+	p.closeScope(first)
 	p.expect("end")
 	return body, first
 }
 
 func (p *parser) whileLoop() statement {
-	condition, steps := p.expression().eval, p.price()
+	condition, steps := p.expression().eval, p.cost()
 	body, _ := p.loopBody()
 	return func(m *machine) flow {
 		for ; condition(m).isTrue(); m.charge(steps) {
-			if f := body(m); f != goesOn {
+			if f := body(m); f != flowNext {
 				return f.afterLoop()
 			}
 		}
-		return goesOn
+		return flowNext
 	}
 }
 
@@ -39,11 +39,11 @@ func (p *parser) repeatLoop() statement {
 	body := p.statements()
 	p.scope.loops--
 	p.expect("until")
-	condition, steps := p.expression().eval, p.price()
-	p.forget(first) // only now, because the condition sees the variables of the body
+	condition, steps := p.expression().eval, p.cost()
+	p.closeScope(first) // only now, because the condition sees the variables of the body
 	return func(m *machine) flow {
 		for ; ; m.charge(steps) {
-			if f := body(m); f != goesOn || condition(m).isTrue() {
+			if f := body(m); f != flowNext || condition(m).isTrue() {
 				return f.afterLoop()
 			}
 		}
@@ -53,7 +53,7 @@ func (p *parser) repeatLoop() statement {
 func (p *parser) forLoop() statement {
 	names := p.names()
 	if len(names) == 1 && p.accept("=") {
-		return p.countingLoop(names[0])
+		return p.numericFor(names[0])
 	}
 	p.expect("in")
 	values := p.list()
@@ -68,17 +68,17 @@ func (p *parser) forLoop() statement {
 			results := m.pop(top)
 			key = nth(results, 0)
 			if key.isNil() {
-				return goesOn
+				return flowNext
 			}
 			m.declareAll(first, len(names), results)
-			if f := body(m); f != goesOn {
+			if f := body(m); f != flowNext {
 				return f.afterLoop()
 			}
 		}
 	}
 }
 
-func (p *parser) countingLoop(name string) statement {
+func (p *parser) numericFor(name string) statement {
 	from := p.expression().eval
 	p.expect(",")
 	to, by := p.expression().eval, constant(number(1)).eval
@@ -92,11 +92,11 @@ func (p *parser) countingLoop(name string) statement {
 		for i = i - step + step; step > 0 && i <= limit || step <= 0 && i >= limit; i += step {
 			m.charge(1)
 			m.declare(counter, number(i))
-			if f := body(m); f != goesOn {
+			if f := body(m); f != flowNext {
 				return f.afterLoop()
 			}
 		}
-		return goesOn
+		return flowNext
 	}
 }
 

@@ -8,11 +8,12 @@ type machine struct {
 	Class
 	host       Host
 	keys, argv value
-	stack      []value   // arguments and results under way
+	stack      []value   // pending arguments and results
 	slots      []slot    // the local variables of all running functions
 	command    []string  // the arguments for the host
-	spare      [6]object // the first objects of a run, which so need no allocation
+	prealloc   [6]object // storage for the first objects of a run, to avoid allocations
 
+	// These count what the run has used so far. They never decrease during a run.
 	steps, memory, objects int
 }
 
@@ -91,10 +92,10 @@ func (m *machine) call(f value, name label, top int) {
 func (m *machine) newObject(typeName string) *object {
 	m.allocate(objectBytes)
 	m.objects++
-	if m.objects > len(m.spare) {
+	if m.objects > len(m.prealloc) {
 		return &object{typeName: typeName, id: m.objects}
 	}
-	o := &m.spare[m.objects-1]
+	o := &m.prealloc[m.objects-1]
 	o.typeName, o.id = typeName, m.objects
 	return o
 }
@@ -105,18 +106,20 @@ func (m *machine) newFunction(run func(*machine, []value)) value {
 	return value{obj: o}
 }
 
-// reset keeps the memory of a run, and none of its values.
+// reset prepares the machine for another run. It keeps small buffers, but no values.
 func (m *machine) reset() {
-	for i := range min(m.objects, len(m.spare)) {
-		o := &m.spare[i]
-		o.table, o.run = table{list: emptied(o.list), entries: emptied(o.entries)}, nil
+	for i := range min(m.objects, len(m.prealloc)) {
+		o := &m.prealloc[i]
+		o.table, o.run = table{list: recycle(o.list), entries: recycle(o.entries)}, nil
 	}
-	m.stack, m.slots, m.command = emptied(m.stack), emptied(m.slots), emptied(m.command)
-	m.frame, m.host, m.steps, m.memory, m.objects = frame{}, nil, 0, 0, 0
+	m.stack, m.slots, m.command = recycle(m.stack), recycle(m.slots), recycle(m.command)
+	m.frame = frame{}
+	m.host = nil
+	m.steps, m.memory, m.objects = 0, 0, 0
 }
 
-// emptied drops a large slice, because every later run would have to clear it.
-func emptied[T any](s []T) []T {
+// recycle clears a slice for reuse. It drops a large one, because every later run would have to clear it.
+func recycle[T any](s []T) []T {
 	if cap(s) > 32 {
 		return nil
 	}
@@ -138,7 +141,7 @@ func (m *machine) failf(format string, args ...any) {
 	m.throw(text(message))
 }
 
-// position begins a message. The line is 0 in a function of the library that pcall has called.
+// position returns the prefix of an error message. line is 0 in a library function that pcall called directly.
 func position(line int) string {
 	if line == 0 {
 		return ""
@@ -146,7 +149,7 @@ func position(line int) string {
 	return fmt.Sprintf("user_script:%d: ", line)
 }
 
-// A label tells in an error where a value came from, like local 'x'. It may be empty.
+// A label names the origin of a value in an error message, like local 'x'. It may be empty.
 type label string
 
 func labeled(kind, name string) label { return label(kind + " '" + name + "'") }

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// priorities tells how strongly an operator binds its left and its right operand.
-var priorities = map[string]struct{ left, right int }{
+// precedence holds how tightly each operator binds its left and right operands.
+var precedence = map[string]struct{ left, right int }{
 	"or": {1, 1}, "and": {2, 2},
 	"==": {3, 3}, "~=": {3, 3}, "<": {3, 3}, "<=": {3, 3}, ">": {3, 3}, ">=": {3, 3},
 	"..": {5, 4}, "+": {6, 6}, "-": {6, 6}, "*": {7, 7}, "/": {7, 7}, "%": {7, 7}, "^": {10, 9},
 }
 
-const unaryPriority = 8
+const unaryPrecedence = 8
 
 var arithmetic = map[string]func(a, b float64) float64{
 	"+": func(a, b float64) float64 { return a + b },
@@ -27,16 +27,17 @@ var arithmetic = map[string]func(a, b float64) float64{
 func (p *parser) operation(limit int) (o operand) {
 	outer := p.enter()
 	if op := p.kind; p.accept("not") || p.accept("-") || p.accept("#") {
-		o = p.operation(unaryPriority)
+		o = p.operation(unaryPrecedence)
 		o = operand{eval: unary(op, o.eval, o.name)}
 	} else {
 		o = p.simple()
 	}
-	for op := p.kind; priorities[op].left > limit; op = p.kind {
-		if p.advance(); op == "^" {
+	for op := p.kind; precedence[op].left > limit; op = p.kind {
+		p.advance()
+		if op == "^" {
 			p.tokens += powerSteps * tokensPerStep
 		}
-		o = operand{eval: binary(op, o, p.operation(priorities[op].right))}
+		o = operand{eval: binary(op, o, p.operation(precedence[op].right))}
 		p.grow()
 	}
 	p.leave(outer)
@@ -48,7 +49,7 @@ func unary(op string, e expression, name label) expression {
 	case "not":
 		return func(m *machine) value { return boolean(!e(m).isTrue()) }
 	case "-":
-		return func(m *machine) value { return number(-m.term(e(m), name)) }
+		return func(m *machine) value { return number(-m.arithOperand(e(m), name)) }
 	}
 	return func(m *machine) value {
 		v := e(m)
@@ -84,7 +85,7 @@ func binary(op string, l, r operand) expression {
 	case "..":
 		return func(m *machine) value {
 			a, b := left(m), right(m)
-			head, tail := m.piece(a, leftName), m.piece(b, rightName)
+			head, tail := m.concatOperand(a, leftName), m.concatOperand(b, rightName)
 			m.allocate(len(head) + len(tail))
 			return text(head + tail)
 		}
@@ -92,11 +93,11 @@ func binary(op string, l, r operand) expression {
 	compute := arithmetic[op]
 	return func(m *machine) value {
 		a, b := left(m), right(m)
-		return number(compute(m.term(a, leftName), m.term(b, rightName)))
+		return number(compute(m.arithOperand(a, leftName), m.arithOperand(b, rightName)))
 	}
 }
 
-func (m *machine) term(v value, name label) float64 {
+func (m *machine) arithOperand(v value, name label) float64 {
 	n, ok := m.toNumber(v)
 	if !ok {
 		m.failType("perform arithmetic on", v, name)
@@ -104,7 +105,7 @@ func (m *machine) term(v value, name label) float64 {
 	return n
 }
 
-func (m *machine) piece(v value, name label) string {
+func (m *machine) concatOperand(v value, name label) string {
 	s, ok := m.toString(v)
 	if !ok {
 		m.failType("concatenate", v, name)

@@ -6,7 +6,7 @@ type parser struct {
 	scope   *scope
 	visible map[string]*variable
 	nesting int
-	height  int // of the highest tree of Go functions since the last enter
+	height  int // height of the tallest tree of compiled functions since the last enter
 }
 
 func (p *parser) accept(kind string) bool {
@@ -17,12 +17,12 @@ func (p *parser) accept(kind string) bool {
 	return true
 }
 
-func (p *parser) expect(kind string) (spelling string) {
-	spelling = p.spelling
+func (p *parser) expect(kind string) (lexeme string) {
+	lexeme = p.lexeme
 	if !p.accept(kind) {
 		p.failf("'%s' expected", kind)
 	}
-	return spelling
+	return lexeme
 }
 
 func (p *parser) peek() (kind string) {
@@ -39,7 +39,7 @@ func (p *parser) names() []string {
 	return names
 }
 
-// enter begins a level of nesting. Its result is for leave.
+// enter begins a nesting level. The caller passes the result to leave.
 func (p *parser) enter() (outerHeight int) {
 	p.nesting++
 	if p.nesting > maxNesting {
@@ -55,7 +55,7 @@ func (p *parser) leave(outerHeight int) {
 	p.height = max(p.height, outerHeight)
 }
 
-// grow counts a Go function that calls those before it.
+// grow adds one level to the tree of compiled functions.
 func (p *parser) grow() {
 	p.height++
 	if p.height > maxHeight {
@@ -63,6 +63,6 @@ func (p *parser) grow() {
 	}
 }
 
-// price returns the steps for the tokens of the present statement, without those of its blocks.
-// A statement pays for them at once, so that plain expressions need not count.
-func (p *parser) price() int { return 1 + p.tokens/tokensPerStep }
+// cost returns the steps for the tokens of the current statement, excluding nested blocks. A statement is charged for them up
+// front, so that simple expressions need no accounting.
+func (p *parser) cost() int { return 1 + p.tokens/tokensPerStep }

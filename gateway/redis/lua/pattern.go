@@ -2,7 +2,7 @@ package lua
 
 import "strings"
 
-// A matcher tries a pattern of Lua by backtracking. That can take exponential time, so each move costs a step.
+// A matcher matches a Lua pattern by backtracking. That can take exponential time, so each item that it tries costs a step.
 type matcher struct {
 	m        *machine
 	subject  string
@@ -14,12 +14,12 @@ type capture struct{ start, end int }
 const (
 	noMatch = -1
 
-	// These stand for the end of a capture.
+	// Special values of capture.end.
 	unfinished   = -1
 	positionOnly = -2
 )
 
-// search finds the first match from a position on. Without one, end is noMatch.
+// search finds the first match at or after from. If there is no match, end is noMatch.
 func (x *matcher) search(from int, pattern string, anchored bool) (start, end int) {
 	for start = from; start <= len(x.subject); start++ {
 		x.captures = x.captures[:0]
@@ -36,14 +36,14 @@ func (x *matcher) match(at int, p string) int {
 	x.m.descend(2)
 	for p != "" && at != noMatch {
 		x.m.charge(1)
-		at, p = x.move(at, p)
+		at, p = x.matchItem(at, p)
 	}
 	x.m.depth -= 2
 	return at
 }
 
-// move matches the first item of the pattern. After an item that may have to be undone, it matches the rest as well.
-func (x *matcher) move(at int, p string) (end int, rest string) {
+// matchItem matches the first item of the pattern. If that item may need backtracking, it matches the rest as well.
+func (x *matcher) matchItem(at int, p string) (end int, rest string) {
 	switch second := byteAt(p, 1); {
 	case p[0] == '(' && second == ')':
 		return x.open(capture{at, positionOnly}, p[2:]), ""
@@ -130,7 +130,8 @@ func (x *matcher) classLength(p string) int {
 	}
 	first := len(p) - len(strings.TrimPrefix(p[1:], "^"))
 	for i := first; i < len(p); i++ {
-		if x.m.charge(1); p[i] == '%' {
+		x.m.charge(1)
+		if p[i] == '%' {
 			i++
 		} else if p[i] == ']' && i > first {
 			return i + 1
@@ -199,7 +200,8 @@ func (x *matcher) pushCaptures() {
 
 // pushMatch pushes the captures, or the whole match if the pattern has none.
 func (x *matcher) pushMatch(start, end int) {
-	if x.pushCaptures(); len(x.captures) == 0 {
+	x.pushCaptures()
+	if len(x.captures) == 0 {
 		x.m.push(text(x.subject[start:end]))
 	}
 }

@@ -3,7 +3,7 @@ package lua
 // Kind is the type of a Reply.
 type Kind uint8
 
-// The kinds are those of RESP2, which is what scripts see.
+// Scripts see the reply types of RESP2. Each comment names the field of Reply that holds the value.
 const (
 	Null    Kind = iota // no field
 	Integer             // Int
@@ -13,7 +13,7 @@ const (
 	Array               // Items
 )
 
-// A Reply is the answer to a command or of a script.
+// A Reply is the result of a command or a script.
 type Reply struct {
 	Kind  Kind
 	Int   int64
@@ -51,7 +51,7 @@ func (m *machine) wrap(field, s string) value {
 	return value{obj: t}
 }
 
-// toReply pays for a string or a table each time that it occurs, because the caller writes it as often.
+// toReply converts a script's result. It charges for every occurrence of a string or table, because each is written to the client.
 func (m *machine) toReply(v value, depth int) Reply {
 	m.allocate(len(v.str))
 	switch {

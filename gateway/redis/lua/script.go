@@ -11,19 +11,19 @@ import (
 
 // A Host executes the commands of redis.call and redis.pcall.
 type Host interface {
-	// Call gets at least one string. It may keep the strings, but not the slice. Run passes its panics on.
-	// The steps count towards the bound of the run.
+	// Call executes a command. args is never empty. Call may retain the strings, but not the slice. The returned steps count towards
+	// the run's limit. A panic in Call propagates through Run.
 	Call(args []string) (reply Reply, steps int)
 }
 
-// A Script is compiled source. It never changes.
+// A Script is a compiled script. It is immutable.
 type Script struct {
 	main     *function
 	digest   string
 	noWrites bool
 }
 
-// Compile takes time and memory in proportion to the source. The error for wrong syntax has the line.
+// Compile compiles a script, in time and memory proportional to its length. A syntax error includes the line number.
 func Compile(source string) (*Script, error) {
 	if len(source) > MaxSource {
 		return nil, fmt.Errorf("the script is longer than %d bytes; see docs/redis.md", MaxSource)
@@ -36,19 +36,20 @@ func Compile(source string) (*Script, error) {
 	return s, nil
 }
 
-// NoWrites reports whether the first line has the flag no-writes. It is for the host to refuse the commands that write.
+// NoWrites reports whether the script's first line has the no-writes flag. The Host must enforce it.
 func (s *Script) NoWrites() bool { return s.noWrites }
 
 var machines = sync.Pool{New: func() any { return new(machine) }}
 
-// Run executes the script, and tells what that has cost. Several goroutines may call it at once.
-// The result depends only on keys, args and the replies of the host.
+// Run executes the script, and returns its reply and its cost. It is safe for concurrent use. The result depends only on keys,
+// args and the host's replies.
 //
-// An error means that the script was aborted. Its text is one line for the client, which begins with the code.
-// A script that returns an error table was not aborted: its reply is of the kind Error.
+// An error means that the script was aborted. Its message is one line for the client, starting with the Redis error code. A
+// script that returns an error table was not aborted: its reply has the kind Error.
 func (s *Script) Run(host Host, class Class, keys, args []string) (reply Reply, used Usage, err error) {
 	m := machines.Get().(*machine)
-	m.host, m.Class, m.line = host, class, 1
+	m.host, m.Class = host, class
+	m.line = 1
 	failure := try(func() {
 		m.keys, m.argv = m.stringList(keys), m.stringList(args)
 		s.main.run(m, nil /* upvalues */, nil /* args */)
@@ -81,7 +82,7 @@ func describe(failure any) string {
 	if !ok {
 		return fmt.Sprintf("ERR the script %s; see docs/redis.md.", failure)
 	}
-	var m machine // that of the run may have no steps left
+	var m machine // the run's own machine may have no steps left
 	if !t.value.isTable() {
 		return "ERR " + m.display(t.value)
 	}

@@ -5,12 +5,13 @@ import "slices"
 // A statement leaves the stack as it was, unless it returns: then it has pushed the results.
 type statement func(*machine) flow
 
+// flow says where execution continues after a statement.
 type flow uint8
 
 const (
-	goesOn flow = iota
-	breaks
-	returns
+	flowNext flow = iota
+	flowBreak
+	flowReturn
 )
 
 func (p *parser) atBlockEnd() bool {
@@ -20,23 +21,23 @@ func (p *parser) atBlockEnd() bool {
 func (p *parser) block() statement {
 	first := len(p.scope.locals)
 	body := p.statements()
-	p.forget(first)
+	p.closeScope(first)
 	return body
 }
 
 // statements parses a block, and leaves its variables in scope.
 func (p *parser) statements() statement {
-	type priced struct {
+	type compiled struct {
 		run         statement
 		line, steps int
 	}
-	var all []priced
+	var all []compiled
 	outer, tokens := p.enter(), p.tokens
 	for last := false; !last && !p.atBlockEnd(); p.accept(";") {
 		last, p.tokens = p.kind == "return" || p.kind == "break", 0
 		line, height := p.line, p.height
 		p.height = 0
-		all = append(all, priced{p.statement(), line, p.price()})
+		all = append(all, compiled{p.statement(), line, p.cost()})
 		p.height = max(height, p.height)
 	}
 	p.tokens = tokens
@@ -45,22 +46,22 @@ func (p *parser) statements() statement {
 		for _, s := range all {
 			m.line = s.line
 			m.charge(s.steps)
-			if f := s.run(m); f != goesOn {
+			if f := s.run(m); f != flowNext {
 				return f
 			}
 		}
-		return goesOn
+		return flowNext
 	}
 }
 
 func (p *parser) statement() statement {
 	switch {
 	case p.accept("if"):
-		return p.branches()
+		return p.ifStatement()
 	case p.accept("local"):
 		return p.local()
 	case p.accept("return"):
-		return p.results()
+		return p.returnStatement()
 	case p.accept("for"):
 		return p.forLoop()
 	case p.accept("while"):
@@ -77,12 +78,12 @@ func (p *parser) statement() statement {
 		if p.scope.loops == 0 {
 			p.failf("no loop to break")
 		}
-		return func(*machine) flow { return breaks }
+		return func(*machine) flow { return flowBreak }
 	}
 	return p.callOrAssignment()
 }
 
-func (p *parser) branches() statement {
+func (p *parser) ifStatement() statement {
 	var conditions []expression
 	var bodies []statement
 	for more := true; more; more = p.accept("elseif") {
@@ -100,7 +101,7 @@ func (p *parser) branches() statement {
 				return bodies[i](m)
 			}
 		}
-		return goesOn
+		return flowNext
 	}
 }
 
@@ -111,7 +112,7 @@ func (p *parser) local() statement {
 			m.declare(i, value{})
 			v := f(m) // may capture the variable, which moves it
 			*m.local(i) = v
-			return goesOn
+			return flowNext
 		}
 	}
 	var values list
@@ -122,18 +123,18 @@ func (p *parser) local() statement {
 	first := p.declare(names...)
 	return func(m *machine) flow {
 		m.declareAll(first, len(names), m.pop(values.push(m)))
-		return goesOn
+		return flowNext
 	}
 }
 
-func (p *parser) results() statement {
+func (p *parser) returnStatement() statement {
 	var values list
 	if !p.atBlockEnd() && p.kind != ";" {
 		values = p.list()
 	}
 	return func(m *machine) flow {
 		values.push(m)
-		return returns
+		return flowReturn
 	}
 }
 
@@ -154,7 +155,7 @@ func (p *parser) callOrAssignment() statement {
 	if call := targets[0].spread; call != nil {
 		return func(m *machine) flow {
 			m.pop(call(m))
-			return goesOn
+			return flowNext
 		}
 	}
 	for p.accept(",") {
@@ -182,6 +183,6 @@ func assignment(targets []operand, values list) statement {
 			targets[i].store(m, m.stack[at:], nth(m.stack, first+i))
 		}
 		m.pop(top)
-		return goesOn
+		return flowNext
 	}
 }

@@ -2,17 +2,17 @@ package lua
 
 import "math"
 
-// A table keeps its keys in the order of their arrival, so that runs are deterministic.
-// A key that is set to nil keeps its place, so that next can go on from it.
+// A table keeps its keys in insertion order, so that runs are deterministic. A key that is set to nil keeps its place, so that
+// next can continue from it.
 type table struct {
 	list    []value       // the values of the keys 1 to len(list)
 	entries []entry       // all other keys
-	index   map[value]int // positions in entries, once there are more than fewEntries
+	index   map[value]int // positions in entries, once there are more than maxLinearEntries
 }
 
 type entry struct{ key, value value }
 
-const fewEntries = 4
+const maxLinearEntries = 4
 
 // inList returns the position of a key in the list.
 func (t *table) inList(key value) (int, bool) {
@@ -22,7 +22,7 @@ func (t *table) inList(key value) (int, bool) {
 
 // inEntries returns the position of a key in the entries.
 func (t *table) inEntries(m *machine, key value) (int, bool) {
-	m.charge(1 + fewEntries*len(key.str)/bytesPerStep)
+	m.charge(1 + maxLinearEntries*len(key.str)/bytesPerStep)
 	if t.index != nil {
 		m.charge(1)
 		i, ok := t.index[key]
@@ -73,7 +73,7 @@ func (o *object) set(m *machine, key, v value) {
 // add appends a key that the table does not have.
 func (t *table) add(key, v value) {
 	t.entries = append(t.entries, entry{key, v})
-	if len(t.entries) <= fewEntries {
+	if len(t.entries) <= maxLinearEntries {
 		return
 	}
 	if t.index == nil {
@@ -84,7 +84,7 @@ func (t *table) add(key, v value) {
 	}
 }
 
-// length returns a position with a value that nil follows, or 0.
+// length implements the # operator. It returns an index whose value is not nil and is followed by nil, or 0.
 func (t *table) length(m *machine) int {
 	low, high := 0, len(t.list)
 	if high == 0 || !t.list[high-1].isNil() {
@@ -115,12 +115,14 @@ func (t *table) after(m *machine, key value) entry {
 		m.throw(text("invalid key to 'next'"))
 	}
 	for ; at < len(t.list); at++ {
-		if m.charge(1); !t.list[at].isNil() {
+		m.charge(1)
+		if !t.list[at].isNil() {
 			return entry{integer(at + 1), t.list[at]}
 		}
 	}
 	for _, e := range t.entries[at-len(t.list):] {
-		if m.charge(1); !e.value.isNil() {
+		m.charge(1)
+		if !e.value.isNil() {
 			return e
 		}
 	}

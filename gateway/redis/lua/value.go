@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// A value is any value of Lua. The zero value is nil. Go's == is Lua's.
-// It has four words, because Go keeps no larger struct in registers.
+// A value is a Lua value. The zero value is nil, and Go's == matches Lua's. It is four words long, because Go does not keep
+// larger structs in registers.
 type value struct {
 	str string
 	num float64
@@ -19,7 +19,7 @@ type value struct {
 // An object is a table or a function.
 type object struct {
 	typeName string
-	id       int // stands for the address; 0 in the objects that all runs share, which are read-only
+	id       int // printed instead of an address; 0 for the read-only objects that all runs share
 	table
 	run func(m *machine, args []value) // pushes the results; nil unless this is a function
 }
@@ -55,7 +55,7 @@ func (v value) typeName() string {
 	return v.obj.typeName
 }
 
-// toNumber accepts numbers, and strings that spell one.
+// toNumber converts a number or a numeric string.
 func (m *machine) toNumber(v value) (float64, bool) {
 	if !v.isString() {
 		return v.num, v.isNumber()
@@ -63,7 +63,7 @@ func (m *machine) toNumber(v value) (float64, bool) {
 	m.charge(2 + 3*len(v.str))
 	n, ok := parseNumber(v.str)
 	if ok && wasSlow(v.str, n) {
-		m.charge(extremeSteps)
+		m.charge(slowNumberSteps)
 	}
 	return n, ok
 }
@@ -94,7 +94,7 @@ func parseNumber(s string) (float64, bool) {
 	return n, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-// numeral keeps from ParseFloat what it would refuse only after a slow conversion, and Go's underscores.
+// numeral filters out Go's underscores, and input that ParseFloat would reject only after a slow conversion.
 var numeral = regexp.MustCompile(`^[-+]?((\d+(\.\d*)?|\.\d+)(e[-+]?\d+)?|0x[\da-f.]+(p[-+]?\d+)?|inf|infinity|nan)$`)
 
 // leadingDigits reads decimal digits, but not more than the limit.
@@ -130,7 +130,7 @@ func (m *machine) formatNumber(n float64, precision int) string {
 	return strconv.FormatFloat(n, 'g', precision, 64)
 }
 
-// truncate converts as amd64 does, on every processor.
+// truncate converts to an integer as amd64 does, on every architecture.
 func truncate(n float64) int64 {
 	if math.Abs(n) < 1<<63 {
 		return int64(n)

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// These commands concern the connection or the server, and no key.
+// These commands concern the connection or the server, not keys.
 
-// version decides what clients send. From 8.4 on they may use DELEX and SET IFEQ.
+// version is the Redis version that the server reports. Clients use DELEX and SET IFEQ with 8.4 and later.
 const version = "8.4.0"
 
-// maxName bounds the bytes of a client's name, and maxShown those in a label.
-const maxName, maxShown = 1024, 128
+// maxName limits the length of a client's name, and maxNameInLabel how much of it appears in a label.
+const maxName, maxNameInLabel = 1024, 128
 
 // hello is HELLO [protocol [AUTH user password] [SETNAME name]].
 func (c *conn) hello(args []string) {
@@ -21,7 +21,7 @@ func (c *conn) hello(args []string) {
 		return
 	}
 	c.out.pairs(
-		bulk("server"), bulk("redis"), bulk("version"), bulk(version), bulk("proto"), integer(2+truth(c.out.resp3).Int),
+		bulk("server"), bulk("redis"), bulk("version"), bulk(version), bulk("proto"), integer(2+boolean(c.out.resp3).Int),
 		bulk("id"), integer(c.id), bulk("mode"), bulk("standalone"), bulk("role"), bulk("master"), bulk("modules"), array(),
 	)
 }
@@ -35,18 +35,21 @@ func (c *conn) negotiate(args []string) (err error) {
 		}
 		args = args[1:]
 	}
-	for shown := false; len(args) > 0 && err == nil; {
+	for sawAuth := false; len(args) > 0 && err == nil; {
 		switch {
-		case is(args[0], "auth") && len(args) >= 3 && !shown:
-			err, args, shown = c.authenticate(args[1], args[2]), args[3:], true
+		case is(args[0], "auth") && len(args) >= 3 && !sawAuth:
+			err = c.authenticate(args[1], args[2])
+			args = args[3:]
+			sawAuth = true
 		case is(args[0], "setname") && len(args) >= 2:
-			err, args = c.rename(args[1]), args[2:]
+			err = c.rename(args[1])
+			args = args[2:]
 		default:
 			err = errSyntax
 		}
 	}
 	if err == nil && c.login == nil {
-		return c.unknown
+		return c.authErr
 	}
 	if err == nil {
 		c.out.resp3 = resp3
@@ -79,13 +82,13 @@ func (c *conn) rename(name string) error {
 }
 
 func (c *conn) setName(name string) {
-	c.name, c.label = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", hostOf(c.socket.RemoteAddr().String()), maxShown, name))
+	c.name, c.label = name, strings.TrimSpace(fmt.Sprintf("redis %s %.*s", hostOf(c.socket.RemoteAddr().String()), maxNameInLabel, name))
 }
 
-// choose is SELECT.
-func (c *conn) choose(args []string) (reply, error) { return ok, c.server.choose(&c.db, args[1]) }
+// selectDB is SELECT.
+func (c *conn) selectDB(args []string) (reply, error) { return ok, c.server.selectDB(&c.db, args[1]) }
 
-func (s *Server) choose(db *int, word string) error {
+func (s *Server) selectDB(db *int, word string) error {
 	n, err := number(word)
 	if err != nil {
 		return err
@@ -98,18 +101,18 @@ func (s *Server) choose(db *int, word string) error {
 }
 
 func (c *conn) quit([]string) (reply, error) {
-	c.leaving = true
+	c.closing = true
 	return ok, nil
 }
 
-// browser ends a connection that speaks HTTP. Any web page could otherwise send commands in the body of a request.
-func (c *conn) browser([]string) {
-	c.out.failed = errors.New("it has sent HTTP to the Redis port, perhaps for a hostile web page")
+// rejectHTTP ends a connection that speaks HTTP. Any web page could otherwise send commands in the body of a request.
+func (c *conn) rejectHTTP([]string) {
+	c.out.failed = errors.New("it sent HTTP to the Redis port, possibly on behalf of a malicious web page")
 	c.socket.Report(c.out.failed)
 }
 
-// describe is COMMAND. It describes no command, which clients of a single server accept.
-func (c *conn) describe(args []string) {
+// commandInfo is COMMAND. It returns an empty list, which clients of a standalone server accept.
+func (c *conn) commandInfo(args []string) {
 	switch {
 	case len(args) > 1 && is(args[1], "count"):
 		c.out.reply(integer(0))
@@ -120,7 +123,8 @@ func (c *conn) describe(args []string) {
 	}
 }
 
-// sections is what INFO says. Each node takes writes, and Dapr refuses a server with replicas.
+// sections is the output of INFO. Every node reports itself as a master without replicas: it accepts writes, and Dapr rejects a
+// server that has replicas.
 var sections = [...]struct{ name, lines string }{
 	{"Server", "redis_version:" + version + "\r\nserver_name:lockstep\r\nredis_mode:standalone\r\n"},
 	{"Memory", "maxmemory_policy:noeviction\r\n"},
@@ -155,8 +159,8 @@ func ping(_ *txn, args []string) (reply, error) {
 	}
 }
 
-// wait is WAIT. Clients send it so that a lock survives a fail-over. Every reply promises that already, so
-// they get the number that they want.
+// wait is WAIT. Clients send it so that a lock survives a failover. Every reply already guarantees that, so wait returns the
+// requested number of replicas.
 func wait(_ *txn, args []string) (reply, error) {
 	n, err := number(args[1])
 	return integer(max(n, 0)), err

@@ -1,0 +1,169 @@
+package httpapi
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/jonboulle/clockwork"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/nodes/serve"
+	"lockstep/transport"
+	"lockstep/transport/certs"
+	passwords "lockstep/transport/password"
+)
+
+// clientConn is a client's connection. It has one caller for each identity, because a proxy may send the requests of several
+// principals over one connection. With HTTP/2, many handlers use it concurrently.
+type clientConn struct {
+	Conn
+	node    Node
+	address string
+	clock   clockwork.Clock
+	// rejectedBefore is set once a request on this connection has been rejected; see answerAndClose.
+	rejectedBefore atomic.Bool
+	// uncharged counts the requests in progress that are not charged to any principal.
+	uncharged atomic.Int32
+
+	// mu guards callers and closed. Once closed is set, every caller is closed, and no new one is added.
+	mu      sync.Mutex
+	callers map[transport.Peer]*caller
+	closed  bool
+}
+
+type connKey struct{}
+
+func connOf(r *http.Request) *clientConn { return r.Context().Value(connKey{}).(*clientConn) }
+
+// maxUncharged limits the requests per connection that are waiting for a password check, or for the client to read a rejection.
+const maxUncharged = 32
+
+// beginUncharged increments uncharged, and aborts the request above the limit. The caller must already have deferred the decrement.
+func (cc *clientConn) beginUncharged() {
+	if cc.uncharged.Add(1) > maxUncharged {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// answerAndClose sends a response that is not charged to any principal, and closes the connection. The node's limit on
+// handshakes therefore also limits these responses. With HTTP/2, only the second such response closes the connection, because
+// curl 7.88 loses the body of a response that follows a GOAWAY.
+func answerAndClose(w http.ResponseWriter, r *http.Request, write func()) {
+	cc := connOf(r)
+	defer cc.uncharged.Add(-1)
+	cc.beginUncharged()
+	if r.ProtoMajor == 1 || cc.rejectedBefore.Swap(true) {
+		w.Header().Set("Connection", "close")
+	}
+	if r.ProtoMajor > 1 { // otherwise the connection has a deadline
+		control := http.NewResponseController(w)
+		_ = control.SetWriteDeadline(cc.clock.Now().Add(readTimeout))
+		defer control.Flush() //nolint:errcheck // fails only if the client is gone
+	}
+	write()
+}
+
+// caller is a serve.Caller with the sessions that it has bound.
+type caller struct {
+	*serve.Caller
+	mu sync.Mutex
+	// bound caches up to maxBound sessions. The key includes the secret, so a wrong secret never matches. mu guards it.
+	bound map[session]bool
+}
+
+// newCall authenticates a request, and returns its call.
+func (cc *clientConn) newCall(w http.ResponseWriter, r *http.Request) (*call, error) {
+	peer, err := cc.identify(r)
+	if err != nil {
+		return nil, err
+	}
+	first, err := cc.caller(peer)
+	if err != nil {
+		return nil, err
+	}
+	c := &call{Context: r.Context(), conn: cc, peer: peer, header: r.Header, charged: first}
+	c.out = writer{ResponseWriter: w, clock: cc.clock, charged: first.Caller, multiplexed: r.ProtoMajor > 1}
+	return c, nil
+}
+
+// identify authenticates a request by its Authorization header or, without one, by the connection's client certificate.
+func (cc *clientConn) identify(r *http.Request) (transport.Peer, error) {
+	authorization := r.Header.Get("Authorization")
+	user, password, basic := r.BasicAuth()
+	// Terraform also sends the password of its state server here. Ignore it.
+	if authorization == "" || basic && isTerraform(r) && !strings.HasPrefix(password, passwords.Prefix) {
+		peer, err := cc.Certified()
+		if errors.Is(err, certs.ErrNoCertificate) {
+			return peer, unauthenticated("the request has no credentials: present a client certificate, or a password from `lockstep passwords`")
+		} else if err != nil {
+			return peer, unauthenticated(err.Error())
+		}
+		return peer, nil
+	}
+	if !basic {
+		var scheme string
+		scheme, password, _ = strings.Cut(authorization, " ")
+		if !strings.EqualFold(scheme, "Bearer") {
+			return transport.Peer{}, unauthenticated("malformed Authorization header: send a password with the Basic or Bearer scheme")
+		}
+	}
+	defer cc.uncharged.Add(-1)
+	cc.beginUncharged()
+	peer, err := cc.node.Authenticate(r.Context(), user, password, cc.address)
+	if codeOf(err) == lockstepv1.Code_CODE_NOT_PERMITTED {
+		cc.Report(err)
+		return peer, unauthenticated(err.Error())
+	}
+	return peer, err
+}
+
+// caller returns the caller of a peer on this connection. It replaces one that has ended, as all do when the leader changes.
+func (cc *clientConn) caller(peer transport.Peer) (*caller, error) {
+	cc.mu.Lock()
+	defer cc.mu.Unlock()
+	if cc.closed {
+		return nil, net.ErrClosed
+	}
+	if c := cc.callers[peer]; c != nil && !c.Ended() {
+		return c, nil
+	}
+	admitted, err := cc.admit(peer)
+	if err != nil {
+		return nil, err
+	}
+	admitted.IgnoreEvents()
+	cc.MarkAuthenticated()
+	if cc.callers == nil {
+		cc.callers = map[transport.Peer]*caller{}
+	}
+	cc.callers[peer] = &caller{Caller: admitted}
+	return cc.callers[peer], nil
+}
+
+// admit returns a new serve.Caller, which must be closed.
+func (cc *clientConn) admit(peer transport.Peer) (*serve.Caller, error) {
+	admitted, err := cc.node.Admit(peer)
+	switch code := codeOf(err); {
+	case code == lockstepv1.Code_CODE_NOT_PERMITTED:
+		cc.Report(err)
+		return nil, unauthenticated(err.Error())
+	case err != nil && code == 0:
+		return nil, problem(lockstepv1.Code_CODE_STOPPING, "this node is not serving requests: use another one")
+	}
+	return admitted, err
+}
+
+// Close implements net.Conn.
+func (cc *clientConn) Close() error {
+	cc.mu.Lock()
+	cc.closed = true
+	for _, c := range cc.callers {
+		c.Close()
+	}
+	cc.mu.Unlock()
+	return cc.Conn.Close()
+}
