@@ -42,9 +42,9 @@ type conn struct {
 	// useful is set when the node has answered anything since its Welcome.
 	useful bool
 	// direct is set when the node has answered heartbeats as the leader. It ends their stream with its leadership.
-	direct bool
-	beats  *beats
-	ping   ping
+	direct   bool
+	beats    *beats
+	detector failureDetector
 	// kick wakes the heartbeat loop early.
 	kick chan struct{}
 	// read is closed when readOps has returned.
@@ -179,7 +179,7 @@ func (c *conn) greet(ctx context.Context, asStranger bool) error {
 		}
 		return err
 	}
-	c.welcome, c.ping.delay = w, c.link.client.mono().Since(asked)
+	c.welcome, c.detector.roundTrip = w, c.link.client.mono().Since(asked)
 	if !asStranger {
 		return c.link.client.noteWelcome(w)
 	}
@@ -195,7 +195,7 @@ func (c *conn) node() string { return c.welcome.GetNode() }
 // hearLocked records that the node is alive.
 func (c *conn) hearLocked() {
 	c.heard = c.link.client.mono().Now()
-	c.ping.heard()
+	c.detector.heard()
 	c.owedSince = time.Time{}
 	c.useful = true
 }

@@ -107,7 +107,7 @@ type goal struct {
 
 // answeredLocked reports whether the search is for a node in the place of a silent one that has answered since.
 func (g goal) answeredLocked(n *conn) bool {
-	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.ping.open())
+	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.detector.pinging())
 }
 
 // followLeader looks for a connection to the leader unless n already has one, or the client prefers its
@@ -192,7 +192,7 @@ func (l *link) drain(n *conn) {
 	for began := mono.Now(); mono.Since(began) < longest; {
 		l.mu.Lock()
 		sent, owed := n.beats.oldest()
-		owed = owed && !n.ping.overdue()
+		owed = owed && !n.detector.dead()
 		l.mu.Unlock()
 		if !owed || sent.After(began) {
 			return
@@ -213,7 +213,7 @@ func (l *link) search(n *conn, g goal) {
 	l.mu.Lock()
 	if better != nil && g.answeredLocked(n) {
 		probe.Reached(probe.ClientNodeWasOnlySlow)
-		n.ping.delay = max(n.ping.delay, pingWait)
+		n.detector.roundTrip = max(n.detector.roundTrip, pingTimeout)
 		defer better.close(fmt.Errorf("not needed: %w", transport.ErrClosed))
 		better = nil
 	}

@@ -8,82 +8,132 @@ import (
 )
 
 const (
-	// pingAfter is how long a node may be silent while it owes an answer, before the client asks whether the node
-	// still runs. waitingPingAfter is the same while a session waits for a lock, and so for an event that may
-	// take any time. holdingPingAfter is the same while a session holds locks: its heartbeats must find another
-	// node in time.
-	pingAfter        = 100 * time.Millisecond
+	// pingAfter is how long a node that owes an answer may be silent before the client pings it.
+	pingAfter = 100 * time.Millisecond
+	// waitingPingAfter applies instead while a session waits for a lock, because the grant may take any time.
 	waitingPingAfter = 500 * time.Millisecond
+	// holdingPingAfter applies while a session holds locks, so that its heartbeats reach another node in time.
 	holdingPingAfter = time.Second
-	// pingWait is how long the node may take to answer a ping, in addition to its usual delay.
-	pingWait = 300 * time.Millisecond
-	// mostLag bounds how much patience a busy node earns.
-	mostLag = 300 * time.Millisecond
+	// pingTimeout is how long the node may take to answer a ping, in addition to its usual delay.
+	pingTimeout = 300 * time.Millisecond
+	// maxLag bounds failureDetector.lag.
+	maxLag = 300 * time.Millisecond
 )
 
 // errNoPong is why the client looks for another node.
 var errNoPong = errors.New("the node no longer answers")
 
-// ping tracks whether the node at the other end of a connection still runs. An empty heartbeat request serves as
-// the question: any node answers it at once, whoever leads. It is guarded by link.mu.
-type ping struct {
-	// waiting is set while this client waits for the node. silence is how long the node has sent nothing while
-	// this client waited for it. unanswered is how long ago the ping was sent. Both count sweeps, so that a
-	// pause of this process does not count as silence of the node.
-	waiting             bool
-	silence, unanswered time.Duration
-	// due is set until the heartbeat loop has sent the ping. id is the ping's number on the heartbeat stream,
-	// or 0 if none is unanswered.
-	due bool
-	id  uint64
-	// delay is how long the node took for its Welcome. It is at least pingWait once the node has wrongly been
-	// considered dead, because the network may have become slower.
-	delay time.Duration
-	// owed is for how long the node has been silent although it owes an answer. lag is the longest such time after which it has
-	// answered lately. Pings and searches add to the work of a busy node, so both wait longer by it.
-	owed, lag time.Duration
+// detectorState is the state of a failureDetector. While the node is silent, the detector moves through the states in
+// order. Any frame from the node returns it to detectorIdle.
+type detectorState uint8
+
+const (
+	// detectorIdle: the client expects nothing from the node, or has heard from it since the last sweep.
+	detectorIdle detectorState = iota
+	// detectorWaiting: the client expects a frame, and measures the silence. It becomes idle if it stops expecting one.
+	detectorWaiting
+	// detectorPingDue: the silence was too long, and the heartbeat loop has yet to send the ping.
+	detectorPingDue
+	// detectorPingSent: the ping is in flight.
+	detectorPingSent
+)
+
+// failureDetector decides whether the node at the other end of a connection is dead. It pings a silent node with an empty
+// heartbeat request, which any node answers at once, with or without a leader. It adds up the planned intervals of sweeps
+// and reads no clock, so that a pause of this process does not count as silence of the node. It is guarded by link.mu.
+type failureDetector struct {
+	state detectorState
+	// silence is the time spent in detectorWaiting. It is 0 in detectorIdle.
+	silence time.Duration
+	// pingAge is the time since the ping became due. It is 0 before that.
+	pingAge time.Duration
+	// pingID is the ID of the ping on the heartbeat stream. It is set in detectorPingSent only.
+	pingID uint64
+	// owed is the part of silence and pingAge during which the node owed an answer. The next frame makes it a sample for lag.
+	owed time.Duration
+
+	// roundTrip is how long the node took to send its Welcome. After a false alarm it is at least pingTimeout, because the
+	// network may have become slower.
+	roundTrip time.Duration
+	// lag is a decaying maximum of the node's response times, at most maxLag. Pings and new connections add to the load of a
+	// busy node, so lag delays both.
+	lag time.Duration
 }
 
-// dead pings the node if it is silent while this client waits for it, and reports whether the ping has stayed
-// unanswered for too long. quiet is how long the node may be silent although it owes nothing, or 0 if that does not
-// matter. passed is the time since the last sweep. owes says that the node owes an answer.
-func (l *link) dead(n *conn, quiet, passed time.Duration) (dead, owes bool) {
+// tick advances the detector by one sweep. last is the mode that the previous sweep chose. owes is set if the node owes an
+// immediate answer. maxSilence is how long it may be silent otherwise, or 0 for no limit. tick reports whether a ping has
+// become due.
+func (d *failureDetector) tick(last sweepMode, owes bool, maxSilence time.Duration) (ping bool) {
+	elapsed := last.interval()
+	if d.pinging() {
+		d.pingAge += elapsed
+		d.owed += elapsed
+		return false
+	}
+	if !owes {
+		d.lag = max(d.lag-elapsed/4, 0) // an idle client gets few answers that would lower it
+	}
+	if !owes && maxSilence == 0 {
+		d.reset()
+		return false
+	}
+	if d.state == detectorIdle { // the silence counts from now, because the request may have just been sent
+		d.state = detectorWaiting
+		return false
+	}
+	d.silence += elapsed
+	if owes && last == sweepBusy {
+		d.owed += elapsed
+	}
+	answerLate := owes && d.silence >= pingAfter+2*d.lag
+	silentTooLong := maxSilence > 0 && d.silence >= maxSilence
+	if !answerLate && !silentTooLong {
+		return false
+	}
+	d.state = detectorPingDue
+	return true
+}
+
+// pinging reports whether a ping is due or in flight.
+func (d *failureDetector) pinging() bool {
+	return d.state == detectorPingDue || d.state == detectorPingSent
+}
+
+// dead reports whether the ping has timed out.
+func (d *failureDetector) dead() bool {
+	return d.pinging() && d.pingAge >= pingTimeout+2*max(d.roundTrip, d.lag)
+}
+
+// heard records that a frame has arrived. After a dozen prompt answers, no lag is left.
+func (d *failureDetector) heard() {
+	d.lag = min(max(d.owed, d.lag-maxLag/12), maxLag)
+	d.reset()
+}
+
+// reset enters detectorIdle, and keeps what is known about the node's speed.
+func (d *failureDetector) reset() {
+	*d = failureDetector{state: detectorIdle, roundTrip: d.roundTrip, lag: d.lag}
+}
+
+// checkNode ticks the failure detector of n. It reports whether the node counts as dead, and returns the next sweep mode.
+func (l *link) checkNode(n *conn, last sweepMode, maxSilence time.Duration) (dead bool, next sweepMode) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n.beats == nil {
-		return false, false
+		return false, sweepIdle
 	}
-	p := &n.ping
-	if p.open() {
-		p.unanswered, p.owed = p.unanswered+passed, p.owed+passed
-		return p.overdue(), true
+	_, owesHeartbeat := n.beats.oldest()
+	owes := owesHeartbeat || n.owesLocked()
+	if len(n.pending) > 0 && !owes { // only leases wait
+		maxSilence = waitingPingAfter
 	}
-	_, owes = n.beats.oldest()
-	owes = owes || n.owesLocked()
-	if len(n.pending) > 0 && !owes {
-		quiet = waitingPingAfter
-	}
-	if !owes {
-		p.lag = max(p.lag-passed/4, 0) // a quiet client gets few answers
-	}
-	if !owes && quiet == 0 {
-		p.waiting, p.silence, p.owed = false, 0, 0
-		return false, false
-	}
-	if !p.waiting { // the time counts from now, because the request may have just been sent
-		p.waiting = true
-		return false, owes
-	}
-	p.silence += passed
-	if owes && passed == busySweepInterval { // it owed at the last sweep, too
-		p.owed += passed
-	}
-	if owes && p.silence >= pingAfter+2*p.lag || quiet > 0 && p.silence >= quiet {
-		p.due, p.unanswered = true, 0
+	if n.detector.tick(last, owes, maxSilence) {
 		n.kickLocked()
-		owes = true
 	}
-	return false, owes
+	if owes || n.detector.pinging() {
+		return n.detector.dead(), sweepBusy
+	}
+	return false, sweepIdle
 }
 
 // owesLocked reports whether the node should answer a request at once. It may keep an AwaitLease for seconds.
@@ -96,40 +146,29 @@ func (c *conn) owesLocked() bool {
 	return false
 }
 
-// open reports whether a ping is unanswered.
-func (p *ping) open() bool { return p.due || p.id != 0 }
-
-// overdue reports whether a ping has stayed unanswered for so long that the node counts as dead.
-func (p *ping) overdue() bool { return p.open() && p.unanswered >= pingWait+2*max(p.delay, p.lag) }
-
-// heard records that a frame has arrived. After a dozen prompt answers, no lag is left.
-func (p *ping) heard() {
-	*p = ping{delay: p.delay, lag: min(max(p.owed, p.lag-mostLag/12), mostLag)}
-}
-
 // sendPing sends the ping that is due, if any.
 func (c *conn) sendPing() error {
 	l := c.link
 	l.mu.Lock()
-	if !c.ping.due {
+	if c.detector.state != detectorPingDue {
 		l.mu.Unlock()
 		return nil
 	}
 	c.beats.lastID++
-	c.ping.due, c.ping.id = false, c.beats.lastID
-	id := c.ping.id
+	id := c.beats.lastID
+	c.detector.state, c.detector.pingID = detectorPingSent, id
 	l.mu.Unlock()
 	return c.sendBeats(id, nil)
 }
 
-// pong reports whether the reply with this ID answers the ping.
+// pong handles the reply with this ID if it answers the ping, and reports whether it does.
 func (c *conn) pong(id uint64) bool {
 	c.link.mu.Lock()
 	defer c.link.mu.Unlock()
-	if c.ping.id == 0 || id != c.ping.id {
+	if c.detector.state != detectorPingSent || id != c.detector.pingID {
 		return false
 	}
 	probe.Reached(probe.ClientPinged)
-	c.ping.heard()
+	c.detector.heard()
 	return true
 }

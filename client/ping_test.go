@@ -8,16 +8,16 @@ import (
 )
 
 // Pings and searches of thousands of clients once made an overloaded leader so slow that all sessions expired.
-func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
+func TestBusyNodeGetsLongerTimeoutsForAWhile(t *testing.T) {
 	l, n := new(link), &conn{beats: newBeats(), pending: map[uint64]*call{1: {}}}
 	// answerAfter returns when the client has pinged the node, and when it has taken it for dead. 0 is never.
 	answerAfter := func(d time.Duration) (pinged, died time.Duration) {
-		defer n.ping.heard()
+		defer n.detector.heard()
 		for at := time.Duration(0); at < d; at += busySweepInterval {
-			if dead, _ := l.dead(n, 0, busySweepInterval); dead && died == 0 {
+			if dead, _ := l.checkNode(n, sweepBusy, 0); dead && died == 0 {
 				died = at
 			}
-			if n.ping.open() && pinged == 0 {
+			if n.detector.pinging() && pinged == 0 {
 				pinged = at
 			}
 		}
@@ -25,19 +25,21 @@ func TestBusyNodeEarnsPatienceAndLosesItAgain(t *testing.T) {
 	}
 	for range 2 {
 		pinged, died := answerAfter(time.Minute)
-		assert.Equal(t, []time.Duration{pingAfter, pingAfter + pingWait}, []time.Duration{pinged, died})
+		assert.Equal(t, []time.Duration{pingAfter, pingAfter + pingTimeout}, []time.Duration{pinged, died})
 		pinged, _ = answerAfter(600 * time.Millisecond)
 		assert.Zero(t, pinged)
 		_, died = answerAfter(time.Minute)
-		assert.Equal(t, pingAfter+pingWait+4*mostLag, died)
+		assert.Equal(t, pingAfter+pingTimeout+4*maxLag, died)
 		for range 12 {
 			answerAfter(0)
 		}
 	}
 	answerAfter(time.Minute)
 	clear(n.pending)
-	l.dead(n, 0, 4*mostLag)
-	assert.Zero(t, n.ping.lag)
+	for range 4 * maxLag / busySweepInterval {
+		l.checkNode(n, sweepBusy, 0)
+	}
+	assert.Zero(t, n.detector.lag)
 }
 
 func TestSearchDialsNobodyIfTheNodeHasAnsweredMeanwhile(t *testing.T) {

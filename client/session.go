@@ -267,7 +267,7 @@ func (s *Session) armLocked(now validity.Reading) {
 
 // sweep does the session's periodic work. It returns how long the node may be silent before this client must ask
 // whether the node still runs, or 0 if that does not matter. barred is why no node accepts this client, or nil.
-func (s *Session) sweep(now time.Time, barred error) (quiet time.Duration) {
+func (s *Session) sweep(now time.Time, barred error) (maxSilence time.Duration) {
 	s.mu.Lock()
 	if s.cause != nil {
 		s.mu.Unlock()
@@ -276,9 +276,9 @@ func (s *Session) sweep(now time.Time, barred error) (quiet time.Duration) {
 	s.lookLocked(s.client.now())
 	switch {
 	case s.window.asksForLock():
-		quiet = waitingPingAfter
+		maxSilence = waitingPingAfter
 	case len(s.grants.byLock) > 0:
-		quiet = holdingPingAfter
+		maxSilence = holdingPingAfter
 	}
 	if barred != nil {
 		// The service will not tell this client of a grant.
@@ -293,7 +293,7 @@ func (s *Session) sweep(now time.Time, barred error) (quiet time.Duration) {
 	for _, r := range late {
 		r.asker.overdue(&r.call)
 	}
-	return quiet
+	return maxSilence
 }
 
 // closedLocked returns an error if the session accepts no more requests.

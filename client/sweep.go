@@ -10,20 +10,37 @@ import (
 	"lockstep/internal/probe"
 )
 
+// sweepMode says how soon the next sweep follows.
+type sweepMode uint8
+
+const (
+	// sweepIdle: the node owes no answer.
+	sweepIdle sweepMode = iota + 1
+	// sweepBusy: the node owes an answer.
+	sweepBusy
+)
+
+func (m sweepMode) interval() time.Duration {
+	if m == sweepBusy {
+		return busySweepInterval
+	}
+	return sweepInterval
+}
+
 // sweepLoop checks all deadlines periodically, so that requests need no timers of their own. It checks more often
 // while the node owes an answer, because the node may be dead.
 func (l *link) sweepLoop() {
-	interval := sweepInterval
-	timer := l.client.mono().NewTimer(interval)
+	mode := sweepIdle
+	timer := l.client.mono().NewTimer(mode.interval())
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.Chan():
-			interval = l.sweep(interval)
-			if interval == sweepInterval {
+			mode = l.sweep(mode)
+			if mode == sweepIdle {
 				timer.Reset(untilSweep(l.client.deps.Clocks.Wall()))
 			} else {
-				timer.Reset(interval)
+				timer.Reset(mode.interval())
 			}
 		case <-l.ctx.Done():
 			return
@@ -31,9 +48,8 @@ func (l *link) sweepLoop() {
 	}
 }
 
-// sweep checks all deadlines. passed is the time since the last sweep, by plan. It returns the time until the next
-// one.
-func (l *link) sweep(passed time.Duration) (next time.Duration) {
+// sweep checks all deadlines. last is the mode that the previous sweep returned.
+func (l *link) sweep(last sweepMode) sweepMode {
 	now := l.client.mono().Now()
 	l.mu.Lock()
 	var late []*call
@@ -70,20 +86,20 @@ func (l *link) sweep(passed time.Duration) (next time.Duration) {
 			l.discard(c)
 		}
 	}
-	quiet := time.Duration(0)
+	maxSilence := time.Duration(0)
 	for _, s := range sessions {
-		if q := s.sweep(now, barred); quiet == 0 || q > 0 && q < quiet {
-			quiet = q
+		if q := s.sweep(now, barred); maxSilence == 0 || q > 0 && q < maxSilence {
+			maxSilence = q
 		}
 	}
 	if n == nil {
-		return sweepInterval
+		return sweepIdle
 	}
 	if l.silent(n) {
 		probe.Reached(probe.ClientNodeFellSilent)
 		l.seek(n, goal{silent: true, why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
 	}
-	dead, owes := l.dead(n, quiet, passed)
+	dead, next := l.checkNode(n, last, maxSilence)
 	if dead {
 		probe.Reached(probe.ClientNodeDied)
 		l.seek(n, goal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
@@ -91,10 +107,7 @@ func (l *link) sweep(passed time.Duration) (next time.Duration) {
 	if ask {
 		l.askWhoLeads(n)
 	}
-	if owes {
-		return busySweepInterval
-	}
-	return sweepInterval
+	return next
 }
 
 // silent reports whether the node has sent nothing for the SilenceTimeout although it owes an
