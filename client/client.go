@@ -57,12 +57,11 @@ type Client struct {
 	nextKey int
 }
 
-// New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It opens
-// no socket and no file.
+// New is Open for a caller that brings its own network, clocks and randomness, such as a test or the simulator. It
+// opens no socket and no file.
 //
-// New returns when a node has answered, or at once with Config.InBackground. It fails with ErrUnavailable
-// if no node answers before ctx or the RequestTimeout ends. It fails at once with ErrNotPermitted,
-// ReasonWrongCluster or ReasonVersion if every node that answers refuses this client.
+// New returns when a node has answered, or at once with Config.InBackground. It does not retry if every node refuses
+// this client. It returns the same errors as Open.
 func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 	if err := errors.Join(cfg.Validate(), deps.validate()); err != nil {
 		return nil, err

@@ -18,18 +18,20 @@ type conversion struct {
 	from, to Mode
 }
 
-// Convert changes the mode in which the lock is held, for all acquisitions of its owner together. A
-// mode with fewer rights is granted at once. For more rights the request may have to wait for other
-// holders, ahead of all requests for new grants. A conversion changes the token and the floor.
+// Convert changes the mode in which the lock is held, for all acquisitions of its owner together. A mode with fewer
+// rights is granted at once. For more rights the request may have to wait for other holders, ahead of all requests for
+// new grants. A conversion changes the token and the floor.
 //
-// While the request is under way, the grant is only valid for the rights that both modes share. If
-// ctx ends first, the client withdraws the request, and the grant stays as it was unless the
-// service has already converted it. The error is then ErrTimeout, or ErrOutcomeUnknown if the
-// outcome is not known yet.
+// While the request is under way, the grant is only valid for the rights that both modes share. If ctx ends first, the
+// client withdraws the request, and the grant stays as it was unless the service has already converted it.
 //
-// Other errors are ErrHeld and ErrTimeout with WithWait, ReasonUpgradeConflict if two conversions
-// would wait for each other, ReasonNotHeld, ErrLost if the grant ended meanwhile, ReasonAlreadyWaiting if
-// another conversion of the grant is under way, and those of Acquire.
+// Errors:
+//   - [ErrTimeout]: ctx or the wait ended, and the grant was not converted.
+//   - [ErrOutcomeUnknown]: the service has not confirmed the withdrawal yet.
+//   - [ErrHeld]: the wait is 0, or two conversions would wait for each other ([ReasonUpgradeConflict]).
+//   - [ErrLost]: the grant ended during the call, or before it ([ReasonNotHeld]).
+//   - [ErrInvalid] with [ReasonAlreadyWaiting]: another conversion of the grant is in progress.
+//   - Any other error of [Lock.Acquire].
 func (g *Grant) Convert(ctx context.Context, to Mode, opts ...LockOption) error {
 	options := lockOptions{wait: noLimit}.forRequest(opts)
 	if options.priority != 0 {

@@ -6,14 +6,16 @@ import (
 	"sync"
 )
 
-// Do acquires the lock, runs fn and releases the lock. fn's context ends with ctx, or when the grant is
-// no longer valid, with the cause that Grant.Context has. Do releases the lock even if fn panics or
-// ctx has ended. Concurrent calls exclude each other. Client.Do says what happens to nested ones.
+// Do acquires the lock, runs fn and releases the lock. fn's context ends with ctx, or when the grant is no longer
+// valid, with the cause that Grant.Context has. Do releases the lock even if fn panics or ctx has ended. Concurrent
+// calls exclude each other. Client.Do says what happens to nested ones.
 //
-// The error is that of Acquire, or fn's error joined with ErrLost if the lock was lost while fn ran,
-// and with that of the release. A release whose
-// answer is outstanding is not an error: the grant is no longer valid here, and the client repeats
-// the release in the background.
+// An unanswered release is not an error: the grant is no longer valid here, and the client retries in the background.
+//
+// Errors:
+//   - Any error of Acquire. fn has not run then.
+//   - The error that fn returns, joined with [ErrLost] if the lock was lost while fn ran, and with any error of the
+//     release.
 func (l *Lock) Do(ctx context.Context, fn func(context.Context, *Grant) error, opts ...LockOption) error {
 	g, err := l.Acquire(ctx, opts...)
 	if err != nil {

@@ -1,8 +1,5 @@
 // Package client is the Go client of the Lockstep lock service.
 //
-// [Open] connects to a cluster. Without options it uses the machine's configuration file, or else the
-// endpoints and certificates that `lockstepd dev` wrote to ./data. [Client.Do] runs a function under a lock:
-//
 //	c, err := client.Open(ctx)
 //	if err != nil {
 //		return err
@@ -12,20 +9,27 @@
 //		return process(ctx, g.Token(), g.Floor())
 //	})
 //
-// # Where to look
+// # Five things to know
 //
-// `go doc lockstep/client.Client` lists the methods of a type, and `go doc lockstep/client.Client.Do` describes one.
+//  1. [Open] connects to a cluster. Without options it uses the machine's configuration file, or else the cluster that
+//     `lockstepd dev` keeps in ./data. One [Client] serves all goroutines of a program.
+//  2. [Client.Do] runs a function under a lock. [Client.Acquire] returns a [Grant] that you release yourself.
+//     [WithWait] limits the wait, and [WithMode] shares the lock.
+//  3. A lock can be lost, for example in a network outage. Stop working when the function's context, or [Grant.Context], ends.
+//  4. Only the protected resource can reject the late write of a paused process. Send [Grant.Token] and [Grant.Floor]
+//     with each write, and check them with package [lockstep/client/fence].
+//  5. The client retries through reconnects and changes of leader, and no request takes effect twice. Test the errors
+//     that remain with errors.Is; they are listed below.
 //
-//   - A [Client] keeps a few connections to the cluster and finds the leader. It retries interrupted requests so that
-//     each takes effect exactly once. One client serves all goroutines of a program. It also lists and watches locks.
-//   - A [Grant] is one acquisition of a lock. [Client.Acquire] returns one, and a [LockOption] sets its mode or a limit.
-//   - A [Session] holds locks for as long as background heartbeats keep it alive. Do and Acquire use one that the
-//     client keeps. [Client.NewSession] opens another, for locks that must live and die together.
+// # When you need more
+//
+//   - A [Session] holds locks for as long as background heartbeats keep it alive. Do and Acquire use a default session.
+//     [Client.NewSession] opens another, for locks that must live and die together.
 //   - A [Lock] is a session's handle on a path, and [Locks] is one on several paths.
 //   - A [Lease] holds locks without a session, for whoever knows its secret. [Client.AcquireLease] returns one.
-//   - Package [lockstep/client/admin] has the calls of operators.
-//
-// The packages election, semaphore, rwlock and barrier, below this one, are recipes that are made of locks.
+//   - [Client.ListLocks], [Client.Watch] and [Client.Explain] show who holds locks and who waits.
+//   - The packages election, semaphore, rwlock and barrier, below this one, are recipes built on locks.
+//   - Package [lockstep/client/admin] is for operators: members, rights, backups and the audit log.
 //
 // # Validity
 //
@@ -35,9 +39,7 @@
 // synchronised.
 //
 // [Grant.Held] and [Grant.HeldUntil] report the validity at the moment of the call. [Grant.Context]
-// ends when the validity ends. A process that is suspended between the check and the write is
-// protected only by fencing: pass [Grant.Token] and [Grant.Floor] to the resource, and check them
-// there with package lockstep/client/fence.
+// ends when the validity ends.
 //
 // When the validity of a session ends, the session is in JEOPARDY. The client must not act, but it
 // keeps its locks during the grace period, and the next acknowledged heartbeat makes them valid
@@ -46,7 +48,16 @@
 //
 // # Errors
 //
-// Every error is one of [ErrHeld], [ErrTimeout], [ErrLost], [ErrSessionExpired], [ErrOutcomeUnknown],
-// [ErrUnavailable], [ErrNotPermitted] and [ErrInvalid], and many have a [Reason]. errors.Is finds both, and
-// errors.As finds the details in an [*Error].
+// Every error matches one of these:
+//
+//   - [ErrHeld]: the lock is not free, and the request does not wait.
+//   - [ErrTimeout]: the wait ended without a grant.
+//   - [ErrLost]: the grant has ended, or is no longer valid.
+//   - [ErrSessionExpired]: the session has ended, and its locks with it.
+//   - [ErrOutcomeUnknown]: the request may have taken effect.
+//   - [ErrUnavailable]: the service did not answer, or has reached a limit.
+//   - [ErrNotPermitted]: the client lacks a right.
+//   - [ErrInvalid]: the request is wrong, and a retry does not help.
+//
+// Many also match a more precise [Reason]. errors.As finds the details in an [*Error].
 package client

@@ -16,20 +16,25 @@ type extension struct {
 	held *held
 }
 
-// Extend moves the end of a hold (see WithHold): the service ends the grant after d from now on, 1 ms to 30 days, and the
-// client treats it as valid for slightly less. Extend never shortens a hold. It changes nothing if the grant may last longer
-// already, or has no limit. Token and floor stay as they are, and the grant still ends with its session. The new end
-// applies to all acquisitions of the owner. Extend is safe for concurrent use.
+// Extend moves the end of a hold (see WithHold): the service ends the grant after d from now on, 1 ms to 30 days, and
+// the client treats it as valid for slightly less. Extend never shortens a hold. It changes nothing if the grant may
+// last longer already, or has no limit. Token and floor stay as they are, and the grant still ends with its session.
+// The new end applies to all acquisitions of the owner. Extend is safe for concurrent use.
 //
-// HeldUntil and the end of Context move when the answer arrives. Until then the old end counts, so call Extend well before
-// it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the request has
-// reached the service in time, and Context returns a new one.
+// HeldUntil and the end of Context move when the answer arrives. Until then the old end counts, so call Extend well
+// before it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the
+// request has reached the service in time, and Context returns a new one.
 //
-// Errors are ErrLost if the hold has ended or the grant was released, ReasonRevoked if the grant is being revoked,
-// ErrNotPermitted without the right to acquire the lock, ErrSessionExpired, ErrUnavailable and ErrInvalid. The last one has
-// ReasonVersion until all nodes run a version with Extend. If ctx or the RequestTimeout ends first, the error is
-// ErrOutcomeUnknown and the request continues in the background. If ctx has ended before the call, Extend asks nothing and
-// returns ErrUnavailable, or ErrLost for the context of a lost grant. HeldUntil is right in any case.
+// HeldUntil stays accurate after an error.
+//
+// Errors:
+//   - [ErrLost]: the hold has ended, the grant was released, or ctx is the context of a lost grant.
+//   - [ErrHeld] with [ReasonRevoked]: the grant is being revoked.
+//   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background.
+//   - [ErrUnavailable]: no leader answered in time, or ctx had ended before the call.
+//   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
+//   - [ErrSessionExpired]: the session has ended.
+//   - [ErrInvalid]: d is out of range.
 func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
 	s, h := g.session, g.held

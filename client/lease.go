@@ -80,11 +80,17 @@ func (l *Lease) HeldUntil() time.Time {
 	return until(now, l.span.Remaining(now))
 }
 
-// Extend lets the lease last for at least ttl from now on. 0 stands for the TTL with which it was acquired. Extend never shortens a
-// lease, and never revives one.
+// Extend lets the lease last for at least ttl from now on. 0 stands for the TTL with which it was acquired. Extend
+// never shortens a lease, and never revives one.
 //
-// Errors are ErrLost if the lease is over, ReasonRevoked if it must be released, ErrNotPermitted, ErrUnavailable, ErrOutcomeUnknown
-// and ErrInvalid. HeldUntil is right in any case.
+// HeldUntil stays accurate after an error.
+//
+// Errors:
+//   - [ErrLost]: the lease has ended.
+//   - [ErrHeld] with [ReasonRevoked]: the lease is being revoked, and must be released.
+//   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], the lease may have been extended.
+//   - [ErrNotPermitted]: the client lacks the right to acquire the locks.
+//   - [ErrInvalid]: ttl or the secret is invalid.
 func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	q := leaseQuery("extend", l.first().Path)
 	q.frame.Body = &lockstepv1.ClientFrame_ExtendLease{ExtendLease: &lockstepv1.ExtendLease{
@@ -98,8 +104,11 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return err
 }
 
-// Release frees the locks. The handle stops being held before the request is sent. Repeat the call after ErrUnavailable: a
-// repetition within 30 seconds succeeds again. ErrLost means that the lease had ended otherwise, or long ago.
+// Release frees the locks. The handle stops being held before the request is sent.
+//
+// Errors:
+//   - [ErrUnavailable]: no leader answered in time. Retry: a repeated release succeeds for 30 seconds.
+//   - [ErrLost]: the lease had ended in another way, or long ago.
 func (l *Lease) Release(ctx context.Context) error {
 	if wrongText("the secret", l.secret) != "" {
 		return errSecret("release")

@@ -39,12 +39,17 @@ type LeaseRequest struct {
 	Label string
 }
 
-// AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits, WithWait,
-// WithPriority and WithLockDelay. Nothing extends or releases the lease in the background, and Close leaves it alone.
+// AcquireLease waits in fair order until a new lease has its locks. It takes the options WithMode, WithPermits,
+// WithWait, WithPriority and WithLockDelay. Nothing extends or releases the lease in the background, and Close leaves
+// it alone.
 //
-// If ctx ends first, or no node answers the first request in time, the client releases the lease. Errors are those of Lock.Acquire,
-// ReasonValueChanged, and ReasonVersion until all nodes run a version with leases. ErrLost means that the lease has lost its place
-// or its locks before this client learned of them, such as after 10 seconds without a connection.
+// If ctx ends first, or no node answers the first request in time, the client releases the lease.
+//
+// Errors:
+//   - [ErrLost]: the lease lost its place or its locks before this client learned of them, for example after 10 seconds
+//     without a connection.
+//   - [ErrInvalid] with [ReasonValueChanged]: the value does not have the version r.IfVersion.
+//   - Any other error of [Lock.Acquire].
 func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockOption) (*Lease, error) {
 	if r.Secret == "" {
 		var random [secretBytes / 2]byte

@@ -35,18 +35,23 @@ func (l *Lock) Session() *Session { return l.session }
 // uses it at that time. Pass it to WithOwner for a second handle that shares the grants of this one.
 func (l *Lock) Owner() OwnerID { return l.loan.owner }
 
-// Acquire waits for the lock: without a limit once the request is queued, but it fails with ErrUnavailable if no node
-// answers within the request timeout, 10 s by default. It waits in fair order until the lock is granted and the grant is
-// valid, and keeps waiting through reconnects and changes of leader.
+// Acquire waits in the lock's queue until the lock is granted and the grant is valid. It keeps its place through
+// reconnects and changes of leader. Only ctx and [WithWait] limit the time in the queue. If ctx ends first, the client
+// withdraws the request, and the error wraps the context's error.
 //
-// If ctx ends first, the client withdraws the request, and the error wraps the context's error. The
-// error is ErrTimeout if the service has confirmed that nothing is held. Otherwise it is
-// ErrOutcomeUnknown, and the client withdraws the request, or releases the lock, in the background.
-//
-// Other errors are ErrTimeout and ErrHeld with WithWait, ErrUnavailable, ErrOutcomeUnknown,
-// ErrSessionExpired, ReasonTakenOver, ReasonLimit, ErrInvalid, ReasonConversion,
-// ReasonAlreadyWaiting, ReasonDeadlock, ReasonPermits, ReasonOrder, ReasonRevoked if the owner holds the lock and
-// has been asked to release it, and ErrLost if the grant ended before this client learned of it.
+// Errors:
+//   - [ErrTimeout]: ctx or the wait ended, and nothing is held.
+//   - [ErrHeld]: the lock is not free, and the wait is 0.
+//   - [ErrHeld] with [ReasonDeadlock]: waiting would end in a deadlock.
+//   - [ErrHeld] with [ReasonRevoked]: the owner holds the lock, and has been asked to release it.
+//   - [ErrUnavailable]: no leader answered within the request timeout, 10 s by default, or a limit is reached
+//     ([ReasonLimit]).
+//   - [ErrOutcomeUnknown]: the client withdraws the request, or releases the lock, in the background.
+//   - [ErrLost]: the grant ended before this client learned of it.
+//   - [ErrSessionExpired]: the session has ended, or was taken over ([ReasonTakenOver]).
+//   - [ErrNotPermitted]: the client lacks the right to acquire the lock.
+//   - [ErrInvalid]: the path or an option is invalid. See also [ReasonConversion], [ReasonAlreadyWaiting],
+//     [ReasonPermits] and [ReasonOrder].
 func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) {
 	options := l.options.forRequest(opts)
 	if err := l.check(ctx, &options); err != nil {

@@ -33,14 +33,18 @@ import (
 //
 // `lockstep config` shows what a program without options would use.
 //
-// One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them should
-// open a few dozen at a time.
+// One client serves all goroutines of a program. Clients share no state, so a program that needs hundreds of them
+// should open a few dozen at a time.
 //
-// Certificates in files may be renewed while the client runs: each new connection uses those that the files
-// have then. A connection outlives its certificate, but not the trust in the authority that issued it.
+// Certificates in files may be renewed while the client runs: each new connection uses those that the files have then.
+// A connection outlives its certificate, but not the trust in the authority that issued it.
 //
-// Every error is an *Error. It is ErrInvalid if something is missing or unreadable, ErrUnavailable if no
-// node answers, and ErrNotPermitted, ReasonWrongCluster or ReasonVersion if all nodes refuse this client.
+// Errors:
+//   - [ErrUnavailable]: no node answered before ctx or the request timeout ended.
+//   - [ErrNotPermitted]: the client and the nodes do not accept each other's certificates.
+//   - [ErrInvalid] with [ReasonWrongCluster] or [ReasonVersion]: the nodes belong to another cluster, or speak another
+//     protocol version.
+//   - [ErrInvalid]: the configuration is incomplete or invalid.
 func Open(ctx context.Context, opts ...Option) (*Client, error) {
 	o := &openOptions{connections: 1}
 	for _, opt := range opts {

@@ -34,10 +34,15 @@ type opening struct {
 	forsaken atomic.Bool
 }
 
-// NewSession opens a session and keeps it alive until the session is ended or the client is closed.
-// If ctx ends first, the client ends a session that is opened nevertheless in the background. If
-// the RequestTimeout ends first, such a session ends after its TTL. Errors are ErrUnavailable
-// (possibly with ErrOutcomeUnknown), ErrInvalid, ErrNotPermitted and ReasonLimit.
+// NewSession opens a session and keeps it alive until the session is ended or the client is closed. If ctx ends first,
+// the client ends a session that is opened nevertheless in the background. If the RequestTimeout ends first, such a
+// session ends after its TTL.
+//
+// Errors:
+//   - [ErrUnavailable]: no leader answered in time. With [ErrOutcomeUnknown], a session may have been opened.
+//   - [ErrUnavailable] with [ReasonLimit]: there are too many sessions.
+//   - [ErrNotPermitted]: the client may not open a session.
+//   - [ErrInvalid]: an option is invalid.
 func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Session, error) {
 	options := sessionOptions{ttl: defaultTTL}
 	for _, o := range opts {
@@ -96,14 +101,18 @@ func (o sessionOptions) check() error {
 	return &Error{Op: "open session", Err: ErrInvalid, Detail: detail}
 }
 
-// TakeOver continues a session in this process and excludes the process that had it. The session
-// keeps its locks (see Session.Grants), and its waiting requests are withdrawn. TakeOver returns
-// when the session is valid.
+// TakeOver continues a session in this process and excludes the process that had it. The session keeps its locks (see
+// Session.Grants), and its waiting requests are withdrawn. TakeOver returns when the session is valid.
 //
-// For up to a TTL, until the session is certainly invalid in the other process, the service
-// executes nothing that weakens its grants: a release waits. Errors are ErrSessionExpired,
-// ErrNotPermitted and ErrUnavailable. With ErrOutcomeUnknown the other process may already be
-// excluded; the session then lasts for its TTL, and TakeOver can be called again.
+// For up to a TTL, until the session is certainly invalid in the other process, the service executes nothing that
+// weakens its grants: a release waits.
+//
+// Errors:
+//   - [ErrSessionExpired]: the session has ended.
+//   - [ErrNotPermitted]: the secret or the principal does not match.
+//   - [ErrUnavailable]: no leader answered in time.
+//   - [ErrOutcomeUnknown]: the other process may already be excluded. The session then lasts for its TTL, and TakeOver
+//     can be called again.
 func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session, error) {
 	if credential.Session == 0 || len(credential.Secret) == 0 || len(credential.Secret) > MaxText {
 		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential names no session or has no secret"}

@@ -158,9 +158,12 @@ func list[T, U any](convert func(T) U, fetch func(last T) (page[T], error)) *Lis
 	return l
 }
 
-// ListLocks lists the locks at and below prefix, ordered by path; "/" lists all. Each page is
-// linearizable, but the listing as a whole is not. Errors are ErrUnavailable, ReasonTooStale and
-// ErrInvalid.
+// ListLocks lists the locks at and below prefix, ordered by path; "/" lists all. Each page is linearizable, but the
+// listing as a whole is not.
+//
+// Errors:
+//   - [ErrUnavailable]: no node answered in time, or its state is older than [ReadStale] allows ([ReasonTooStale]).
+//   - [ErrInvalid]: the prefix or an option is invalid.
 func (c *Client) ListLocks(ctx context.Context, prefix string, opts ...ReadOption) *List[LockInfo] {
 	options := readOptionsOf(opts)
 	return list(lockInfo, func(last *lockstepv1.Lock) (page[*lockstepv1.Lock], error) {

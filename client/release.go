@@ -26,13 +26,14 @@ type release struct {
 	reported bool
 }
 
-// Release releases the acquisition. The grant becomes invalid before the request is sent.
-// ReasonNotHeld means that the acquisition was released before, or that the grant had ended. If ctx or
-// the RequestTimeout ends first, the error is ErrOutcomeUnknown and the release continues in the
-// background. Call Release again to learn the outcome.
+// Release releases the acquisition. The grant becomes invalid before the request is sent. Release a grant in one place
+// only. Do releases the grant of its function.
 //
-// Release a grant in one place: after a Release that succeeded, a deferred one only reports ReasonNotHeld. Do releases
-// the grant for its function.
+// Errors:
+//   - [ErrLost] with [ReasonNotHeld]: the acquisition was released before, or the grant had ended.
+//   - [ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background. Call
+//     Release again to learn the outcome.
+//   - [ErrSessionExpired]: the session has ended.
 func (g *Grant) Release(ctx context.Context) error { return g.awaitRelease(ctx, g.beginRelease()) }
 
 // beginRelease ends the validity and sends the release. The channel delivers the outcome, or why it

@@ -16,17 +16,21 @@ type ownSession struct {
 	session *Session
 }
 
-// Do acquires the lock at path, runs fn and releases the lock. fn's context ends when ctx
-// ends or when the lock can no longer be relied on, with the cause that Grant.Context has.
+// Do acquires the lock at path, runs fn and releases the lock, even if fn panics. fn's context ends when ctx ends or
+// when the grant is no longer valid, with the same cause as [Grant.Context].
 //
-// Two calls exclude each other, also within one process and if one is nested in the other. A request of this client with
-// fn's context fails at once with ErrInvalid if it would wait for this grant: for the same lock, or one above or below it,
-// in a mode that conflicts. Give nested calls WithOwner(g.Owner()). They then share the grant, and the service finds
-// deadlocks in which they take part. Work that shall get the lock after fn needs a context that does not come from fn's, or
-// context.WithoutCancel of fn's with WithWait as its limit. With a timeout on top of WithoutCancel it counts as nested.
+// Two calls exclude each other, even within one process and even if one is nested in the other. A request of this
+// client with fn's context fails at once with [ErrInvalid] if it would wait for this grant: if it needs the same lock,
+// or one above or below it, in a conflicting mode. Pass WithOwner(g.Owner()) to nested calls. They then share the
+// grant, and the service detects deadlocks that involve them.
 //
-// The error is that of Acquire, or fn's joined with ErrLost if the lock was lost while fn ran. Do releases the lock also
-// after a panic.
+// Work that should get the lock after fn returns needs a context that is not derived from fn's. context.WithoutCancel
+// works, too, but limit the wait with [WithWait]: a timeout on top of WithoutCancel makes the call count as nested.
+//
+// Errors:
+//   - Any error of Acquire. fn has not run then.
+//   - The error that fn returns, joined with [ErrLost] if the lock was lost while fn ran, and with any error of the
+//     release.
 func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Context, g *Grant) error, opts ...LockOption) error {
 	g, err := c.Acquire(ctx, path, opts...)
 	if err != nil {
@@ -35,14 +39,12 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 	return during(ctx, g, fn)
 }
 
-// Acquire waits for the lock at path: without a limit once the request is queued, but it fails with ErrUnavailable if no
-// node answers within the request timeout, 10 s by default. WithWait or ctx limits the time in the queue, whose order is
-// fair. The caller must release the grant. Each call is an owner of its own, so two calls exclude each other, also within
-// one process; the option WithOwner makes calls reentrant.
+// Acquire waits in the queue of the lock at path until it is granted. Only ctx and [WithWait] limit the time in the
+// queue. The caller must release the grant. Each call has its own owner, so two calls exclude each other even within
+// one process; [WithOwner] makes calls reentrant.
 //
-// The client keeps one session for all calls of Acquire and Do. It opens the session with
-// the first call, and a new one after the session has expired. Errors are those of
-// Lock.Acquire, except that a request that waited in a session that expired is made again.
+// Acquire and Do use the client's default session. The client opens it on first use, and replaces it after it has
+// expired. Acquire returns the same errors as [Lock.Acquire], but retries if the session expires during the wait.
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
 	began, options := c.mono().Now(), lockOptionsOf(opts)
 	for {

@@ -41,10 +41,13 @@ func ForToken(t Token) ValueOption {
 // of its hold or the end of its session.
 func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.GoesWithGrant = true } }
 
-// SetValue writes the value of the held lock and returns the value's version. Empty data clears the
-// value. The grant must be exclusive. The service accepts the write only while the grant exists, so
-// no fencing is needed. Errors are ReasonNotHeld, ReasonNotExclusive, ReasonValueChanged, and those of
-// Session.SetValue.
+// SetValue writes the value of the held lock and returns the value's version. Empty data clears the value. The grant
+// must be exclusive. The service accepts the write only while the grant exists, so no fencing is needed.
+//
+// Errors:
+//   - [ErrLost] with [ReasonNotHeld]: the grant has ended.
+//   - [ErrInvalid] with [ReasonNotExclusive]: the grant is not exclusive.
+//   - Any other error of [Session.SetValue].
 func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) (Version, error) {
 	s := g.session
 	s.mu.Lock()
@@ -57,13 +60,16 @@ func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) 
 	return s.SetValue(ctx, g.Path(), data, append(slices.Clip(opts), ForToken(token))...)
 }
 
-// SetValue writes the value of a lock that nobody holds, at most MaxValue bytes, and returns its
-// version. Empty data clears the value. It fails with ErrHeld if somebody holds the lock in any
-// mode or a lock delay keeps it closed, unless ForToken names the grant.
+// SetValue writes the value of a lock that nobody holds, at most MaxValue bytes, and returns its version. Empty data
+// clears the value.
 //
-// Other errors are ReasonValueChanged, ErrUnavailable, ReasonLimit and ErrInvalid. After
-// ErrOutcomeUnknown, ErrSessionExpired and ReasonTakenOver the value may have been written
-// nevertheless.
+// Errors:
+//   - [ErrHeld]: somebody holds the lock and [ForToken] does not name that grant, or a lock delay keeps the lock
+//     closed.
+//   - [ErrInvalid]: an argument is invalid, or the condition of [IfVersion] is not met ([ReasonValueChanged]).
+//   - [ErrUnavailable]: no leader answered in time, or a limit is reached ([ReasonLimit]).
+//   - [ErrNotPermitted]: the client lacks the right to write the value.
+//   - [ErrOutcomeUnknown], [ErrSessionExpired]: the change may have taken effect.
 func (s *Session) SetValue(ctx context.Context, path string, data []byte, opts ...ValueOption) (Version, error) {
 	msg := &lockstepv1.SetValue{Path: path, Data: slices.Clone(data)}
 	o := valueOptions{msg: msg}

@@ -141,15 +141,19 @@ func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access
 	return result, nil
 }
 
-// SetACL replaces the access control list. version is that of the list that the caller has changed; if
-// somebody else has changed it since, SetACL fails with ReasonValueChanged. Holders keep what they hold.
-// Requests that wait for a lock which their principal may no longer acquire end with ErrNotPermitted.
-// Passwords stay as they are.
+// SetACL replaces the access control list. version is the version of the list that the caller has read. Holders keep
+// their locks, and passwords stay as they are. Waiting requests end with [client.ErrNotPermitted] if their principal
+// loses the right to the lock.
 //
-// SetACL fails with ReasonLockout if nobody could change rights afterwards. Unless sure is set, it also
-// does if the caller would lose its own rights as an operator or revoke its own certificates, and if the
-// list has no rules any more. Other errors are ErrNotPermitted, ErrInvalid, ErrUnavailable,
-// ErrOutcomeUnknown and ErrSessionExpired.
+// Errors:
+//   - [client.ErrInvalid]: the list is invalid, or somebody else has changed it since version
+//     ([client.ReasonValueChanged]).
+//   - [client.ErrInvalid] with [client.ReasonLockout]: nobody could change rights afterwards. Unless sure is set,
+//     SetACL also refuses a list that has no rules, takes the caller's rights as an operator, or revokes the caller's
+//     certificates.
+//   - [client.ErrNotPermitted]: the caller is not an operator.
+//   - [client.ErrUnavailable]: no leader answered in time.
+//   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
 func (a *Client) SetACL(ctx context.Context, list ACL, version uint64, sure bool) error {
 	if err := a.checkStrings("set rights", &list); err != nil {
 		return err

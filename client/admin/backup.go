@@ -5,9 +5,13 @@ import (
 	"io"
 )
 
-// Backup writes a backup of the whole cluster to w, in the format that `lockstep backup restore` reads.
-// It contains everything that was acknowledged before the call. The cluster continues to serve meanwhile.
-// A node other than the leader sends the backup, if one can. Backup retries until ctx ends, for at most the
-// client's request timeout, as long as nothing has been written. After an error, discard what was written.
-// Errors are ErrUnavailable and ErrNotPermitted, or that of w.
+// Backup writes a backup of the whole cluster to w, in the format that `lockstep backup restore` reads. It contains
+// everything that was acknowledged before the call. The cluster continues to serve meanwhile. A node other than the
+// leader sends the backup, if one can. Backup retries until ctx ends, for at most the client's request timeout, as long
+// as nothing has been written. After an error, discard what was written.
+//
+// Errors:
+//   - [client.ErrUnavailable]: no node sent a complete backup.
+//   - [client.ErrNotPermitted]: the caller is not an operator.
+//   - Any error that w returns.
 func (a *Client) Backup(ctx context.Context, w io.Writer) error { return a.backend.Backup(ctx, w) }

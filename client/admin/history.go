@@ -107,9 +107,14 @@ type HistoryNode struct {
 	Problem string `json:"problem,omitempty"`
 }
 
-// History searches the audit logs of all nodes. Any node can answer, even without a quorum. A search of many records takes
-// several requests, each of which continues where the last one stopped. When ctx ends, History returns what it has found so
-// far with the error. Errors are ErrUnavailable, ErrNotPermitted and ErrInvalid.
+// History searches the audit logs of all nodes. Any node can answer, even without a quorum. A search of many records
+// takes several requests, each of which continues where the last one stopped. When ctx ends, History returns what it
+// has found so far with the error.
+//
+// Errors:
+//   - [client.ErrUnavailable]: no node answered in time.
+//   - [client.ErrNotPermitted]: the caller may not read these records.
+//   - [client.ErrInvalid]: the query is invalid.
 func (a *Client) History(ctx context.Context, q HistoryQuery) (*History, error) {
 	const op = "history"
 	if q.Limit <= 0 {

@@ -30,11 +30,14 @@ type PasswordLimits struct {
 	Networks []netip.Prefix `json:"networks,omitempty"`
 }
 
-// IssuePassword draws a password for a principal, and returns it with its description. The cluster only gets its hash, so nobody
-// can show it again. The note is for operators, and has up to 256 bytes. Client.Access lists the passwords.
+// IssuePassword draws a password for a principal, and returns it with its description. The cluster only gets its hash,
+// so nobody can show it again. The note is for operators, and has up to 256 bytes. Client.Access lists the passwords.
 //
-// Errors are ErrNotPermitted, ErrInvalid, ErrUnavailable, ErrOutcomeUnknown and ErrSessionExpired. After the last
-// three, the list may have a password that nobody knows.
+// Errors:
+//   - [client.ErrNotPermitted]: the caller is not an operator.
+//   - [client.ErrInvalid]: an argument is invalid.
+//   - [client.ErrUnavailable]: no leader answered in time.
+//   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the cluster may now have a password that nobody knows.
 func (a *Client) IssuePassword(ctx context.Context, principal, note string, limits PasswordLimits) (string, Password, error) {
 	const op = "issue password"
 	if err := a.backend.CheckString(op, "the principal and the note", principal+" "+note); err != nil {

@@ -26,12 +26,17 @@ func RevokeReason(reason string) RevokeOption {
 	return func(m *lockstepv1.Revoke) { m.Reason = reason }
 }
 
-// Revoke asks the holder of the grant with this token to release it. The holder may finish its work
-// first (see WithYield), and the grant is no longer valid for the holder before anybody else is granted
-// the lock. A persistent grant whose session is over has no holder and ends at once.
+// Revoke asks the holder of the grant with this token to release it. The holder may finish its work first (see
+// WithYield), and the grant is no longer valid for the holder before anybody else is granted the lock. A persistent
+// grant whose session is over has no holder and ends at once.
 //
-// Errors are ReasonNotHeld if there is no such grant, ErrUnavailable, ErrOutcomeUnknown if the request
-// continues in the background, ErrSessionExpired, ReasonTakenOver and ErrInvalid.
+// Errors:
+//   - [client.ErrLost] with [client.ReasonNotHeld]: no such grant exists.
+//   - [client.ErrNotPermitted]: the caller lacks [RightForce] at path.
+//   - [client.ErrInvalid]: the path or the reason is invalid.
+//   - [client.ErrUnavailable]: no leader answered in time.
+//   - [client.ErrOutcomeUnknown]: ctx or the request timeout ended first. The request continues in the background.
+//   - [client.ErrSessionExpired]: the session has ended.
 func (a *Client) Revoke(ctx context.Context, path string, token client.Token, opts ...RevokeOption) (Revocation, error) {
 	return a.revoke(ctx, "revoke", &lockstepv1.Revoke{Path: path, Token: uint64(token)}, opts)
 }

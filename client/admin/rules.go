@@ -8,11 +8,16 @@ import (
 	"lockstep/client"
 )
 
-// SetRules changes the rules of the namespace at path, such as "/orders". With path "/" it changes
-// the defaults for namespaces without rules. RulePolicy, RuleStep and RuleSeed can also be set for a single lock
-// if the namespace's hierarchy is off. Rules that are not given stay as they are. Errors are
-// ReasonNamespaceInUse, ErrInvalid, ErrUnavailable, ErrOutcomeUnknown and
-// ErrSessionExpired.
+// SetRules changes the rules of the namespace at path, such as "/orders". With path "/" it changes the defaults for
+// namespaces without rules. RulePolicy, RuleStep and RuleSeed can also be set for a single lock if the namespace's
+// hierarchy is off. Rules that are not given stay as they are.
+//
+// Errors:
+//   - [client.ErrInvalid]: a rule is invalid, or changes the hierarchy of a namespace in use
+//     ([client.ReasonNamespaceInUse]).
+//   - [client.ErrNotPermitted]: the caller lacks [RightAdmin] at path.
+//   - [client.ErrUnavailable]: no leader answered in time.
+//   - [client.ErrOutcomeUnknown], [client.ErrSessionExpired]: the change may have taken effect.
 func (a *Client) SetRules(ctx context.Context, path string, rules ...Rule) error {
 	const op = "set rules"
 	msg := &lockstepv1.SetRules{Path: path}

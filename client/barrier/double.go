@@ -29,11 +29,14 @@ type Inside struct {
 	at      client.Position
 }
 
-// Enter waits until n participants are there, including this one. If ctx ends first, this
-// participant no longer counts. Errors are those of the acquire or the watch, or the cause of ctx, and
-// client.ErrInvalid if n is less than 1.
-// Enter returns client.ReasonCompacted if this process was cut off for so long that it cannot know
-// whether the others have begun.
+// Enter waits until n participants are there, including this one. If ctx ends first, this participant no longer counts.
+//
+// Errors:
+//   - [client.ErrTimeout]: ctx ended.
+//   - [client.ErrUnavailable] with [client.ReasonCompacted]: this process was cut off for so long that it cannot know
+//     whether the others have begun.
+//   - [client.ErrInvalid]: n is less than 1.
+//   - Any error of [client.Lock.Acquire] and [client.Client.Watch].
 func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) (*Inside, error) {
 	if d.n < 1 {
 		return nil, &client.Error{
@@ -75,9 +78,12 @@ func (in *Inside) away(ctx context.Context) error {
 // participant gone.
 func (in *Inside) Grant() *client.Grant { return in.grant }
 
-// Leave waits until all participants that entered together have left or died. Errors are those of
-// the release or the watch, or the cause of ctx. The participant has left even after an error,
-// unless it is client.ErrOutcomeUnknown.
+// Leave waits until all participants that entered together have left or died. The participant has left even after an
+// error, unless that is [client.ErrOutcomeUnknown].
+//
+// Errors:
+//   - [client.ErrTimeout]: ctx ended.
+//   - Any error of [client.Grant.Release] and [client.Client.Watch].
 func (in *Inside) Leave(ctx context.Context) error {
 	if err := in.grant.Release(ctx); err != nil && !errors.Is(err, client.ReasonNotHeld) {
 		return err
