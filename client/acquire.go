@@ -48,8 +48,12 @@ func newAcquire(o *lockOptions, owner OwnerID, l *Lock, and ...*Lock) *acquire {
 	a.msg.Owner = uint64(owner)
 	a.msg.Path = l.path
 	a.msg.Mode = lockstepv1.Mode(o.mode)
-	a.msg.WaitNs, a.msg.HoldNs, a.msg.DelayNs = int64(o.wait), int64(o.hold), int64(o.delay)
-	a.msg.Permits, a.msg.Of, a.msg.Priority = o.permits, o.of, o.priority
+	a.msg.WaitNs = int64(o.wait)
+	a.msg.HoldNs = int64(o.hold)
+	a.msg.DelayNs = int64(o.delay)
+	a.msg.Permits = o.permits
+	a.msg.Of = o.of
+	a.msg.Priority = o.priority
 	a.msg.Persistent = o.persistent
 	a.body.Acquire = &a.msg
 	a.frame.Body = &a.body
@@ -77,12 +81,12 @@ func (a *acquire) run(ctx context.Context) error {
 		s.mu.Unlock()
 		return nil
 	}
-	a.ready, a.told = make(chan struct{}), false
+	a.ready, a.notified = make(chan struct{}), false
 	a.giveBackLocked()
 	s.mu.Unlock()
 	err := a.await(ctx)
 	if ctx.Err() != nil {
-		return because(cause(ctx), err)
+		return withCause(cause(ctx), err)
 	}
 	return err
 }
@@ -91,15 +95,15 @@ func (a *acquire) run(ctx context.Context) error {
 func (a *acquire) decidedLocked(d decision) {
 	s := a.session
 	switch {
-	case a.letGoneLocked(d.err):
+	case a.releasePendingLocked(d.err):
 		probe.Reached(probe.ClientAcquiredWhatItLetsGo)
-		a.anewLocked(s.client.pauseFor(a.refusals))
+		a.reissueLocked(s.client.backoffFor(a.refusals))
 		a.refusals++
 		return
 	case d.err != nil:
-		a.tellLocked(d.err)
+		a.notifyLocked(d.err)
 		return
-	case a.told && !a.abandoned: // the session is being ended, or left to another process
+	case a.notified && !a.abandoned: // the session is being ended, or left to another process
 		return
 	}
 	for i := range a.parts {
@@ -107,7 +111,7 @@ func (a *acquire) decidedLocked(d decision) {
 	}
 	if a.abandoned {
 		probe.Reached(probe.ClientCancelledTooLate)
-		if a.told {
+		if a.notified {
 			probe.Reached(probe.ClientGrantBehindATimeout)
 		}
 	}
@@ -115,7 +119,7 @@ func (a *acquire) decidedLocked(d decision) {
 		a.giveBackLocked()
 		return
 	}
-	a.tellLocked(nil)
+	a.notifyLocked(nil)
 }
 
 // attachLocked creates the handle for a part that was granted with a token. remaining is the rest of its hold if the lock was
@@ -127,11 +131,11 @@ func (a *acquire) attachLocked(p *part, token Token, remaining time.Duration) {
 		a.failure = cmp.Or(a.failure, missed(p.lock.path))
 		return
 	}
-	if errors.Is(h.lowered, ReasonReleased) {
+	if errors.Is(h.endCause, ReasonReleased) {
 		// This process has released the grant, but this acquire had re-entered it before. One
 		// acquisition remains, and a new validity begins. The old contexts stay cancelled.
 		probe.Reached(probe.ClientReenteredWhatItReleases)
-		h.lowered = nil
+		h.endCause = nil
 	}
 	if a.timed && h.capped && remaining > 0 && (!h.holdKnown || len(h.handles) == 0) {
 		// The remaining time is measured at the grant, which came after the first sending. The hold counts from that
@@ -152,7 +156,7 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 		a.failure = s.closedLocked(a.op, a.path)
 		for i := range a.parts {
 			h := a.parts[i].grant.held
-			valid, a.failure = valid && h.leftLocked(now) > 0, cmp.Or(a.failure, h.lowered)
+			valid, a.failure = valid && h.remainingLocked(now) > 0, cmp.Or(a.failure, h.endCause)
 		}
 		if valid || a.failure != nil {
 			return valid
@@ -173,14 +177,14 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 // giveBackLocked releases the grants, because the caller has given up or cannot have all of them. The caller is told that
 // nothing is held once the service has confirmed it.
 func (a *acquire) giveBackLocked() {
-	// What a session holds when it is ended or left goes with it.
-	keeps := a.session.resigned && !a.abandoned
+	// A session that is being ended or left keeps its grants until then.
+	keeps := a.session.ending && !a.abandoned
 	a.abandoned, a.disposing = true, 1
 	for i := range a.parts {
 		switch g := a.parts[i].grant; {
 		case g == nil:
-		case keeps || g.held.lowered != nil:
-			a.failure = cmp.Or(a.failure, g.held.lowered, a.session.closedLocked(a.op, a.path))
+		case keeps || g.held.endCause != nil:
+			a.failure = cmp.Or(a.failure, g.held.endCause, a.session.closedLocked(a.op, a.path))
 			g.detachLocked()
 		default:
 			if a.failure != nil {
@@ -203,7 +207,7 @@ func (a *acquire) disposedLocked(err error) {
 	}
 	a.disposing--
 	if a.disposing == 0 {
-		a.tellLocked(cmp.Or[error](a.failure, a.withdrawn()))
+		a.notifyLocked(cmp.Or[error](a.failure, a.withdrawn()))
 	}
 }
 
@@ -212,23 +216,23 @@ func missed(path string) error {
 	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "it was granted, and ended before the caller had it"}
 }
 
-// letGoneLocked reports whether an acquire that was refused because of its owner's grant will
+// releasePendingLocked reports whether an acquire that was refused because of its owner's grant will
 // succeed later. It will if this process has given up that grant, by a revocation or a release, and
 // only the service has yet to learn of it. Otherwise the process still holds the lock.
-func (a *acquire) letGoneLocked(err error) bool {
+func (a *acquire) releasePendingLocked(err error) bool {
 	several := len(a.parts) > 1 && errors.Is(err, ReasonConversion)
 	if !several && !errors.Is(err, ReasonRevoked) || a.abandoned {
 		return false
 	}
-	lowered := 0
+	ended := 0
 	for i := range a.parts {
 		switch h := a.session.grants.at(a.owner(), a.parts[i].lock.path); {
 		case h == nil:
-		case h.lowered == nil:
+		case h.endCause == nil:
 			return false
 		default:
-			lowered++
+			ended++
 		}
 	}
-	return !several || lowered > 0
+	return !several || ended > 0
 }

@@ -231,7 +231,7 @@ func TestGivenUpAfterTheStateHasShownALostGrant(t *testing.T) {
 		synctest.Wait()
 		s.with(func() { s.intercept = func(f *lockstepv1.ClientFrame) bool { return f.GetCancel() != nil } })
 		s.net.CutConnections("c", "n1") // the client fetches the state
-		pass(cancelPatience / 3)
+		pass(cancelTimeout / 3)
 		acquired(t, session.Lock("/b")) // and says that it has seen it
 		s.with(func() {
 			assert.Empty(t, s.sessions[uint64(session.ID())].ended)
@@ -296,10 +296,10 @@ func TestLockedOutOfTheWindowRequestsWaitTheirTurn(t *testing.T) {
 			}
 		})
 		var waiting []<-chan outcome
-		for range MaxOutstanding + 20 {
+		for range maxOutstanding + 20 {
 			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
 		}
-		s.with(func() { assert.Equal(t, MaxOutstanding, held); s.intercept = nil })
+		s.with(func() { assert.Equal(t, maxOutstanding, held); s.intercept = nil })
 		s.net.CutConnections("c", "n1")
 		for _, w := range waiting {
 			got := <-w
@@ -316,7 +316,7 @@ func TestInvalidRequestsAreRefusedWithoutAsking(t *testing.T) {
 		for name, lock := range map[string]*Lock{
 			"no slash":       session.Lock("a"),
 			"empty":          session.Lock(""),
-			"over-long":      session.Lock("/" + string(make([]byte, MaxText))),
+			"over-long":      session.Lock("/" + string(make([]byte, maxStringBytes))),
 			"negative hold":  session.Lock("/a", WithHold(-1)),
 			"negative delay": session.Lock("/a", WithLockDelay(-1)),
 		} {
@@ -386,7 +386,7 @@ func TestAcquireOvertakesTheReleaseBeforeIt(t *testing.T) {
 		late := newRelease(g, nil)
 		g.release = late
 		g.detachLocked()
-		g.held.lowerLocked(errReleased)
+		g.held.endValidityLocked(errReleased)
 		session.mu.Unlock()
 		require.False(t, g.Held())
 		again := acquired(t, lock)

@@ -29,7 +29,7 @@ func (b adminBackend) Now() time.Time { return b.client.deps.Clocks.Wall() }
 func (adminBackend) ReadInfo(m *lockstepv1.ReadInfo) ReadInfo { return readInfo(m) }
 
 func (adminBackend) CheckString(op, name, s string) error {
-	if wrong := wrongText(name, s); wrong != "" {
+	if wrong := checkString(name, s); wrong != "" {
 		return invalid(op, "%s", wrong)
 	}
 	return nil
@@ -39,7 +39,7 @@ func (b adminBackend) Session(ctx context.Context) (*Session, error) {
 	if b.session != nil {
 		return b.session, nil
 	}
-	return b.client.own.get(ctx, b.client)
+	return b.client.defaultSession.get(ctx, b.client)
 }
 
 func (b adminBackend) Read(
@@ -78,24 +78,24 @@ func (b adminBackend) Status(ctx context.Context, endpoint string) (*lockstepv1.
 	if endpoint == "" {
 		return read(ctx, c, "status", "", readOptions{}, frame, (*lockstepv1.NodeFrame).GetStatus)
 	}
-	n, err := c.links[0].openOnly(ctx, endpoint, false /* asStranger */)
+	n, err := c.links[0].openWithRetry(ctx, endpoint, false /* ignoreEpoch */)
 	if errors.Is(err, errIdleEpoch) { // the status says what a restored node waits for
-		n, err = c.links[0].openOnly(ctx, endpoint, true /* asStranger */)
+		n, err = c.links[0].openWithRetry(ctx, endpoint, true /* ignoreEpoch */)
 	}
 	if err != nil {
-		return nil, ofOperation("status", "", err)
+		return nil, withOp("status", "", err)
 	}
 	defer n.close(errors.New("asked and answered"))
-	ctx, cancel := c.withTimeout(ctx, statusPatience)
+	ctx, cancel := c.withTimeout(ctx, statusTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })
 	defer stop()
 	if err := n.ops.out.TryEnqueueMessage(frame); err != nil {
-		return nil, ofOperation("status", "", err)
+		return nil, withOp("status", "", err)
 	}
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.ReadMessage(n.ops.frames, f); err != nil { // no link reads this connection
-		return nil, ofOperation("status", "", err)
+		return nil, withOp("status", "", err)
 	}
 	if f.GetStatus() == nil {
 		return nil, unexpected("status", "", f)

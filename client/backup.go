@@ -27,7 +27,7 @@ func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
 	for {
 		nodes := c.candidates("")
 		var errs []error
-		hopeless := true
+		fatal := true
 		for i := range nodes { // the leader is the first candidate, and the last choice
 			err := c.backup(ctx, nodes[(i+1)%len(nodes)], to)
 			switch {
@@ -38,17 +38,17 @@ func (b adminBackend) Backup(ctx context.Context, w io.Writer) error {
 			case ctx.Err() != nil:
 				return &Error{Op: "backup", Err: ErrUnavailable, Detail: "it was interrupted", Cause: cause(ctx)}
 			case to.written > 0, errors.Is(err, ErrNotPermitted): // the others would refuse it, too, and record it again
-				return ofOperation("backup", "", err)
+				return withOp("backup", "", err)
 			}
-			errs, hopeless = append(errs, err), hopeless && permanent(err)
+			errs, fatal = append(errs, err), fatal && permanent(err)
 		}
-		if hopeless {
-			return ofOperation("backup", "", joined(errs...))
+		if fatal {
+			return withOp("backup", "", joined(errs...))
 		}
 		select {
 		case <-c.mono().After(backupPause):
 		case <-begin.Done():
-			return ofOperation("backup", "", joined(errs...))
+			return withOp("backup", "", joined(errs...))
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 
 // backup copies the backup of one node to w.
 func (c *Client) backup(ctx context.Context, address string, w io.Writer) error {
-	n, err := c.links[0].openOnly(ctx, address, false /* asStranger */)
+	n, err := c.links[0].openWithRetry(ctx, address, false /* ignoreEpoch */)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 	if err := ch.out.TryEnqueueMessage(&lockstepv1.BackupRequest{}); err != nil {
 		return err
 	}
-	welcome, err := ch.welcomed()
+	welcome, err := ch.readWelcome()
 	if err == nil {
 		err = c.noteWelcome(welcome)
 	}
@@ -106,7 +106,7 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 		case *lockstepv1.BackupFrame_Done:
 			return nil
 		case *lockstepv1.BackupFrame_Problem:
-			_, err = judge(body.Problem)
+			_, err = classify(body.Problem)
 			var refused *Error
 			if errors.As(err, &refused) && errors.Is(refused, ErrNotPermitted) {
 				refused.Reason = ReasonForbidden // a node refuses a backup for no other reason

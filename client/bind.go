@@ -14,7 +14,7 @@ type binding struct {
 	on *conn
 }
 
-// bindLocked binds the session to the link's connection, unless that is already under way.
+// bindLocked binds the session to the link's connection, unless that is already in progress.
 func (l *link) bindLocked(s *Session) {
 	n := l.conn
 	if n == nil || n.pending == nil || s.binding == n || s.bound == n {
@@ -22,7 +22,9 @@ func (l *link) bindLocked(s *Session) {
 	}
 	s.binding = n
 	b := &binding{of: s, on: n}
-	b.asker, b.oneConn, b.link = b, true, l
+	b.handler = b
+	b.oneConn = true
+	b.link = l
 	b.frame.Body = &lockstepv1.ClientFrame_BindSession{BindSession: &lockstepv1.BindSession{
 		Session: uint64(s.id), Incarnation: s.incarnation, Secret: s.secret,
 	}}

@@ -7,10 +7,10 @@ import (
 	"lockstep/client/validity"
 )
 
-// asker receives the answer to a call. The link calls it without holding a lock, from goroutines
+// handler receives the answer to a call. The link calls it without holding a lock, from goroutines
 // that must not block.
-type asker interface {
-	// answered delivers the answer, or the error that ends the call for good. It is called at most
+type handler interface {
+	// answered delivers the answer, or the error that ends the call permanently. It is called at most
 	// once.
 	answered(c *call, f *lockstepv1.NodeFrame, err error)
 	// overdue is called when the call was not answered by its deadline. If it returns true the call
@@ -20,8 +20,8 @@ type asker interface {
 
 // call is one request until its answer arrives, over as many connections as necessary.
 type call struct {
-	frame lockstepv1.ClientFrame
-	asker asker
+	frame   lockstepv1.ClientFrame
+	handler handler
 	// session is the session that must be bound on the connection first, or nil.
 	session *Session
 	// timed is set if the clocks must be read before the first sending.
@@ -30,12 +30,12 @@ type call struct {
 	oneConn bool
 
 	link *link
-	// journey is guarded by link.mu from submit on.
-	journey
+	// callState is guarded by link.mu from submit on.
+	callState
 }
 
-// journey is the progress of a call.
-type journey struct {
+// callState is the progress of a call.
+type callState struct {
 	// conn is the connection that the call is in flight on. It is nil while the call waits to be
 	// sent.
 	conn *conn
@@ -50,7 +50,7 @@ type journey struct {
 	attempts uint32
 	// uncertain is set if an earlier sending may have taken effect.
 	uncertain bool
-	// heard is set when an answer has arrived. The asker may not have received it yet.
+	// heard is set when an answer has arrived. The handler may not have received it yet.
 	heard bool
 	// settled is set when the call was answered, failed or dropped.
 	settled   bool
@@ -72,8 +72,8 @@ func (c *call) outcome() (uncertain bool, why error) {
 	if why == nil || c.link.conn == nil && c.link.why != nil {
 		why = c.link.why // why the client cannot send it again
 	}
-	if c.link.barred != nil {
-		why = c.link.barred
+	if c.link.rejected != nil {
+		why = c.link.rejected
 	}
 	return c.uncertain || c.conn != nil || c.heard, why
 }
@@ -100,7 +100,7 @@ type query struct {
 
 func newQuery(op, path string) *query {
 	q := &query{op: op, path: path, done: make(chan result, 1)}
-	q.asker = q
+	q.handler = q
 	return q
 }
 
@@ -132,8 +132,8 @@ func (q *query) unanswered(gone error) *Error {
 }
 
 // isLate reports whether the call's deadline has passed, or no node accepts this client. It returns true only once.
-func (j *journey) isLate(now time.Time, barred error) bool {
-	if j.late || barred == nil && (j.deadline.IsZero() || now.Before(j.deadline)) {
+func (j *callState) isLate(now time.Time, rejected error) bool {
+	if j.late || rejected == nil && (j.deadline.IsZero() || now.Before(j.deadline)) {
 		return false
 	}
 	j.late = true

@@ -8,11 +8,11 @@ import (
 )
 
 // withdraw withdraws the request because its caller's context has ended for the reason why. It returns the outcome as soon as
-// that is known, or an error after cancelPatience.
+// that is known, or an error after cancelTimeout.
 func (r *request) withdraw(why error) error {
 	s := r.session
 	s.mu.Lock()
-	if r.told {
+	if r.notified {
 		s.mu.Unlock()
 		return r.err
 	}
@@ -22,22 +22,22 @@ func (r *request) withdraw(why error) error {
 		unknown.Err, unknown.Cause = ErrOutcomeUnknown, why
 	}
 	s.mu.Unlock()
-	timer := s.client.mono().NewTimer(cancelPatience)
+	timer := s.client.mono().NewTimer(cancelTimeout)
 	defer timer.Stop()
 	select {
 	case <-r.ready:
 	case <-timer.Chan():
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.tellLocked(unknown)
+		r.notifyLocked(unknown)
 	}
-	return because(why, r.err)
+	return withCause(why, r.err)
 }
 
 // giveUpLocked withdraws a request for which no node answers, and does not let its caller wait for the outcome.
 func (r *request) giveUpLocked() {
 	problem := r.withdrawLocked(nil)
-	r.tellLocked(undecided(r.op, r.path, true /* uncertain */, problem, nil))
+	r.notifyLocked(undecided(r.op, r.path, true /* uncertain */, problem, nil))
 }
 
 // withdrawLocked cancels the request, and returns why it was not answered. why is the caller's reason, and may be nil.
@@ -55,7 +55,7 @@ func (r *request) withdrawLocked(why error) (problem error) {
 		r.decideLocked(decision{err: undecided(r.op, r.path, false /* uncertain */, problem, why)})
 		return problem
 	}
-	if s.window.room() { // otherwise only the request's own answer can make room for the cancellation
+	if s.window.hasCapacity() { // otherwise only the request's own answer can free a sequence for the cancellation
 		s.link.discard(&r.call)
 	}
 	s.newCancel(r.op, r.path, r.sequence, r.cancelledLocked).issueLocked()
@@ -90,7 +90,7 @@ func (r *request) cancelledLocked(d decision) {
 	switch outcome := d.answer.GetCancelled().GetOutcome(); {
 	case r.decided:
 	case d.err != nil:
-		r.tellLocked(d.err)
+		r.notifyLocked(d.err)
 	case outcome == lockstepv1.Cancelled_OUTCOME_NEVER_EXECUTED, outcome == lockstepv1.Cancelled_OUTCOME_WITHDRAWN:
 		r.session.link.discard(&r.call)
 		r.decideLocked(decision{err: r.withdrawn()})
@@ -123,8 +123,8 @@ func undecided(op, path string, uncertain bool, problem, why error) *Error {
 	return e
 }
 
-// because adds why as the cause to an error without one.
-func because(why, err error) error {
+// withCause adds why as the cause to an error without one.
+func withCause(why, err error) error {
 	var e *Error
 	if errors.As(err, &e) && e.Cause == nil {
 		named := *e

@@ -32,27 +32,26 @@ type Client struct {
 	running sync.WaitGroup
 	// closing ensures that Deps.Closed is called once.
 	closing sync.Once
-	// own is the session of Acquire and Do.
-	own ownSession
-	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, also
-	// not in another session.
+	// defaultSession is the session of Acquire and Do.
+	defaultSession defaultSession
+	// lastOwner is the last owner that was given to a lock handle. Its number is never used again, not even in another session.
 	lastOwner atomic.Uint64
 	// lastCall numbers the calls for the observer.
 	lastCall atomic.Uint64
 
 	mu sync.Mutex
-	// endpoints are those of the Config, or what Deps.Endpoints has returned since.
+	// endpoints comes from the Config, or from the last call of Deps.Endpoints.
 	endpoints []string
 	cluster   string
 	// clusterID is the cluster ID that the first node with one has sent.
 	clusterID string
 	epoch     uint64
-	// serves reports whether the cluster has served in this epoch. Until then, the epoch may be that of a
-	// node that was restored by mistake.
+	// serves reports whether the cluster has served in this epoch. Until then, the epoch may come from a node that was
+	// restored by mistake.
 	serves  bool
 	leader  *lockstepv1.Member
 	members []*lockstepv1.Member
-	// led are the members that a node with a leader has named last. A removed node names outdated ones.
+	// led is the last list of members from a node that knew a leader. A removed node names outdated ones.
 	led     []*lockstepv1.Member
 	nextKey int
 }
@@ -67,8 +66,8 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{cfg: cfg, deps: deps, rng: &rng{rng: deps.Rand}, log: deps.Logger, cluster: cfg.Cluster, endpoints: cfg.Endpoints}
-	c.own.turn = make(chan struct{}, 1)
-	c.lastOwner.Store(uint64(FirstAutomaticOwner) - 1)
+	c.defaultSession.sem = make(chan struct{}, 1)
+	c.lastOwner.Store(uint64(firstAutomaticOwner) - 1)
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
 	}
@@ -102,15 +101,15 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 		case <-c.links[0].ready:
 			return nil
 		case round := <-c.links[0].failures:
-			if round.hopeless {
-				return ofOperation(opOpen, "", round.err)
+			if round.fatal {
+				return withOp(opOpen, "", round.err)
 			}
 			last = round.err
 		case <-ctx.Done():
 			if last == nil {
 				last = fmt.Errorf("no answer from %s: %w", strings.Join(c.known(), ", "), context.Cause(ctx))
 			}
-			return ofOperation(opOpen, "", unavailable(last))
+			return withOp(opOpen, "", unavailable(last))
 		}
 	}
 }
@@ -119,7 +118,7 @@ func (c *Client) awaitFirst(ctx context.Context) error {
 // and Do, which frees its locks. Other sessions expire after their TTL unless they were ended
 // before. Close always returns nil.
 func (c *Client) Close() error {
-	c.own.end(c)
+	c.defaultSession.end(c)
 	c.stop(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	for _, l := range c.links {
 		for _, s := range l.close() {
@@ -159,7 +158,7 @@ func (c *Client) Members() []Member {
 }
 
 // NewOwner returns an owner that nothing else uses, for WithOwner. Give it to Acquire or Do to repeat a
-// request that was refused with ReasonDeadlock: the owner keeps its age, and eventually has its turn.
+// request that was refused with ReasonDeadlock: the owner keeps its age, and eventually succeeds.
 func (c *Client) NewOwner() OwnerID { return OwnerID(c.lastOwner.Add(1)) }
 
 // reserveOwner ensures that NewOwner does not return this owner, which another process has used.
@@ -186,7 +185,7 @@ func (c *Client) withTimeout(ctx context.Context, d time.Duration) (context.Cont
 
 // pause waits after attempt n, before the next one. It returns false if ctx ended.
 func (c *Client) pause(ctx context.Context, n int) bool {
-	timer := c.mono().NewTimer(c.pauseFor(n))
+	timer := c.mono().NewTimer(c.backoffFor(n))
 	defer timer.Stop()
 	select {
 	case <-timer.Chan():
@@ -196,7 +195,7 @@ func (c *Client) pause(ctx context.Context, n int) bool {
 	}
 }
 
-func (c *Client) pauseFor(n int) time.Duration {
+func (c *Client) backoffFor(n int) time.Duration {
 	return pause(n, c.cfg.BackoffMin, c.cfg.BackoffMax, c.rng.draw)
 }
 
@@ -221,7 +220,7 @@ var errIdleEpoch = errors.New("no cluster serves in the epoch of the node yet")
 // that the client hears of is taken as it is, and gives way to one in which the cluster serves.
 func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	if p := w.GetProblem(); p != nil && p.GetCode() != lockstepv1.Code_CODE_WRONG_EPOCH {
-		_, err := judge(p)
+		_, err := classify(p)
 		return err
 	}
 	c.mu.Lock()
@@ -352,8 +351,8 @@ func (c *Client) known() []string {
 	return c.endpoints
 }
 
-// lookAgain asks for the endpoints once more, because no node has answered at any known address.
-func (c *Client) lookAgain() {
+// reloadEndpoints asks for the endpoints once more, because no node has answered at any known address.
+func (c *Client) reloadEndpoints() {
 	if c.deps.Endpoints == nil {
 		return
 	}
@@ -375,8 +374,8 @@ func preference(endpoints []string, address string) int {
 	return 1
 }
 
-// quietest returns the link with the fewest sessions.
-func (c *Client) quietest() *link {
+// leastLoadedLink returns the link with the fewest sessions.
+func (c *Client) leastLoadedLink() *link {
 	best, fewest := c.links[0], -1
 	c.mu.Lock()
 	c.nextKey++

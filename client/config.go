@@ -27,8 +27,9 @@ type Config struct {
 	// Agent is the name and version of the program, for the nodes' logs and as the label of the
 	// client's own session. It may be empty, and has at most 256 bytes.
 	Agent string
-	// InBackground lets New return at once, also while no node answers. The client connects in the background, and
-	// requests wait for that as they wait for an answer. What is wrong with the cluster or the certificate shows only then.
+	// InBackground lets New return at once, even while no node answers. The client connects in the background, and
+	// requests wait for that as they wait for an answer. Problems with the cluster or the certificate then surface in the
+	// first request.
 	InBackground bool
 	// Connections is the number of connections that the sessions are spread over, 1 to
 	// MaxConnections.
@@ -86,10 +87,10 @@ func (c Config) Validate() error {
 	if len(c.Agent) > maxAgent {
 		refuse("Agent has %d bytes, at most %d are allowed", len(c.Agent), maxAgent)
 	}
-	if wrong := wrongText("Agent", c.Agent); wrong != "" {
+	if wrong := checkString("Agent", c.Agent); wrong != "" {
 		refuse("%s", wrong)
 	}
-	if wrong := wrongText("Cluster", c.Cluster); wrong != "" {
+	if wrong := checkString("Cluster", c.Cluster); wrong != "" {
 		refuse("%s", wrong)
 	}
 	if c.Connections < 1 || c.Connections > MaxConnections {
@@ -110,7 +111,7 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Deps holds the client's dependencies on its environment, for New. Open takes those of the machine.
+// Deps holds the client's dependencies on its environment, for New. Open uses the real network and clocks.
 type Deps struct {
 	// Network connects to the nodes.
 	Network transport.Network

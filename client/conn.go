@@ -23,14 +23,14 @@ const (
 // of its streams fails.
 type conn struct {
 	link    *link
-	carrier transport.Conn
+	raw     transport.Conn
 	address string
 	welcome *lockstepv1.Welcome
 	ops     *channel
 
 	// ctx ends when the connection is closed.
-	ctx  context.Context
-	give context.CancelCauseFunc
+	ctx    context.Context
+	cancel context.CancelCauseFunc
 
 	// Guarded by link.mu.
 	pending map[uint64]*call
@@ -62,9 +62,9 @@ type channel struct {
 
 // openChannel opens a stream and sends a Hello. The caller must read the Welcome.
 func openChannel(
-	ctx context.Context, carrier transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, queue int,
+	ctx context.Context, raw transport.Conn, purpose transport.Purpose, hello *lockstepv1.Hello, queue int,
 ) (*channel, error) {
-	stream, err := carrier.OpenStream(ctx, purpose)
+	stream, err := raw.OpenStream(ctx, purpose)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (c *conn) open(purpose transport.Purpose) (*channel, error) {
 	client := c.link.client
 	ctx, cancel := client.withTimeout(c.ctx, client.cfg.DialTimeout)
 	defer cancel()
-	ch, err := openChannel(ctx, c.carrier, purpose, client.hello(), smallQueue)
+	ch, err := openChannel(ctx, c.raw, purpose, client.hello(), smallQueue)
 	if err == nil {
 		context.AfterFunc(c.ctx, func() { ch.close(context.Cause(c.ctx)) })
 	}
@@ -97,8 +97,8 @@ func (c *channel) close(why error) {
 	c.stream.Reset()
 }
 
-// welcomed reads the Welcome, the first frame of every stream.
-func (c *channel) welcomed() (*lockstepv1.Welcome, error) {
+// readWelcome reads the Welcome, the first frame of every stream.
+func (c *channel) readWelcome() (*lockstepv1.Welcome, error) {
 	w := new(lockstepv1.Welcome)
 	if err := transport.ReadMessage(c.frames, w); err != nil {
 		return nil, err
@@ -114,39 +114,40 @@ func (c *channel) welcomed() (*lockstepv1.Welcome, error) {
 
 // openConn dials a node and returns when its Welcome has arrived.
 func (l *link) openConn(ctx context.Context, address string) (*conn, error) {
-	return l.openAs(ctx, address, false /* asStranger */)
+	return l.dial(ctx, address, false /* ignoreEpoch */)
 }
 
-// openOnly is openAs for a node in whose place no other one can answer: while the node is busy, it tries again.
-func (l *link) openOnly(ctx context.Context, address string, asStranger bool) (*conn, error) {
+// openWithRetry dials one specific node, and retries while that node is busy.
+func (l *link) openWithRetry(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
 	ctx, cancel := l.client.withTimeout(ctx, l.client.cfg.DialTimeout)
 	defer cancel()
 	for n := 1; ; n++ {
-		c, err := l.openAs(ctx, address, asStranger)
+		c, err := l.dial(ctx, address, ignoreEpoch)
 		if !errors.Is(err, transport.ErrBusy) || !l.client.pause(ctx, n) {
 			return c, err
 		}
 	}
 }
 
-// openAs is openConn. As a stranger, the client neither says nor learns which epoch it works with.
-func (l *link) openAs(ctx context.Context, address string, asStranger bool) (*conn, error) {
+// dial implements openConn. With ignoreEpoch, the client neither sends its epoch nor adopts the node's.
+func (l *link) dial(ctx context.Context, address string, ignoreEpoch bool) (*conn, error) {
 	ctx, cancel := l.client.withTimeout(ctx, l.client.cfg.DialTimeout)
 	defer cancel()
-	carrier, err := l.client.deps.Network.Dial(ctx, address)
+	raw, err := l.client.deps.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", address, dialError(address, err))
 	}
-	c := &conn{link: l, carrier: carrier, address: address, pending: make(map[uint64]*call), kick: make(chan struct{}, 1)}
-	c.ctx, c.give = context.WithCancelCause(l.ctx)
-	if err := c.greet(ctx, asStranger); err != nil {
+	c := &conn{link: l, raw: raw, address: address, pending: make(map[uint64]*call), kick: make(chan struct{}, 1)}
+	c.ctx, c.cancel = context.WithCancelCause(l.ctx)
+	if err := c.handshake(ctx, ignoreEpoch); err != nil {
 		c.close(err)
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	return c, nil
 }
 
-// dialError marks refusals that a retry cannot change. Of a name, the network's error also says how it was resolved.
+// dialError marks refusals that a retry cannot change. For a host name it keeps the network's error, which says how the
+// name was resolved.
 func dialError(address string, err error) error {
 	if _, is := netip.ParseAddrPort(address); is == nil &&
 		(errors.Is(err, context.DeadlineExceeded) || errors.Is(err, transport.ErrUnreachable)) {
@@ -158,21 +159,21 @@ func dialError(address string, err error) error {
 	return err
 }
 
-func (c *conn) greet(ctx context.Context, asStranger bool) error {
+func (c *conn) handshake(ctx context.Context, ignoreEpoch bool) error {
 	hello := c.link.client.hello()
-	if asStranger {
+	if ignoreEpoch {
 		hello.Epoch, hello.ClusterId = 0, ""
 	}
 	// This also closes the connection to a peer that accepts it and then sends nothing.
-	stop := context.AfterFunc(ctx, func() { c.carrier.Close("no welcome in time") })
+	stop := context.AfterFunc(ctx, func() { c.raw.Close("no welcome in time") })
 	defer stop()
-	ops, err := openChannel(ctx, c.carrier, transport.PurposeOps, hello, opsQueue)
+	ops, err := openChannel(ctx, c.raw, transport.PurposeOps, hello, opsQueue)
 	if err != nil {
 		return err
 	}
 	c.ops = ops
 	asked := c.link.client.mono().Now()
-	w, err := ops.welcomed()
+	w, err := ops.readWelcome()
 	if err != nil {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -180,11 +181,11 @@ func (c *conn) greet(ctx context.Context, asStranger bool) error {
 		return err
 	}
 	c.welcome, c.detector.roundTrip = w, c.link.client.mono().Since(asked)
-	if !asStranger {
+	if !ignoreEpoch {
 		return c.link.client.noteWelcome(w)
 	}
 	if p := w.GetProblem(); p != nil {
-		_, err = judge(p)
+		_, err = classify(p)
 	}
 	return err
 }
@@ -203,11 +204,11 @@ func (c *conn) hearLocked() {
 // close closes the connection. The link notices through ctx.
 func (c *conn) close(why error) {
 	c.closeOnce.Do(func() {
-		c.give(why)
+		c.cancel(why)
 		if c.ops != nil {
 			c.ops.close(why)
 		}
-		c.carrier.Close(why.Error())
+		c.raw.Close(why.Error())
 	})
 }
 

@@ -22,7 +22,7 @@ type conversion struct {
 // rights is granted at once. For more rights the request may have to wait for other holders, ahead of all requests for
 // new grants. A conversion changes the token and the floor.
 //
-// While the request is under way, the grant is only valid for the rights that both modes share. If ctx ends first, the
+// While the request is in progress, the grant is only valid for the rights that both modes share. If ctx ends first, the
 // client withdraws the request, and the grant stays as it was unless the service has already converted it.
 //
 // Errors:
@@ -70,11 +70,11 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 	case over != nil:
 		return nil, over
 	case ctx.Err() != nil:
-		return nil, notAsked(ctx, "convert", h.path, ErrTimeout)
+		return nil, notSent(ctx, "convert", h.path, ErrTimeout)
 	case rights(to) == 0:
 		return refuse(ErrInvalid, "", "there is no such mode", nil)
-	case g.release != nil || h.lowered != nil || !s.grants.has(h):
-		return refuse(ErrLost, ReasonNotHeld, "", h.lowered)
+	case g.release != nil || h.endCause != nil || !s.grants.has(h):
+		return refuse(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.converting:
 		return refuse(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant goes on", nil)
 	}
@@ -89,7 +89,9 @@ func newConversion(h *held, to Mode, wait time.Duration) *conversion {
 	c.init(h.session, "convert", h.path, c)
 	c.withdraws, c.ready = true, make(chan struct{})
 	c.msg.Header = &c.header
-	c.msg.Owner, c.msg.Path, c.msg.Token = uint64(h.owner), h.path, uint64(h.info.Token)
+	c.msg.Owner = uint64(h.owner)
+	c.msg.Path = h.path
+	c.msg.Token = uint64(h.info.Token)
 	c.msg.Mode, c.msg.WaitNs = lockstepv1.Mode(to), int64(wait)
 	c.body.Convert = &c.msg
 	c.frame.Body = &c.body
@@ -102,7 +104,7 @@ func (c *conversion) decidedLocked(d decision) {
 	h.converting = false
 	switch {
 	case d.err == nil && !c.session.grants.has(h):
-		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, and has ended since", Cause: h.lowered}
+		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, and has ended since", Cause: h.endCause}
 	case d.err == nil: // there is no new token if the service had this mode already, after a downgrade that was withdrawn
 		h.info.Mode = c.to
 	case errors.Is(d.err, ReasonNotHeld):
@@ -110,7 +112,7 @@ func (c *conversion) decidedLocked(d decision) {
 	case h.info.Mode != c.to:
 		h.info.Mode = c.from
 	}
-	c.tellLocked(d.err)
+	c.notifyLocked(d.err)
 }
 
 // holding returns the grant's first token, which identifies it across conversions.

@@ -49,7 +49,7 @@ func finishSessionInfo(s *SessionInfo, _ *lockstepv1.SessionInfo) {
 	}
 }
 
-// timeOfDay converts Unix time in nanoseconds. In the protocol, 0 stands for the zero time.
+// timeOfDay converts Unix time in nanoseconds. In the protocol, 0 means the zero time.
 func timeOfDay(ns int64) time.Time {
 	if ns == 0 {
 		return time.Time{}

@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	// seekFirst and seekLast bound the pauses between searches for a better connection while the
+	// minSeekBackoff and maxSeekBackoff bound the pauses between searches for a better connection while the
 	// current one still works.
-	seekFirst = 250 * time.Millisecond
-	seekLast  = 10 * time.Second
+	minSeekBackoff = 250 * time.Millisecond
+	maxSeekBackoff = 10 * time.Second
 )
 
 // dialRound is a round of dialling in which no node accepted this client.
 type dialRound struct {
 	err error
-	// hopeless is set if every node answered and refused for a permanent reason.
-	hopeless bool
+	// fatal is set if every node answered and refused for a permanent reason.
+	fatal bool
 }
 
 // roundError contains why no candidate accepted this client.
@@ -59,7 +59,7 @@ func (e *silentError) Unwrap() error { return e.cause }
 // Unwrap returns all of the reasons.
 func (e *roundError) Unwrap() []error { return e.errs }
 
-func (e *roundError) hopeless() bool {
+func (e *roundError) fatal() bool {
 	for _, err := range e.errs {
 		if !permanent(err) {
 			return false
@@ -74,15 +74,15 @@ func (l *link) unreachable(err error) {
 		return
 	}
 	l.client.log.Warn("no node can be reached", "link", l.index, "why", err)
-	l.client.lookAgain()
+	l.client.reloadEndpoints()
 	l.mu.Lock()
 	l.why = err
 	l.noteRoundLocked(err)
 	l.mu.Unlock()
 	round := dialRound{err: err}
 	var all *roundError
-	if errors.As(err, &all) && all.hopeless() {
-		round.hopeless = true
+	if errors.As(err, &all) && all.fatal() {
+		round.fatal = true
 	}
 	select {
 	case l.failures <- round:
@@ -90,8 +90,8 @@ func (l *link) unreachable(err error) {
 	}
 }
 
-// goal describes the better connection to look for.
-type goal struct {
+// searchGoal describes the better connection to look for.
+type searchGoal struct {
 	// leader is the leader's address, if a node has named it.
 	leader string
 	// informed selects any node that knows a leader other than the current node.
@@ -106,7 +106,7 @@ type goal struct {
 }
 
 // answeredLocked reports whether the search is for a node in the place of a silent one that has answered since.
-func (g goal) answeredLocked(n *conn) bool {
+func (g searchGoal) answeredLocked(n *conn) bool {
 	return g.silent && (n.heard.After(g.heard) || g.pinged && !n.detector.pinging())
 }
 
@@ -116,11 +116,11 @@ func (l *link) followLeader(n *conn, leader *lockstepv1.Member) {
 	if leader.GetAddress() == "" || leader.GetNode() == n.node() || l.client.cfg.PreferEndpoints {
 		return
 	}
-	l.seek(n, goal{leader: leader.GetAddress()})
+	l.seek(n, searchGoal{leader: leader.GetAddress()})
 }
 
-// troubled handles a problem that the node on n has reported.
-func (l *link) troubled(n *conn, p *lockstepv1.Problem) {
+// handleProblem handles a problem that the node on n has reported.
+func (l *link) handleProblem(n *conn, p *lockstepv1.Problem) {
 	if leader := p.GetLeader(); leader.GetAddress() != "" && leader.GetNode() != n.node() {
 		l.client.noteLeader(leader)
 		l.mu.Lock()
@@ -134,12 +134,12 @@ func (l *link) troubled(n *conn, p *lockstepv1.Problem) {
 	code := p.GetCode()
 	if code == lockstepv1.Code_CODE_NO_LEADER || code == lockstepv1.Code_CODE_NO_QUORUM || code == lockstepv1.Code_CODE_STOPPING {
 		// Perhaps the cluster has a leader, and only this node is cut off from it.
-		l.seek(n, goal{informed: true})
+		l.seek(n, searchGoal{informed: true})
 	}
 }
 
 // seek looks for a better connection in the background while n remains in use.
-func (l *link) seek(n *conn, g goal) {
+func (l *link) seek(n *conn, g searchGoal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.client.mono().Now()
@@ -156,7 +156,7 @@ func (l *link) seek(n *conn, g goal) {
 }
 
 // reach opens a connection that meets the goal, or returns nil.
-func (l *link) reach(n *conn, g goal) *conn {
+func (l *link) reach(n *conn, g searchGoal) *conn {
 	l.mu.Lock()
 	needless := l.conn != n || g.answeredLocked(n)
 	l.mu.Unlock()
@@ -187,9 +187,9 @@ func (l *link) reach(n *conn, g goal) *conn {
 // drain waits for the answers to the heartbeats that have been sent on n, which a move would lose. On a slow network, sessions
 // would then be in jeopardy although nothing has failed.
 func (l *link) drain(n *conn) {
-	const look, longest = 10 * time.Millisecond, time.Second
+	const pollInterval, drainTimeout = 10 * time.Millisecond, time.Second
 	mono := l.client.mono()
-	for began := mono.Now(); mono.Since(began) < longest; {
+	for began := mono.Now(); mono.Since(began) < drainTimeout; {
 		l.mu.Lock()
 		sent, owed := n.beats.oldest()
 		owed = owed && !n.detector.dead()
@@ -198,14 +198,14 @@ func (l *link) drain(n *conn) {
 			return
 		}
 		select {
-		case <-mono.After(look):
+		case <-mono.After(pollInterval):
 		case <-n.ctx.Done():
 			return
 		}
 	}
 }
 
-func (l *link) search(n *conn, g goal) {
+func (l *link) search(n *conn, g searchGoal) {
 	better := l.reach(n, g)
 	if better != nil && g.leader != "" {
 		l.drain(n)
@@ -221,7 +221,7 @@ func (l *link) search(n *conn, g goal) {
 	if l.conn != n || g.answeredLocked(n) {
 		l.seekTries = 0 // false alarms must not delay the search after a true one
 	}
-	l.seekAfter = l.client.mono().Now().Add(seekFirst/2 + pause(l.seekTries, seekFirst, seekLast, l.client.rng.draw))
+	l.seekAfter = l.client.mono().Now().Add(minSeekBackoff/2 + pause(l.seekTries, minSeekBackoff, maxSeekBackoff, l.client.rng.draw))
 	l.seekTries++
 	if better != nil {
 		l.seekTries = 0

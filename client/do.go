@@ -7,7 +7,7 @@ import (
 )
 
 // Do acquires the lock, runs fn and releases the lock. fn's context ends with ctx, or when the grant is no longer
-// valid, with the cause that Grant.Context has. Do releases the lock even if fn panics or ctx has ended. Concurrent
+// valid, with the same cause as Grant.Context. Do releases the lock even if fn panics or ctx has ended. Concurrent
 // calls exclude each other. Client.Do says what happens to nested ones.
 //
 // An unanswered release is not an error: the grant is no longer valid here, and the client retries in the background.
@@ -21,7 +21,7 @@ func (l *Lock) Do(ctx context.Context, fn func(context.Context, *Grant) error, o
 	if err != nil {
 		return err
 	}
-	return during(ctx, g, fn)
+	return runHolding(ctx, g, fn)
 }
 
 // Do is like Lock.Do for several locks at once. fn's context ends when any of the grants is no longer
@@ -31,7 +31,7 @@ func (l *Locks) Do(ctx context.Context, fn func(context.Context, *Grants) error,
 	if err != nil {
 		return err
 	}
-	return during(ctx, g, fn)
+	return runHolding(ctx, g, fn)
 }
 
 // holding is a Grant or Grants.
@@ -56,8 +56,8 @@ func (g *Grants) finish(ctx context.Context) error {
 	return g.each(func(one *Grant) error { return one.finish(ctx) })
 }
 
-// during runs fn while g is held, and then releases g.
-func during[G holding](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
+// runHolding runs fn while g is held, and then releases g.
+func runHolding[G holding](ctx context.Context, g G, fn func(context.Context, G) error) (err error) {
 	held, cancel := context.WithCancelCause(withOuterGrants(ctx, g.all()))
 	validity := g.Context()
 	stop := context.AfterFunc(validity, func() { cancel(context.Cause(validity)) })

@@ -11,20 +11,20 @@ import (
 // errEnded is the cause if the application ended the session itself.
 var errEnded = errors.New("the application has ended the session")
 
-// overLocked returns the error of a session that has ended according to the service.
-func (s *Session) overLocked() *Error {
-	if s.resigned {
+// endedErrorLocked returns the error of a session that has ended according to the service.
+func (s *Session) endedErrorLocked() *Error {
+	if s.ending {
 		return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonClosed, Cause: errEnded}
 	}
 	return &Error{Op: "session", Err: ErrSessionExpired, Detail: "the service has ended it; open a new session"}
 }
 
-// farewell is the end of a session by its client. It either releases everything, or leaves
+// endRequest is the request with which a client ends or leaves its session. It either releases everything, or leaves
 // everything to a process that takes the session over.
-type farewell struct{ request }
+type endRequest struct{ request }
 
-func (s *Session) newFarewell(op string) *farewell {
-	f := new(farewell)
+func (s *Session) newEndRequest(op string) *endRequest {
+	f := new(endRequest)
 	f.init(s, op, "", f)
 	f.ready = make(chan struct{})
 	return f
@@ -36,33 +36,33 @@ func (s *Session) newFarewell(op string) *farewell {
 // request continues in the background. The session sends no more heartbeats and ends after its TTL
 // at the latest.
 func (s *Session) End(ctx context.Context) error {
-	f := s.newFarewell("end session")
+	f := s.newEndRequest("end session")
 	f.frame.Body = &lockstepv1.ClientFrame_EndSession{EndSession: &lockstepv1.EndSession{Header: &f.header}}
-	return f.say(ctx)
+	return f.run(ctx)
 }
 
 // Leave leaves the session, and everything that it holds, to a process that takes it over before
 // its TTL ends. All grants become invalid here before the request is sent, so the other process
 // need not wait for that.
 func (s *Session) Leave(ctx context.Context) error {
-	f := s.newFarewell("leave session")
+	f := s.newEndRequest("leave session")
 	f.frame.Body = &lockstepv1.ClientFrame_LeaveSession{LeaveSession: &lockstepv1.LeaveSession{Header: &f.header}}
-	return f.say(ctx)
+	return f.run(ctx)
 }
 
-func (f *farewell) say(ctx context.Context) error {
+func (f *endRequest) run(ctx context.Context) error {
 	s := f.session
 	s.mu.Lock()
 	if s.cause != nil {
 		defer s.mu.Unlock()
-		return f.tolerate(s.cause)
+		return f.ignoreEnded(s.cause)
 	}
-	s.resigned = true
+	s.ending = true
 	now := s.client.now()
 	for h := range s.grants.watched {
 		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "the session is being ended", Reason: ReasonReleased})
 	}
-	s.lookLocked(now)
+	s.refreshLocked(now)
 	f.dropAcquiresLocked()
 	f.issueLocked()
 	s.mu.Unlock()
@@ -75,7 +75,7 @@ func (f *farewell) say(ctx context.Context) error {
 // dropAcquiresLocked ends all acquires and conversions with the session. Those that no node has
 // received are never sent: in a session that is left, they could acquire a lock that nobody knows
 // of.
-func (f *farewell) dropAcquiresLocked() {
+func (f *endRequest) dropAcquiresLocked() {
 	s := f.session
 	requests := s.window.all()
 	s.window.backlog = slices.DeleteFunc(s.window.backlog, (*request).asksForLock)
@@ -85,28 +85,28 @@ func (f *farewell) dropAcquiresLocked() {
 		case !r.abandoned && r.takeBackLocked():
 			r.decideLocked(decision{err: ended})
 		default:
-			r.tellLocked(ended)
+			r.notifyLocked(ended)
 		}
 	}
 }
 
-// tolerate turns the error that the session was already over into success.
-func (f *farewell) tolerate(why error) error {
+// ignoreEnded turns the error that the session was already over into success.
+func (f *endRequest) ignoreEnded(why error) error {
 	if errors.Is(why, errEnded) || errors.Is(why, ErrSessionExpired) && !errors.Is(why, ReasonClosed) && !errors.Is(why, ReasonTakenOver) {
 		return nil
 	}
-	return ofSession(f.op, "", why)
+	return sessionError(f.op, "", why)
 }
 
 // decidedLocked implements decider.
-func (f *farewell) decidedLocked(d decision) {
+func (f *endRequest) decidedLocked(d decision) {
 	switch {
 	case d.err != nil:
-		f.tellLocked(f.tolerate(d.err))
+		f.notifyLocked(f.ignoreEnded(d.err))
 	case d.answer.GetDone() == nil:
-		f.tellLocked(unexpected(f.op, "", d.answer))
+		f.notifyLocked(unexpected(f.op, "", d.answer))
 	default:
-		f.session.endLocked(f.session.overLocked())
-		f.tellLocked(nil)
+		f.session.endLocked(f.session.endedErrorLocked())
+		f.notifyLocked(nil)
 	}
 }

@@ -190,11 +190,11 @@ func (e *Error) text() string {
 	return b.String()
 }
 
-// prefix begins the texts of this package's errors. Within another text it says nothing.
+// prefix starts each error message of this package. Nested messages omit it.
 const prefix = "lockstep: "
 
-// unprefixed returns the text of an error for use within another text: without the prefix, also where the error quotes
-// those that it wraps. The same word in a path or a file's name stays. The text of nil is empty.
+// unprefixed returns the message of an error without the prefix, which it also removes from wrapped errors. The same
+// word in a path or a file's name stays. The text of nil is empty.
 func unprefixed(err error) string {
 	var wrapped []error
 	switch err := err.(type) { //nolint:errorlint // this walks the tree of errors
@@ -250,7 +250,7 @@ func invalid(op, format string, args ...any) error {
 // errReleased is the cause of a grant's context after its release.
 var errReleased = &Error{Err: ErrLost, Reason: ReasonReleased}
 
-// CompactedError tells a watch that it has missed events for good, and carries the state to
+// CompactedError tells a watch that it has missed events permanently, and carries the state to
 // continue from. The watch continues with the events after Position.
 type CompactedError struct {
 	// Oldest is the oldest position that the watch could have resumed after.

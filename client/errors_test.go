@@ -63,8 +63,8 @@ func TestErrorsNameThePackageOnce(t *testing.T) {
 		all = append(all, refused("acquire", "/a", &lockstepv1.Refusal{Reason: lockstepv1.Reason(reason)}))
 	}
 	for code := range lockstepv1.Code_name {
-		_, err := judge(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
-		all = append(all, ofOperation("acquire", "/a", err))
+		_, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(code)})
+		all = append(all, withOp("acquire", "/a", err))
 	}
 	once := func(err error) {
 		assert.Zero(t, strings.LastIndex(err.Error(), "lockstep: "), err.Error())

@@ -26,11 +26,11 @@ type Explanation struct {
 // ExplainedWaiter is a waiting request and what blocks it.
 type ExplainedWaiter struct {
 	WaiterInfo
-	// Blockers lists what must go before the request is granted.
+	// Blockers lists what must end before the request is granted.
 	Blockers []Blocker `json:"blockers"`
 	// More is set if there are more blockers than listed.
 	More bool `json:"more,omitempty"`
-	// Hidden is set if more blocks the request, which the caller may not see.
+	// Hidden is set if there are blockers that the caller may not see.
 	Hidden bool `json:"hidden,omitempty"`
 }
 
@@ -52,14 +52,14 @@ type Blocker struct {
 	Ahead *WaiterInfo `json:"ahead,omitempty"`
 }
 
-// Explain says why the first waiters of the lock at path wait. It returns up to most waiters, 1 to
-// MaxExplained. Errors are those of ListLocks.
-func (c *Client) Explain(ctx context.Context, path string, most int, opts ...ReadOption) (*Explanation, error) {
+// Explain says why the first waiters of the lock at path wait. It returns up to limit waiters, 1 to
+// MaxExplained. It returns the same errors as ListLocks.
+func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
 	options := readOptionsOf(opts)
-	if most < 1 || most > MaxExplained {
-		options.wrong = fmt.Sprintf("%d waiters are asked for: want 1 to %d", most, MaxExplained)
+	if limit < 1 || limit > MaxExplained {
+		options.wrong = fmt.Sprintf("%d waiters are asked for: want 1 to %d", limit, MaxExplained)
 	}
-	m := &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(most)}
+	m := &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(limit)}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}
 	x, err := read(ctx, c, "explain", path, options, frame, (*lockstepv1.NodeFrame).GetExplanation)
 	if err != nil {

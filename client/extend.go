@@ -10,18 +10,18 @@ import (
 	"lockstep/client/validity"
 )
 
-// extension is one request to move the end of a hold. It goes on when its caller stops waiting, because it can do no harm.
+// extension is one request to move the end of a hold. It continues when its caller stops waiting, because it can do no harm.
 type extension struct {
 	request
 	held *held
 }
 
-// Extend moves the end of a hold (see WithHold): the service ends the grant after d from now on, 1 ms to 30 days, and
+// Extend moves the end of a hold (see WithHold): the service ends the grant d from now, where d is 1 ms to 30 days, and
 // the client treats it as valid for slightly less. Extend never shortens a hold. It changes nothing if the grant may
 // last longer already, or has no limit. Token and floor stay as they are, and the grant still ends with its session.
 // The new end applies to all acquisitions of the owner. Extend is safe for concurrent use.
 //
-// HeldUntil and the end of Context move when the answer arrives. Until then the old end counts, so call Extend well
+// HeldUntil and the end of Context move when the answer arrives. Until then the old end applies, so call Extend well
 // before it. If the old end passes first, the context ends and stays ended. The grant is then valid again if the
 // request has reached the service in time, and Context returns a new one.
 //
@@ -39,7 +39,9 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	const op = "extend"
 	s, h := g.session, g.held
 	s.mu.Lock()
-	token, over, why := h.info.Token, g.release != nil || h.lowered != nil, h.lowered
+	token := h.info.Token
+	over := g.release != nil || h.endCause != nil
+	why := h.endCause
 	s.mu.Unlock()
 	switch {
 	case d <= 0:
@@ -49,7 +51,7 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	case errors.Is(context.Cause(ctx), ErrLost) && !g.Held(): // ctx is the grant's, and the service has yet to report the end
 		return &Error{Op: op, Path: h.path, Err: ErrLost, Cause: cause(ctx)}
 	case ctx.Err() != nil:
-		return &Error{Op: op, Path: h.path, Err: ErrUnavailable, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
+		return notSent(ctx, op, h.path, ErrUnavailable)
 	}
 	x := &extension{held: h}
 	x.init(s, op, h.path, x)
@@ -69,20 +71,21 @@ func (x *extension) decidedLocked(d decision) {
 	case d.err != nil:
 	case granted == nil:
 		d.err = unexpected(x.op, x.path, d.answer)
-	case h.lowered != nil:
-		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and the grant has ended since", Cause: h.lowered}
+	case h.endCause != nil:
+		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and the grant has ended since", Cause: h.endCause}
 	case h.capped:
 		d.err = x.applyLocked(time.Duration(granted.GetHoldRemainingNs()))
 	}
-	x.tellLocked(d.err)
+	x.notifyLocked(d.err)
 }
 
-// applyLocked relies on what remained of the hold when the log decided the request. That was after its first sending, also
-// if this is the answer to a later one. The validity that the client has had stays safe, too, because holds only grow.
+// applyLocked relies on what remained of the hold when the log decided the request. That was after its first sending,
+// even if this is the answer to a later one. The validity that the client has had stays safe, too, because holds only
+// grow.
 func (x *extension) applyLocked(remaining time.Duration) error {
 	h, now := x.held, x.session.client.now()
 	h.hold = validity.Later(h.hold, validity.Since(x.first, validity.HoldLength(remaining)), now)
-	x.session.lookLocked(now)
+	x.session.refreshLocked(now)
 	if h.hold.Remaining(now) <= 0 {
 		return &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and had ended again when the answer arrived"}
 	}

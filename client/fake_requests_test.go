@@ -193,7 +193,7 @@ func (o *fakeStream) sequenced(h *lockstepv1.RequestHeader, do func(*fakeSession
 	if h.GetSequence() <= x.acked {
 		return refusal(lockstepv1.Reason_REASON_SEQUENCE_ACKNOWLEDGED)
 	}
-	if h.GetSequence() > x.acked+MaxOutstanding {
+	if h.GetSequence() > x.acked+maxOutstanding {
 		return refusal(lockstepv1.Reason_REASON_SEQUENCE_WINDOW)
 	}
 	if a := x.answers[h.GetSequence()]; a != nil {

@@ -57,9 +57,9 @@ func (f *feed) receive(frame *lockstepv1.NodeFrame, from *conn) (applied bool) {
 	return true
 }
 
-// placeOf returns the position of an answer that reports a change of grants or waits, and nil for other frames. Such an
+// positionOf returns the position of an answer that reports a change of grants or waits, and nil for other frames. Such an
 // answer only counts at its place among the events.
-func placeOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
+func positionOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
 	return cmp.Or(f.GetGranted().GetPosition(), f.GetReleased().GetPosition(), f.GetQueued().GetPosition(), f.GetCancelled().GetPosition())
 }
 
@@ -67,7 +67,7 @@ func placeOf(f *lockstepv1.NodeFrame) *lockstepv1.Position {
 func (f *feed) answerLocked(frame *lockstepv1.NodeFrame, from *conn) {
 	s := f.session
 	// An earlier answer is repeated, or is part of the state. Its grants may have ended since.
-	if at := position(placeOf(frame)); at.Compare(f.seen) >= 0 {
+	if at := position(positionOf(frame)); at.Compare(f.seen) >= 0 {
 		f.seen = at
 		if granted := frame.GetGranted(); granted != nil {
 			s.grants.adopt(s, grantInfo(granted.GetGrant()))
@@ -119,7 +119,7 @@ func (f *feed) eventLocked(e *lockstepv1.Event) {
 		}
 	case lockstepv1.EventKind_EVENT_KIND_SESSION_EXPIRED, lockstepv1.EventKind_EVENT_KIND_SESSION_ENDED,
 		lockstepv1.EventKind_EVENT_KIND_SESSION_GONE:
-		s.endLocked(s.overLocked())
+		s.endLocked(s.endedErrorLocked())
 	}
 }
 

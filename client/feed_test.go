@@ -140,7 +140,7 @@ func TestGrantBehindATimeout(t *testing.T) {
 		session := s.connect(t, "c").session(t, WithTTL(time.Minute))
 		ctx, giveUp := context.WithCancel(t.Context())
 		waiting := inBackground(ctx, session.Lock("/a"))
-		s.net.SetLatency("n1", "c", cancelPatience*3/2)
+		s.net.SetLatency("n1", "c", cancelTimeout*3/2)
 		require.NoError(t, inTheWay.Release(t.Context()))
 		giveUp()
 		require.ErrorIs(t, (<-waiting).err, ErrOutcomeUnknown)

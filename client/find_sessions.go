@@ -7,8 +7,8 @@ import (
 	lockstepv1 "lockstep/api/lockstep/v1"
 )
 
-// foundAtOnce is how many sessions one request asks for. About so many fit into an answer.
-const foundAtOnce = 500
+// maxSessionsPerRequest is how many sessions one request asks for. About that many fit into an answer.
+const maxSessionsPerRequest = 500
 
 // FindSessions returns the sessions and leases with these numbers, such as the holders of some locks, in ascending order. It leaves
 // out those that have ended, and those that the client may not see. Several hundred numbers take several reads.
@@ -23,7 +23,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...Read
 	slices.Sort(rest)
 	var found []SessionInfo
 	for rest = slices.Compact(rest); len(rest) > 0; {
-		asked := rest[:min(len(rest), foundAtOnce)]
+		asked := rest[:min(len(rest), maxSessionsPerRequest)]
 		m := &lockstepv1.ListSessions{
 			Consistency: options.consistency(), Limit: options.page, After: asked[0] - 1, Only: asked, WithoutLeases: options.noLeases,
 		}
@@ -35,7 +35,7 @@ func (c *Client) FindSessions(ctx context.Context, ids []SessionID, opts ...Read
 		answered := len(asked)
 		for _, s := range l.GetSessions() {
 			at, is := slices.BinarySearch(asked, s.GetSession())
-			if is { // nodes of earlier versions send the others, too
+			if is { // ignore sessions that were not requested
 				found, at = append(found, sessionInfo(s)), at+1
 			}
 			if l.GetMore() {

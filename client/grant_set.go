@@ -46,7 +46,7 @@ func (g *grantSet) remove(h *held) {
 func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 	h := g.at(info.Owner, info.Path)
 	if h != nil && h.info.holding() == info.holding() {
-		if info.Token > h.info.Token { // otherwise a conversion that is under way may have reduced the mode
+		if info.Token > h.info.Token { // otherwise a conversion that is in progress may have reduced the mode
 			h.info = info
 		}
 		return h
@@ -63,7 +63,7 @@ func (g *grantSet) adopt(s *Session, info GrantInfo) *held {
 func (g *grantSet) acquisitions() []*Grant {
 	var all []*Grant
 	for _, h := range g.byLock {
-		if h.lowered == nil {
+		if h.endCause == nil {
 			all = append(all, h.handles...)
 		}
 	}

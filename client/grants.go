@@ -99,16 +99,16 @@ func (g *Grants) Validate(ctx context.Context) error {
 }
 
 // Release releases all of the grants. Each grant becomes invalid here before its request is sent,
-// and others may be granted one lock before another is released. The error joins those of
+// and others may be granted one lock before another is released. It joins the errors of
 // Grant.Release, with ReasonNotHeld for a grant that was lost or released before.
 func (g *Grants) Release(ctx context.Context) error {
-	told := make([]chan error, len(g.grants))
+	done := make([]chan error, len(g.grants))
 	for i, one := range g.grants {
-		told[i] = one.beginRelease()
+		done[i] = one.beginRelease()
 	}
 	var all error
 	for i, one := range g.grants {
-		all = errors.Join(all, one.awaitRelease(ctx, told[i]))
+		all = errors.Join(all, one.awaitRelease(ctx, done[i]))
 	}
 	return all
 }

@@ -2,14 +2,15 @@ package client
 
 import "time"
 
-// widestGrid is the distance between the times of day at which clients send heartbeats. Waking up costs a leader more than a
-// heartbeat does, and so does the quorum check. Clients whose clocks agree share both. A wrong clock only loses this saving.
-const widestGrid = 250 * time.Millisecond
+// maxGridInterval is the largest interval of the wall-clock grid to which clients align their heartbeats. Waking up
+// costs a leader more than a heartbeat does, and so does the quorum check. Clients whose clocks agree share both. A
+// wrong clock only loses this saving.
+const maxGridInterval = 250 * time.Millisecond
 
 // untilBeat returns the time from wall to the next heartbeat: interval, or up to interval/bundleSlack less to meet the grid. Each finer
 // grid contains the wider ones.
 func untilBeat(wall time.Time, interval time.Duration) time.Duration {
-	grid := widestGrid
+	grid := maxGridInterval
 	for grid > interval/bundleSlack {
 		grid /= 2
 	}

@@ -14,10 +14,10 @@ func TestProp_HeartbeatsMeetOnAGridAndAreNeverLate(t *testing.T) {
 		interval := time.Duration(rapid.Int64Range(1, int64(time.Hour)).Draw(t, "interval"))
 		require.LessOrEqual(t, untilBeat(wall, interval), interval)
 		require.GreaterOrEqual(t, untilBeat(wall, interval), interval-interval/bundleSlack)
-		require.Zero(t, wall.Add(untilBeat(wall, 2*time.Second+interval)).Nanosecond()%int(widestGrid))
+		require.Zero(t, wall.Add(untilBeat(wall, 2*time.Second+interval)).Nanosecond()%int(maxGridInterval))
 
 		require.Positive(t, untilSweep(wall))
 		require.LessOrEqual(t, untilSweep(wall), sweepInterval)
-		require.EqualValues(t, widestGrid/2, wall.Add(untilSweep(wall)).Nanosecond()%int(widestGrid))
+		require.EqualValues(t, maxGridInterval/2, wall.Add(untilSweep(wall)).Nanosecond()%int(maxGridInterval))
 	})
 }

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// beatRetryFirst is the first upper bound of the pauses after a heartbeat that was not
+	// minHeartbeatBackoff is the first upper bound of the pauses after a heartbeat that was not
 	// acknowledged. The last one is the session's heartbeat interval.
-	beatRetryFirst = 50 * time.Millisecond
+	minHeartbeatBackoff = 50 * time.Millisecond
 	// bundleSlack determines which other heartbeats are sent in the same frame: those due within
 	// interval/bundleSlack.
 	bundleSlack = 8
@@ -48,14 +48,14 @@ func (b *beats) oldest() (sent time.Time, owed bool) {
 	return sent, owed
 }
 
-// mostHeartbeatsPerTTL limits the heartbeats of a session whose grace period is nearly its whole
+// maxHeartbeatsPerTTL limits the heartbeats of a session whose grace period is nearly its whole
 // TTL.
-const mostHeartbeatsPerTTL = 20
+const maxHeartbeatsPerTTL = 20
 
 // heartbeatInterval returns the time between two heartbeats. A session with a long grace period
 // needs more of them to stay valid from one to the next.
 func heartbeatInterval(ttl, grace time.Duration) time.Duration {
-	return max(min(ttl/HeartbeatsPerTTL, (ttl-grace)/2), ttl/mostHeartbeatsPerTTL)
+	return max(min(ttl/heartbeatsPerTTL, (ttl-grace)/2), ttl/maxHeartbeatsPerTTL)
 }
 
 // kickLocked wakes the heartbeat loop early.
@@ -74,7 +74,7 @@ func (c *conn) beatLoop() {
 	for {
 		due, next := c.due(mono.Now())
 		for len(due) > 0 {
-			n := min(len(due), MaxHeartbeatsPerBundle)
+			n := min(len(due), maxHeartbeatsPerBundle)
 			if err := c.beat(due[:n]); err != nil {
 				c.close(fmt.Errorf("heartbeats to %s: %w", c.address, err))
 				return
@@ -130,7 +130,7 @@ func (c *conn) beat(sessions []*Session) error {
 	b := c.beats
 	b.lastID++
 	id := b.lastID
-	delete(b.bundles, b.lastID-MaxBundlesInFlight)
+	delete(b.bundles, b.lastID-maxBundlesInFlight)
 	b.bundles[b.lastID] = bundle{stamp: l.client.stamp(), from: l.client.now(), sessions: sessions}
 	l.mu.Unlock()
 	return c.sendBeats(id, heartbeats)
@@ -152,7 +152,7 @@ func (c *conn) sendBeats(id uint64, heartbeats []*lockstepv1.Heartbeat) error {
 
 // readBeats handles answers until the stream fails.
 func (c *conn) readBeats(ch *channel) error {
-	w, err := ch.welcomed()
+	w, err := ch.readWelcome()
 	if err != nil {
 		return err
 	}
@@ -167,12 +167,12 @@ func (c *conn) readBeats(ch *channel) error {
 		if err := transport.ReadMessage(ch.frames, reply); err != nil {
 			return err
 		}
-		c.replied(reply)
+		c.handleReply(reply)
 	}
 }
 
-// replied handles the answer to one bundle.
-func (c *conn) replied(reply *lockstepv1.NodeFrame) {
+// handleReply handles the answer to one bundle.
+func (c *conn) handleReply(reply *lockstepv1.NodeFrame) {
 	if c.pong(reply.GetId()) {
 		return
 	}
@@ -192,7 +192,7 @@ func (c *conn) replied(reply *lockstepv1.NodeFrame) {
 				l.rebind(s, c)
 			}
 		}
-		l.beatAgain(c, p, b.sessions...)
+		l.retryHeartbeats(c, p, b.sessions...)
 		return
 	}
 	byID := make(map[SessionID]*Session, len(b.sessions))
@@ -201,13 +201,13 @@ func (c *conn) replied(reply *lockstepv1.NodeFrame) {
 	}
 	for _, r := range reply.GetHeartbeatReply().GetResults() {
 		if s := byID[SessionID(r.GetSession())]; s != nil {
-			c.judged(s, b, r)
+			c.handleResult(s, b, r)
 		}
 	}
 }
 
-// judged handles the result of one heartbeat.
-func (c *conn) judged(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
+// handleResult handles the result of one heartbeat.
+func (c *conn) handleResult(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
 	l := c.link
 	switch r.GetState() {
 	case lockstepv1.HeartbeatResult_STATE_ALIVE:
@@ -224,7 +224,7 @@ func (c *conn) judged(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
 		l.mu.Unlock()
 	case lockstepv1.HeartbeatResult_STATE_GONE:
 		s.mu.Lock()
-		why := s.overLocked()
+		why := s.endedErrorLocked()
 		s.mu.Unlock()
 		s.over(why)
 	case lockstepv1.HeartbeatResult_STATE_SUPERSEDED:
@@ -232,21 +232,21 @@ func (c *conn) judged(s *Session, b bundle, r *lockstepv1.HeartbeatResult) {
 		s.over(errTakenOver())
 	case lockstepv1.HeartbeatResult_STATE_NOT_BOUND:
 		l.rebind(s, c)
-		l.beatAgain(c, nil, s)
+		l.retryHeartbeats(c, nil, s)
 	case lockstepv1.HeartbeatResult_STATE_UNDECIDED, lockstepv1.HeartbeatResult_STATE_UNSPECIFIED:
-		l.beatAgain(c, nil, s)
+		l.retryHeartbeats(c, nil, s)
 	default:
 		// A result of a later version acknowledges nothing.
-		l.beatAgain(c, nil, s)
+		l.retryHeartbeats(c, nil, s)
 	}
 }
 
-// beatAgain schedules new heartbeats early for sessions whose heartbeats were not acknowledged.
-func (l *link) beatAgain(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
+// retryHeartbeats schedules new heartbeats early for sessions whose heartbeats were not acknowledged.
+func (l *link) retryHeartbeats(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
 	l.mu.Lock()
 	now := l.client.mono().Now()
 	for _, s := range sessions {
-		soon := max(pause(s.beatTries, min(beatRetryFirst, s.interval), s.interval, l.client.rng.draw), time.Duration(p.GetRetryAfterNs()))
+		soon := max(pause(s.beatTries, min(minHeartbeatBackoff, s.interval), s.interval, l.client.rng.draw), time.Duration(p.GetRetryAfterNs()))
 		s.beatTries++
 		if at := now.Add(soon); at.Before(s.nextBeat) {
 			s.nextBeat = at
@@ -254,5 +254,5 @@ func (l *link) beatAgain(c *conn, p *lockstepv1.Problem, sessions ...*Session) {
 	}
 	c.kickLocked()
 	l.mu.Unlock()
-	l.troubled(c, p)
+	l.handleProblem(c, p)
 }

@@ -23,8 +23,8 @@ type held struct {
 	// until the client knows the remaining time.
 	capped, holdKnown bool
 	hold              validity.Span
-	// lowered is why the grant is invalid for good in this process, nil while it is not.
-	lowered error
+	// endCause is why the grant is invalid permanently in this process, nil while it is not.
+	endCause error
 	// revocation is the number of the revocation that is being answered, 0 if there is none.
 	revocation uint64
 	// revoker is the operator who revoked the grant, nil if unknown.
@@ -35,10 +35,10 @@ type held struct {
 	cancel     context.CancelCauseFunc
 }
 
-// leftLocked returns how much longer the grant is valid.
-func (h *held) leftLocked(now validity.Reading) time.Duration {
+// remainingLocked returns how much longer the grant is valid.
+func (h *held) remainingLocked(now validity.Reading) time.Duration {
 	s := h.session
-	if s.cause != nil || s.resigned || h.lowered != nil || !h.holdKnown {
+	if s.cause != nil || s.ending || h.endCause != nil || !h.holdKnown {
 		return 0
 	}
 	left := s.lifetime.grantSpan.Remaining(now)
@@ -48,8 +48,8 @@ func (h *held) leftLocked(now validity.Reading) time.Duration {
 	return min(left, h.hold.Remaining(now))
 }
 
-// ranOutLocked returns why the validity of the grant has ended.
-func (h *held) ranOutLocked(now validity.Reading) *Error {
+// expiryErrorLocked returns why the validity of the grant has ended.
+func (h *held) expiryErrorLocked(now validity.Reading) *Error {
 	e := h.lost("no heartbeat was acknowledged in time")
 	e.Cause = h.session.cause
 	if h.capped && h.hold.Remaining(now) <= 0 {
@@ -75,14 +75,16 @@ type holdQuery struct {
 func (h *held) askForHoldLocked() {
 	probe.Reached(probe.ClientAskedWhatRemains)
 	s, q := h.session, &holdQuery{held: h}
-	q.asker, q.session, q.timed = q, s, true
+	q.handler = q
+	q.session = s
+	q.timed = true
 	q.frame.Body = &lockstepv1.ClientFrame_Validate{Validate: &lockstepv1.Validate{
 		Session: uint64(s.id), Owner: uint64(h.owner), Path: h.path, Token: uint64(h.info.Token), ForHold: true,
 	}}
 	s.link.submit(&q.call)
 }
 
-// answered implements asker. If the grant has ended, an event says so.
+// answered implements handler. If the grant has ended, an event says so.
 func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
 	s, h := q.session, q.held
 	s.mu.Lock()
@@ -93,13 +95,13 @@ func (q *holdQuery) answered(_ *call, f *lockstepv1.NodeFrame, _ error) {
 	}
 }
 
-// overdue implements asker: the grant is not valid without the answer.
+// overdue implements handler: the grant is not valid without the answer.
 func (q *holdQuery) overdue(*call) bool { return false }
 
 // contextLocked returns the grant's context. It creates a new one if the grant has become valid
 // again.
 func (h *held) contextLocked(now validity.Reading) context.Context {
-	valid := h.leftLocked(now) > 0
+	valid := h.remainingLocked(now) > 0
 	if h.ctx == nil || valid && h.ctx.Err() != nil {
 		h.ctx, h.cancel = context.WithCancelCause(context.Background())
 		h.session.grants.watched[h] = struct{}{}
@@ -107,10 +109,10 @@ func (h *held) contextLocked(now validity.Reading) context.Context {
 	switch {
 	case valid:
 		h.session.armLocked(now)
-	case h.lowered != nil:
-		h.invalidateLocked(h.lowered)
+	case h.endCause != nil:
+		h.invalidateLocked(h.endCause)
 	default:
-		h.invalidateLocked(h.ranOutLocked(now))
+		h.invalidateLocked(h.expiryErrorLocked(now))
 	}
 	return h.ctx
 }
@@ -123,10 +125,10 @@ func (h *held) invalidateLocked(why error) {
 	}
 }
 
-// lowerLocked ends the grant's validity for good. Acquires that still wait for the grant to become
+// endValidityLocked ends the grant's validity permanently. Acquires that still wait for the grant to become
 // valid fail with why.
-func (h *held) lowerLocked(why error) {
-	h.lowered = cmp.Or(h.lowered, why)
+func (h *held) endValidityLocked(why error) {
+	h.endCause = cmp.Or(h.endCause, why)
 	h.invalidateLocked(why)
 	if len(h.handles) > 0 {
 		h.session.wakeLocked()
@@ -136,7 +138,7 @@ func (h *held) lowerLocked(why error) {
 // loseLocked handles a grant that has ended.
 func (h *held) loseLocked(why error) {
 	h.session.grants.remove(h)
-	h.lowerLocked(why)
+	h.endValidityLocked(why)
 }
 
 // endedLocked handles the event that the grant has ended. by is nil unless an operator ended it at once.

@@ -108,11 +108,11 @@ type SessionInfo struct {
 	Left bool `json:"left,omitempty"`
 	// Heard is how long ago the leader received the last heartbeat. 0: the node that answered does not know.
 	Heard time.Duration `json:"heard_ns,omitempty"`
-	// Requests is how many requests for the session arrived in a second lately, and Address where they come from. Only the
+	// Requests is the session's recent request rate per second, and Address is the address of its client. Only the
 	// leader knows them.
 	Requests float64 `json:"requests_per_second,omitempty"`
 	Address  string  `json:"address,omitempty"`
-	// Lease is set if this is no session, but a lease. TTL is then 0 if the lease lasts until it is released.
+	// Lease is set if this describes a lease, not a session. TTL is then 0 if the lease lasts until it is released.
 	Lease bool `json:"lease,omitempty"`
 }
 
@@ -138,14 +138,15 @@ type ReadInfo struct {
 	clocks []clockMark
 }
 
-// clockMark is a moment from which on log time and the leader's clock have advanced together.
+// clockMark is a moment since which log time and the leader's clock have advanced together.
 type clockMark struct {
 	from LogTime
 	at   time.Time
 }
 
-// At returns the time of day at a log time of this answer, by the clock of the leader. It is zero if the node does not know.
-// If log time stood still then, because there was no leader, it is the beginning of that time: what is asked for happened before.
+// At returns the time of day at a log time of this answer, by the clock of the leader. It is zero if the node does not
+// know. If log time stood still then, because there was no leader, At returns the start of that pause, because the
+// event happened before it.
 func (r *ReadInfo) At(t LogTime) time.Time {
 	if len(r.clocks) == 0 {
 		return time.Time{}
@@ -165,7 +166,7 @@ func (r *ReadInfo) Passed(from, to LogTime) time.Duration {
 	return max(to.Sub(from), r.At(to).Sub(r.At(from)))
 }
 
-// EndReason is why a grant or a wait ended. The numbers are those of lockstep.v1.EndReason.
+// EndReason is why a grant or a wait ended. The values match lockstep.v1.EndReason.
 //
 //lockstep:words End
 type EndReason uint8
@@ -205,7 +206,7 @@ func (r EndReason) String() string {
 // MarshalText implements encoding.TextMarshaler.
 func (r EndReason) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// EventKind is the kind of a change. The numbers are those of lockstep.v1.EventKind.
+// EventKind is the kind of a change. The values match lockstep.v1.EventKind.
 //
 //lockstep:enum Event
 type EventKind uint8

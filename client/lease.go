@@ -28,14 +28,14 @@ type Lease struct {
 	over bool
 }
 
-// endless is the validity of a lease without a TTL.
-const endless = 100 * 365 * 24 * time.Hour
+// unlimitedValidity is the validity of a lease without a TTL.
+const unlimitedValidity = 100 * 365 * 24 * time.Hour
 
 // Lease returns a handle on the lease with a secret, which any process may have acquired. It does not contact the service: the
 // handle knows no grants, and is not held, until Extend has succeeded.
 func (c *Client) Lease(secret string) *Lease { return &Lease{client: c, secret: secret} }
 
-// Secret returns the text with which anybody can extend and release the lease, also over HTTP.
+// Secret returns the string with which anybody can extend and release the lease, also over HTTP.
 func (l *Lease) Secret() string { return l.secret }
 
 // String names the first lock and its token, so that logs never get the secret.
@@ -80,7 +80,7 @@ func (l *Lease) HeldUntil() time.Time {
 	return until(now, l.span.Remaining(now))
 }
 
-// Extend lets the lease last for at least ttl from now on. 0 stands for the TTL with which it was acquired. Extend
+// Extend lets the lease last for at least ttl from now. 0 means the TTL with which it was acquired. Extend
 // never shortens a lease, and never revives one.
 //
 // HeldUntil stays accurate after an error.
@@ -110,15 +110,15 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 //   - [ErrUnavailable]: no leader answered in time. Retry: a repeated release succeeds for 30 seconds.
 //   - [ErrLost]: the lease had ended in another way, or long ago.
 func (l *Lease) Release(ctx context.Context) error {
-	if wrongText("the secret", l.secret) != "" {
+	if checkString("the secret", l.secret) != "" {
 		return errSecret("release")
 	}
-	_, err := ask(ctx, l.client.links[0], l.letGo(), (*lockstepv1.NodeFrame).GetDone)
+	_, err := ask(ctx, l.client.links[0], l.beginRelease(), (*lockstepv1.NodeFrame).GetDone)
 	return err
 }
 
-// letGo ends the validity, and returns the release.
-func (l *Lease) letGo() *query {
+// beginRelease ends the validity, and returns the release.
+func (l *Lease) beginRelease() *query {
 	q := leaseQuery("release", l.first().Path)
 	q.frame.Body = &lockstepv1.ClientFrame_ReleaseLease{ReleaseLease: &lockstepv1.ReleaseLease{Secret: []byte(l.secret)}}
 	l.mu.Lock()
@@ -139,7 +139,7 @@ func errSecret(op string) error { return invalid(op, "the secret must be a text 
 // learn asks for the state of the lease, and reports whether it waits. The service has measured the remaining time after the first
 // sending of this request, so the validity counts from there.
 func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
-	if wrongText("the secret", l.secret) != "" {
+	if checkString("the secret", l.secret) != "" {
 		return false, errSecret(q.op)
 	}
 	answer, err := ask(ctx, l.client.links[0], q, (*lockstepv1.NodeFrame).GetLeased)
@@ -153,7 +153,7 @@ func (l *Lease) learn(ctx context.Context, q *query) (waits bool, err error) {
 	for _, g := range answer.GetAnd() {
 		l.grants = append(l.grants, grantInfo(g))
 	}
-	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), endless)
+	remaining := cmp.Or(time.Duration(answer.GetHoldRemainingNs()), unlimitedValidity)
 	l.span = validity.Later(l.span, validity.Since(q.first, validity.HoldLength(remaining)), l.client.now())
 	return false, nil
 }

@@ -18,8 +18,8 @@ const (
 	// NoTTL is the TTL of a lease that only a release or an operator ends.
 	NoTTL time.Duration = -1
 
-	// awaitPatience is longer than a node keeps an AwaitLease, and half of the time for which a lease keeps its place.
-	awaitPatience = 5 * time.Second
+	// awaitTimeout is longer than a node keeps an AwaitLease, and half of the time for which a lease keeps its place.
+	awaitTimeout = 5 * time.Second
 )
 
 // LeaseRequest describes a lease. Only Path is required.
@@ -27,15 +27,15 @@ type LeaseRequest struct {
 	Path string
 	// And names further locks, in any order. The lease gets all of its locks or none.
 	And []LockRequest
-	// TTL is how long the lease lasts unless it is extended: 1 ms to 30 days, or NoTTL. 0 stands for DefaultLeaseTTL.
+	// TTL is how long the lease lasts unless it is extended: 1 ms to 30 days, or NoTTL. 0 means DefaultLeaseTTL.
 	TTL time.Duration
 	// Value, if not empty, is the value of the lock at Path while the lease lasts. That lock must be exclusive.
 	Value []byte
-	// IfVersion, if not nil, is the version that the value at Path must have. The version 0 stands for no value.
+	// IfVersion, if not nil, is the version that the value at Path must have. The version 0 means no value.
 	IfVersion *Version
-	// Secret is 16 to 256 random bytes of text, new for each attempt. If it is empty, the client draws it.
+	// Secret is a random string of 16 to 256 bytes, new for each attempt. If it is empty, the client generates it.
 	Secret string
-	// Label is a text that listings show. The default is Config.Agent.
+	// Label is a string that listings show. The default is Config.Agent.
 	Label string
 }
 
@@ -62,7 +62,7 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 		return nil, err
 	}
 	if ctx.Err() != nil {
-		return nil, notAsked(ctx, "acquire", r.Path, ErrTimeout)
+		return nil, notSent(ctx, "acquire", r.Path, ErrTimeout)
 	}
 	l := c.Lease(r.Secret)
 	if err := l.acquire(ctx, r.message(&options)); err != nil {
@@ -73,9 +73,9 @@ func (c *Client) AcquireLease(ctx context.Context, r LeaseRequest, opts ...LockO
 
 // check refuses what would not fit into a frame, or would be ignored. The service checks the rest.
 func (r *LeaseRequest) check(o *lockOptions) error {
-	wrong := cmp.Or(o.wrong, wrongText("the path", r.Path), wrongText("the label", r.Label))
+	wrong := cmp.Or(o.wrong, checkString("the path", r.Path), checkString("the label", r.Label))
 	for _, other := range r.And {
-		wrong = cmp.Or(wrong, wrongText("the path", other.Path))
+		wrong = cmp.Or(wrong, checkString("the path", other.Path))
 	}
 	switch {
 	case wrong != "":
@@ -135,7 +135,7 @@ func (l *Lease) acquire(ctx context.Context, m *lockstepv1.AcquireLease) error {
 
 // await returns when it is time to repeat the request.
 func (l *Lease) await(ctx context.Context) {
-	ctx, cancel := l.client.withTimeout(ctx, awaitPatience)
+	ctx, cancel := l.client.withTimeout(ctx, awaitTimeout)
 	defer cancel()
 	q := newQuery("acquire", "")
 	q.frame.Body = &lockstepv1.ClientFrame_AwaitLease{AwaitLease: &lockstepv1.AwaitLease{Secret: []byte(l.secret)}}
@@ -144,14 +144,14 @@ func (l *Lease) await(ctx context.Context) {
 	}
 }
 
-// withdrawal is the release of a lease whose secret the caller may not know. So it goes on until it is answered.
+// withdrawal is the release of a lease whose secret the caller may not know. It is therefore retried until it is answered.
 type withdrawal struct{ *query }
 
 func (withdrawal) overdue(*call) bool { return false }
 
 func (l *Lease) releaseInBackground() *query {
-	q := l.letGo()
-	q.asker = withdrawal{q}
+	q := l.beginRelease()
+	q.handler = withdrawal{q}
 	l.client.links[0].submit(&q.call)
 	return q
 }
@@ -159,7 +159,7 @@ func (l *Lease) releaseInBackground() *query {
 // withdraw releases a lease whose request is unanswered, and returns the error of that request.
 func (l *Lease) withdraw(ctx context.Context, request *query) error {
 	q := l.releaseInBackground()
-	timer := l.client.mono().NewTimer(cancelPatience)
+	timer := l.client.mono().NewTimer(cancelTimeout)
 	defer timer.Stop()
 	var confirmed bool
 	select {

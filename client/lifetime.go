@@ -32,7 +32,9 @@ type lifetime struct {
 func (l *lifetime) extend(from validity.Reading, changed Position, now validity.Reading) {
 	span := validity.Since(from, validity.SessionLength(l.ttl, l.grace))
 	l.span = validity.Later(l.span, span, now)
-	l.pending, l.next, l.changed = true, span, changed
+	l.pending = true
+	l.next = span
+	l.changed = changed
 	if span.Remaining(now) <= 0 {
 		l.tooSlowAt = now.Mono
 	}
@@ -50,7 +52,9 @@ func (l *lifetime) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
 		if ttl > l.ttl {
 			probe.Reached(probe.ClientHeardOfALongerTTL)
 		}
-		l.ttl, l.grace, l.ttlVersion = ttl, grace, r.GetTtlVersion()
+		l.ttl = ttl
+		l.grace = grace
+		l.ttlVersion = r.GetTtlVersion()
 	}
 	ttl, grace = time.Duration(r.GetOfferedTtlNs()), time.Duration(r.GetOfferedGraceNs())
 	if ttl <= 0 || ttl >= l.ttl || r.GetTtlVersion() != l.ttlVersion || l.shortening {
@@ -69,7 +73,7 @@ func (l *lifetime) retime(r *lockstepv1.HeartbeatResult) (shortened bool) {
 func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lockstepv1.HeartbeatResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.cause != nil || s.resigned {
+	if s.cause != nil || s.ending {
 		return
 	}
 	if s.lifetime.retime(r) {
@@ -93,7 +97,7 @@ func (s *Session) acknowledged(from validity.Reading, stamp time.Duration, r *lo
 	}
 	s.lifetime.extend(from, changed, now)
 	if !s.catchUpLocked() {
-		s.lookLocked(now)
+		s.refreshLocked(now)
 	}
 }
 
@@ -105,6 +109,6 @@ func (s *Session) catchUpLocked() bool {
 	}
 	now := s.client.now()
 	l.pending, l.grantSpan = false, validity.Later(l.grantSpan, l.next, now)
-	s.lookLocked(now)
+	s.refreshLocked(now)
 	return true
 }

@@ -5,22 +5,22 @@ import "time"
 const (
 	// ProtocolVersion is the version of the protocol that this client speaks.
 	ProtocolVersion = 2
-	// MaxOutstanding is how many changing requests of one session may be unanswered. Further
+	// maxOutstanding is how many changing requests of one session may be unanswered. Further
 	// requests wait in the client. The service keeps as many answers.
-	MaxOutstanding = 64
+	maxOutstanding = 64
 	// MaxLocksAtOnce is the maximum number of locks in one request.
 	MaxLocksAtOnce = 64
-	// MaxOuters is the maximum number of owners inside of which a session runs.
+	// MaxOuters is the maximum number of outer owners of a session; see WithOuters.
 	MaxOuters = 16
-	// HeartbeatsPerTTL sets the heartbeat interval of a session to TTL/HeartbeatsPerTTL. The
+	// heartbeatsPerTTL sets the heartbeat interval of a session to TTL/heartbeatsPerTTL. The
 	// interval is shorter if a long grace period requires it.
-	HeartbeatsPerTTL = 5
-	// MaxHeartbeatsPerBundle limits the heartbeats in one frame. With more sessions, the client
+	heartbeatsPerTTL = 5
+	// maxHeartbeatsPerBundle limits the heartbeats in one frame. With more sessions, the client
 	// sends more frames.
-	MaxHeartbeatsPerBundle = 1024
-	// MaxBundlesInFlight is how many unanswered heartbeat frames a connection remembers. With more,
+	maxHeartbeatsPerBundle = 1024
+	// maxBundlesInFlight is how many unanswered heartbeat frames a connection remembers. With more,
 	// it treats the oldest one as lost.
-	MaxBundlesInFlight = 32
+	maxBundlesInFlight = 32
 	// MaxWatchBuffer is how many events are buffered for a slow consumer of one watch. When the
 	// buffer is full, the client stops the watch on the wire, and resumes it once the consumer has
 	// caught up. A slow consumer therefore does not delay others.
@@ -30,16 +30,16 @@ const (
 	MaxSessionEvents = 16
 	// MaxConnections bounds Config.Connections.
 	MaxConnections = 64
-	// MaxText limits the length of paths and labels so that no request exceeds the maximum frame
+	// maxStringBytes limits the length of paths and labels so that no request exceeds the maximum frame
 	// size. The service has lower limits.
-	MaxText = 4096
+	maxStringBytes = 4096
 	// MaxPageSize is the maximum number of items that a listing fetches at a time.
 	MaxPageSize = 10_000
 	// DefaultPageSize is the default number of items that a listing fetches at a time.
 	DefaultPageSize = 1_000
-	// FirstAutomaticOwner is the smallest owner ID that the client assigns to lock handles itself.
+	// firstAutomaticOwner is the smallest owner ID that the client assigns to lock handles itself.
 	// Applications can choose from the smaller ones.
-	FirstAutomaticOwner OwnerID = 1 << 32
+	firstAutomaticOwner OwnerID = 1 << 32
 )
 
 const (
@@ -51,12 +51,12 @@ const (
 	leaderCheckInterval = 10 * time.Second
 	// hedgeDelay is how long a dial may take before the next endpoint is tried in parallel.
 	hedgeDelay = 300 * time.Millisecond
-	// cancelPatience is how long an acquire whose context ended waits for the answer to its
+	// cancelTimeout is how long an acquire whose context ended waits for the answer to its
 	// cancellation. After that it returns with an unknown outcome.
-	cancelPatience = time.Second
+	cancelTimeout = time.Second
 	// maxAgent is the maximum length of Config.Agent: the service's limit for the labels of sessions.
 	maxAgent = 256
-	// statusPatience is how long a node may take to answer a status request, which includes a
+	// statusTimeout is how long a node may take to answer a status request, which includes a
 	// quorum check.
-	statusPatience = 5 * time.Second
+	statusTimeout = 5 * time.Second
 )

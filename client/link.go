@@ -41,12 +41,12 @@ type link struct {
 	closed  bool
 	// why is the reason for having no connection.
 	why error
-	// barred is why most nodes have refused this client for a while, or nil. barredSince is when they began.
-	barred      error
-	barredSince time.Time
-	retryAt     time.Time
-	retryTimer  clockwork.Timer
-	readied     bool
+	// rejected is why most nodes have refused this client for a while, or nil. rejectedSince is when they began.
+	rejected      error
+	rejectedSince time.Time
+	retryAt       time.Time
+	retryTimer    clockwork.Timer
+	readied       bool
 
 	seeking bool
 	// missed means that the last search from this connection did not find the leader where a node had said.
@@ -121,11 +121,13 @@ func (l *link) guard(c *conn) *conn {
 
 // adopt makes c the link's connection and sends the waiting calls on it.
 func (l *link) adopt(c *conn) {
-	l.client.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.carrier.Peer().Transport, "link", l.index)
+	l.client.log.Info("connected", "node", c.node(), "address", c.address, "transport", c.raw.Peer().Transport, "link", l.index)
 	l.mu.Lock()
 	l.missed = false
 	now := l.client.mono().Now()
-	l.conn, l.why, c.heard = c, nil, now
+	l.conn = c
+	l.why = nil
+	c.heard = now
 	l.noteRoundLocked(nil)
 	l.checkAt = now.Add(leaderCheckInterval)
 	c.beats, c.read = newBeats(), make(chan struct{})
@@ -185,28 +187,28 @@ func (l *link) drop(c *conn, why error) (useful bool) {
 }
 
 // submit sends the call as soon as possible. It may be called with Session.mu held, because it
-// never calls the asker.
+// never calls the handler.
 func (l *link) submit(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if c.link == nil { // a request has it from the start, and others may read it
 		c.link = l
 	}
-	if patience := l.client.cfg.RequestTimeout; patience > 0 && !c.oneConn {
-		c.deadline = l.client.mono().Now().Add(patience)
+	if timeout := l.client.cfg.RequestTimeout; timeout > 0 && !c.oneConn {
+		c.deadline = l.client.mono().Now().Add(timeout)
 	}
 	if l.closed {
 		c.settled = true
-		go c.asker.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+		go c.handler.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 		return
 	}
-	if !l.strandedLocked(c) && !l.sendLocked(c) {
+	if !l.failOrphanLocked(c) && !l.sendLocked(c) {
 		l.waiting = append(l.waiting, c)
 	}
 }
 
-// strandedLocked ends a call that was submitted after its session had ended.
-func (l *link) strandedLocked(c *call) bool {
+// failOrphanLocked ends a call that was submitted after its session had ended.
+func (l *link) failOrphanLocked(c *call) bool {
 	s := c.session
 	if s == nil || l.sessions[s.id] == s {
 		return false
@@ -216,7 +218,7 @@ func (l *link) strandedLocked(c *call) bool {
 		s.mu.Lock()
 		why := s.cause
 		s.mu.Unlock()
-		c.asker.answered(c, nil, why)
+		c.handler.answered(c, nil, why)
 	}()
 	return true
 }
@@ -321,7 +323,7 @@ func (l *link) close() []*Session {
 	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 	for _, c := range orphans {
-		c.asker.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
+		c.handler.answered(c, nil, &Error{Err: ErrUnavailable, Reason: ReasonClosed})
 	}
 	l.watches.close()
 	return sessions
@@ -342,7 +344,9 @@ func (l *link) forget(s *Session) []*call {
 func (l *link) settleAllLocked(s *Session) (calls []*call) {
 	settles := func(c *call) bool {
 		if c.session == s && !c.settled {
-			c.settled, c.uncertain, c.conn = true, c.uncertain || c.conn != nil, nil
+			c.settled = true
+			c.uncertain = c.uncertain || c.conn != nil
+			c.conn = nil
 			calls = append(calls, c)
 		}
 		return c.session == s

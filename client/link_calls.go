@@ -21,50 +21,52 @@ func (l *link) take(n *conn, id uint64) *call {
 		return nil
 	}
 	delete(n.pending, id)
-	c.conn, c.via, c.heard = nil, n, true
+	c.conn = nil
+	c.via = n
+	c.heard = true
 	return c
 }
 
-// errBeforeTheState is why a request is undecided although its answer has arrived.
-var errBeforeTheState = errors.New("the node has answered, but has not sent the state of the session yet")
+// errAwaitingState is why a request is undecided although its answer has arrived.
+var errAwaitingState = errors.New("the node has answered, but has not sent the state of the session yet")
 
-// dispatch delivers an answer to its asker, or sends the call again.
+// dispatch delivers an answer to its handler, or sends the call again.
 func (l *link) dispatch(c *call, n *conn, f *lockstepv1.NodeFrame) {
-	if placeOf(f) != nil {
+	if positionOf(f) != nil {
 		// The session waits for its state, which will have this answer.
-		l.again(c, nil, errBeforeTheState, true /* uncertain */)
+		l.again(c, nil, errAwaitingState, true /* uncertain */)
 		return
 	}
 	l.observeAnswer(c, n, f)
 	p := f.GetProblem()
 	if p == nil {
 		if l.settle(c) {
-			c.asker.answered(c, f, nil)
+			c.handler.answered(c, f, nil)
 		}
 		return
 	}
-	what, err := judge(p)
+	what, err := classify(p)
 	switch what {
-	case fateRetry, fateRebind:
+	case actionRetry, actionRebind:
 		l.again(c, p, err, false /* uncertain */)
-	case fateRetryUncertain:
+	case actionRetryUncertain:
 		probe.Reached(probe.ClientOutcomeUnknown)
 		l.again(c, p, err, true /* uncertain */)
-	case fateFail:
+	case actionFail:
 		if l.settle(c) {
-			c.asker.answered(c, nil, err)
+			c.handler.answered(c, nil, err)
 		}
-	case fateEpoch:
+	case actionEndSession:
 		if s := c.session; s != nil {
 			s.over(&Error{Op: "session", Err: ErrSessionExpired, Detail: p.GetDetail(), Reason: ReasonNewEpoch})
 		}
 		n.close(err)
 		l.again(c, p, err, false /* uncertain */)
 	}
-	if what == fateRebind && c.session != nil {
+	if what == actionRebind && c.session != nil {
 		l.rebind(c.session, n)
 	}
-	l.troubled(n, p)
+	l.handleProblem(n, p)
 }
 
 // again sends the call again after a pause.
@@ -77,9 +79,9 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 	now := l.client.mono().Now()
 	c.problem, c.heard = why, false
 	c.uncertain = c.uncertain || uncertain
-	c.notBefore = now.Add(max(l.client.pauseFor(c.tries), time.Duration(p.GetRetryAfterNs())))
+	c.notBefore = now.Add(max(l.client.backoffFor(c.tries), time.Duration(p.GetRetryAfterNs())))
 	c.tries++
-	if l.strandedLocked(c) || l.closed {
+	if l.failOrphanLocked(c) || l.closed {
 		return
 	}
 	l.waiting = append(l.waiting, c)
@@ -90,7 +92,7 @@ func (l *link) again(c *call, p *lockstepv1.Problem, why error, uncertain bool) 
 func (l *link) renew(c *call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.journey = journey{}
+	c.callState = callState{}
 }
 
 // settle marks the call as settled. It returns false if it already was.

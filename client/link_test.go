@@ -42,7 +42,7 @@ func TestClientFindsTheLeader(t *testing.T) {
 }
 
 func TestClientFollowsTheLeader(t *testing.T) {
-	for name, tell := range map[string]func(*service){
+	for name, notify := range map[string]func(*service){
 		"told by a problem": func(s *service) {
 			s.intercept = func(*lockstepv1.ClientFrame) bool { return false }
 			s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER, Leader: s.nodes[1]}
@@ -58,7 +58,7 @@ func TestClientFollowsTheLeader(t *testing.T) {
 				g := acquired(t, session.Lock("/a"))
 				s.with(func() {
 					s.leader = "n2"
-					tell(s)
+					notify(s)
 				})
 				acquired(t, session.Lock("/b"))
 				pass(15 * time.Second)
@@ -215,7 +215,7 @@ func TestMoveToTheLeaderDoesNotWaitForADeadNode(t *testing.T) {
 		s.net.Partition("c", "n1")
 		pass(1500 * time.Millisecond) // a heartbeat and a ping are unanswered
 		began := mono.Now()
-		l.search(n, goal{leader: s.nodes[1].GetAddress()})
+		l.search(n, searchGoal{leader: s.nodes[1].GetAddress()})
 		assert.Less(t, mono.Since(began), 500*time.Millisecond)
 		pass(time.Minute) // n1 gives the connection up
 	})
@@ -229,7 +229,7 @@ func TestLateSearchSaysNothingOfTheNextConnection(t *testing.T) {
 		l, n := searching(c)
 		s.net.CutConnections("c", "n1")
 		pass(time.Second)
-		l.search(n, goal{leader: "nowhere:1"})
+		l.search(n, searchGoal{leader: "nowhere:1"})
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		require.NotSame(t, n, l.conn)

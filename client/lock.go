@@ -13,15 +13,15 @@ type Lock struct {
 	session *Session
 	path    string
 	options lockOptions
-	// loan has the owner of the handle's requests.
-	loan *loan
+	// ownerSlot has the owner of the handle's requests.
+	ownerSlot *ownerSlot
 }
 
 // Lock returns a handle on the lock at path, such as "/orders/eu/42". It does not contact the
 // service; Acquire reports an invalid path or option.
 func (s *Session) Lock(path string, opts ...LockOption) *Lock {
 	l := &Lock{session: s, path: path, options: lockOptionsOf(opts)}
-	l.loan = s.newLoan(&l.options)
+	l.ownerSlot = s.newOwnerSlot(&l.options)
 	return l
 }
 
@@ -33,7 +33,7 @@ func (l *Lock) Session() *Session { return l.session }
 
 // Owner returns the owner of the handle's next request, unless another request or grant of the handle
 // uses it at that time. Pass it to WithOwner for a second handle that shares the grants of this one.
-func (l *Lock) Owner() OwnerID { return l.loan.owner }
+func (l *Lock) Owner() OwnerID { return l.ownerSlot.owner }
 
 // Acquire waits in the lock's queue until the lock is granted and the grant is valid. It keeps its place through
 // reconnects and changes of leader. Only ctx and [WithWait] limit the time in the queue. If ctx ends first, the client
@@ -57,14 +57,14 @@ func (l *Lock) Acquire(ctx context.Context, opts ...LockOption) (*Grant, error) 
 	if err := l.check(ctx, &options); err != nil {
 		return nil, err
 	}
-	owner := l.loan.take(l.session)
+	owner := l.ownerSlot.take(l.session)
 	a := newAcquire(&options, owner, l)
 	if err := a.run(ctx); err != nil {
-		l.loan.settle(owner, nil, err)
+		l.ownerSlot.settle(owner, nil, err)
 		return nil, err
 	}
 	grant := a.parts[0].grant
-	l.loan.settle(owner, grant, nil)
+	l.ownerSlot.settle(owner, grant, nil)
 	return grant, nil
 }
 
@@ -78,12 +78,12 @@ func (l *Lock) TryAcquire(ctx context.Context) (*Grant, error) {
 func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	detail := o.wrong
 	if detail == "" {
-		detail = wrongText("the path", l.path)
+		detail = checkString("the path", l.path)
 	}
 	switch {
 	case detail != "":
 	case ctx.Err() != nil:
-		return notAsked(ctx, "acquire", l.path, ErrTimeout)
+		return notSent(ctx, "acquire", l.path, ErrTimeout)
 	case !strings.HasPrefix(l.path, "/"):
 		detail = fmt.Sprintf("path %q does not begin with a slash", l.path)
 	case o.delay < 0:
@@ -142,7 +142,7 @@ func (g *Grant) State() GrantState {
 	st := GrantState{Mode: info.Mode, Token: info.Token, Floor: info.Floor, Permits: info.Permits}
 	if g.release == nil {
 		now := s.client.now()
-		st.HeldUntil = until(now, g.held.leftLocked(now))
+		st.HeldUntil = until(now, g.held.remainingLocked(now))
 	}
 	return st
 }

@@ -42,7 +42,7 @@ func (s *Session) Locks(requested []LockRequest, opts ...LockOption) *Locks {
 	requested = slices.SortedFunc(slices.Values(requested), func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
 	first := s.Lock(requested[0].Path, opts...)
 	for _, w := range requested {
-		lock := &Lock{session: s, path: w.Path, options: first.options, loan: first.loan}
+		lock := &Lock{session: s, path: w.Path, options: first.options, ownerSlot: first.ownerSlot}
 		switch {
 		case w.Permits != 0 || w.Of != 0:
 			lock.options.mode, lock.options.permits, lock.options.of = ModePermit, w.Permits, w.Of
@@ -96,7 +96,7 @@ func (l *Locks) Owner() OwnerID {
 	if l.refusal != nil {
 		return 0
 	}
-	return l.locks[0].loan.owner
+	return l.locks[0].ownerSlot.owner
 }
 
 // Acquire waits until all of the locks are granted and valid. If it fails, none of them is held.
@@ -113,17 +113,17 @@ func (l *Locks) Acquire(ctx context.Context, opts ...LockOption) (*Grants, error
 			return nil, err
 		}
 	}
-	owner := first.loan.take(l.session)
+	owner := first.ownerSlot.take(l.session)
 	a := newAcquire(&options, owner, first, l.locks[1:]...)
 	if err := a.run(ctx); err != nil {
-		first.loan.settle(owner, nil, err)
+		first.ownerSlot.settle(owner, nil, err)
 		return nil, err
 	}
 	g := &Grants{session: l.session, grants: make([]*Grant, len(a.parts))}
 	for i := range a.parts {
 		g.grants[i] = a.parts[i].grant
 	}
-	first.loan.settle(owner, g, nil)
+	first.ownerSlot.settle(owner, g, nil)
 	return g, nil
 }
 
@@ -134,12 +134,12 @@ func (l *Locks) TryAcquire(ctx context.Context) (*Grants, error) {
 
 // together returns the name of several locks for error messages.
 func together(parts []part) string {
-	const most = 3
+	const maxNames = 3
 	var b strings.Builder
 	for i := range parts {
 		switch last := len(parts) - 1; {
-		case i == most && i < last:
-			fmt.Fprintf(&b, " and %d more", len(parts)-most)
+		case i == maxNames && i < last:
+			fmt.Fprintf(&b, " and %d more", len(parts)-maxNames)
 			return b.String()
 		case i > 0 && i == last:
 			b.WriteString(" and ")

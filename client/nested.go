@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// outerGrantsKey is the key under which the context of a function of Do has the grants that the function runs under.
+// outerGrantsKey is the context key for the grants of the enclosing calls of Do.
 type outerGrantsKey struct{}
 
 // outerGrants returns the grants of all calls of Do that ctx comes from, the outermost first.
@@ -21,7 +21,7 @@ func withOuterGrants(ctx context.Context, grants []*Grant) context.Context {
 	return context.WithValue(ctx, outerGrantsKey{}, slices.Concat(outerGrants(ctx), grants))
 }
 
-// refuseNested returns an ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
+// refuseNested returns ErrInvalid if a request would wait for a grant that its caller runs under. Such a wait never
 // succeeds, because ctx ends with that grant.
 func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 	outers := outerGrants(ctx)
@@ -64,12 +64,12 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 
 // sharesOwner reports whether the handle's next request has the owner of a grant that is held.
 func (l *Lock) sharesOwner(g *Grant) bool {
-	lent := g.lock.loan == l.loan && !l.loan.shared // the request gets another owner
-	return g.session == l.session && g.Owner() == l.loan.owner && !lent
+	lent := g.lock.ownerSlot == l.ownerSlot && !l.ownerSlot.shared // the request gets another owner
+	return g.session == l.session && g.Owner() == l.ownerSlot.owner && !lent
 }
 
 // inHierarchy asks the service whether locks cover those below them in the lock's namespace. The answer stays true while a
-// lock of the namespace is held. Without an answer the result is false, and the request goes its usual way.
+// lock of the namespace is held. Without an answer the result is false, and the request is sent as usual.
 func (l *Lock) inHierarchy(ctx context.Context) bool {
 	rules, err := l.session.client.ListRules(ctx, l.path).Collect()
 	return err == nil && len(rules) == 1 && rules[0].Hierarchy

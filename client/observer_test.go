@@ -186,7 +186,7 @@ func TestObserverIsToldOfSessionStates(t *testing.T) {
 	})
 }
 
-// interrupter ends a context while the answer that an outcome is unknown is between the network and its asker, and
+// interrupter ends a context while the answer that an outcome is unknown is between the network and its handler, and
 // delays the answer.
 type interrupter struct {
 	*notebook

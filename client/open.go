@@ -88,7 +88,7 @@ func (o *openOptions) config(found *locate.Found) Config {
 	return cfg
 }
 
-// self names this process for people, such as "app@web3[4711] worker".
+// self returns a readable name for this process, such as "app@web3[4711] worker".
 func self() string {
 	name, host := "unknown", "unknown"
 	if u, err := user.Current(); err == nil {
@@ -97,7 +97,7 @@ func self() string {
 	if h, err := os.Hostname(); err == nil {
 		host = h
 	}
-	const most = 200 // bytes
+	const maxBytes = 200
 	text := fmt.Sprintf("%s@%s[%d] %s", name, host, os.Getpid(), filepath.Base(os.Args[0]))
-	return strings.ToValidUTF8(text[:min(len(text), most)], "?")
+	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "?")
 }

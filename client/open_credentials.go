@@ -26,8 +26,8 @@ type credentials struct {
 	fixed bool
 }
 
-// newCredentials returns the given certificates, or those in the files that were found. It returns an
-// ErrInvalid if they cannot be used.
+// newCredentials returns the given certificates, or those in the files that were found. It returns ErrInvalid if they
+// cannot be used.
 func newCredentials(given *locate.PEM, found *locate.Found, clocks clocks.Clocks, logger *slog.Logger) (*credentials, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)

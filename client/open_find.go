@@ -48,7 +48,7 @@ func unusable(cause error, format string, args ...any) error {
 	return &Error{Op: opOpen, Err: ErrInvalid, Detail: fmt.Sprintf(format, args...), Cause: cause}
 }
 
-// located adds to the error of a connection where its endpoints and certificates came from, unless the
+// located adds the origin of the endpoints and certificates to a connection error, unless the
 // caller gave them.
 func located(err error, found *locate.Found) error {
 	var failed *Error

@@ -85,17 +85,17 @@ func WithConfigFile(name string) Option { return func(o *openOptions) { o.config
 // other clusters.
 func WithCluster(name string) Option { return func(o *openOptions) { o.cluster = name } }
 
-// WithBackgroundConnect lets Open return at once, also while the service is down. The client connects in the background, and
+// WithBackgroundConnect lets Open return at once, even while the service is down. The client connects in the background, and
 // requests wait for that. So a program can start before the cluster.
 func WithBackgroundConnect() Option { return func(o *openOptions) { o.inBackground = true } }
 
-// WithAgent sets the name by which people see this client: in the logs of the nodes, and in the lists of holders and
+// WithAgent sets the name of this client in the logs of the nodes, and in the lists of holders and
 // sessions if WithLabel does not set another one. By default it has the user, the host, the process and the program, such as
 // "app@web3[4711] worker".
 func WithAgent(agent string) Option { return func(o *openOptions) { o.agent = agent } }
 
 // WithTransport chooses "quic", "tcp" or "auto". By default LOCKSTEP_TRANSPORT or the configuration file does, and otherwise
-// it is "auto": the client uses TCP where that works, and QUIC elsewhere. Open returns an ErrInvalid for any other name.
+// it is "auto": the client uses TCP where that works, and QUIC elsewhere. Open returns ErrInvalid for any other name.
 func WithTransport(name string) Option { return func(o *openOptions) { o.transport = name } }
 
 // WithConnections distributes sessions over n connections, 1 to MaxConnections.

@@ -30,8 +30,8 @@ type opening struct {
 	// taking is set for a take-over. If its caller gives up, the session must not be ended, because
 	// it may hold locks.
 	taking bool
-	// forsaken is set when nobody waits for the take-over any more.
-	forsaken atomic.Bool
+	// abandoned is set when nobody waits for the take-over any more.
+	abandoned atomic.Bool
 }
 
 // NewSession opens a session and keeps it alive until the session is ended or the client is closed. If ctx ends first,
@@ -86,7 +86,7 @@ func (c *Client) NewSession(ctx context.Context, opts ...SessionOption) (*Sessio
 }
 
 func (o sessionOptions) check() error {
-	detail := wrongText("the label", o.label)
+	detail := checkString("the label", o.label)
 	switch {
 	case detail != "":
 	case o.ttl <= 0:
@@ -114,7 +114,7 @@ func (o sessionOptions) check() error {
 //   - [ErrOutcomeUnknown]: the other process may already be excluded. The session then lasts for its TTL, and TakeOver
 //     can be called again.
 func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session, error) {
-	if credential.Session == 0 || len(credential.Secret) == 0 || len(credential.Secret) > MaxText {
+	if credential.Session == 0 || len(credential.Secret) == 0 || len(credential.Secret) > maxStringBytes {
 		return nil, &Error{Op: "take over", Err: ErrInvalid, Detail: "the credential names no session or has no secret"}
 	}
 	if epoch := c.Epoch(); credential.Epoch != epoch {
@@ -173,11 +173,13 @@ func taken(err error) error {
 }
 
 func (c *Client) newOpening(op string, secret []byte) *opening {
-	s := &Session{client: c, link: c.quietest(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
+	s := &Session{client: c, link: c.leastLoadedLink(), secret: secret, state: StateJeopardy, grants: newGrantSet()}
 	s.feed.session = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	o := &opening{query: newQuery(op, ""), opens: s}
-	o.asker, o.timed, o.changes = o, true, true
+	o.handler = o
+	o.timed = true
+	o.changes = true
 	return o
 }
 
@@ -203,12 +205,12 @@ func (o *opening) await(ctx context.Context) (*Session, error) {
 	select {
 	case r := <-o.done:
 		if r.err != nil {
-			return nil, ofOperation(o.op, "", r.err)
+			return nil, withOp(o.op, "", r.err)
 		}
 		return o.opens, nil
 	case <-ctx.Done():
-		err := ofOperation(o.op, "", o.unanswered(cause(ctx)))
-		o.forsaken.Store(o.taking)
+		err := withOp(o.op, "", o.unanswered(cause(ctx)))
+		o.abandoned.Store(o.taking)
 		go o.abandon()
 		return nil, err
 	}
@@ -234,7 +236,7 @@ func (o *opening) abandon() {
 	}
 }
 
-// answered implements asker.
+// answered implements handler.
 func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 	if err == nil && f.GetRefusal() != nil {
 		err = refused("", "", f.GetRefusal())
@@ -244,7 +246,7 @@ func (o *opening) answered(c *call, f *lockstepv1.NodeFrame, err error) {
 	}
 	switch {
 	case err != nil:
-	case o.forsaken.Load():
+	case o.abandoned.Load():
 		o.opens.abandon() // before it sends a heartbeat
 	default:
 		o.opens.link.register(o.opens, c.via, o.taking)
@@ -280,7 +282,7 @@ func (l *link) register(s *Session, via *conn, taken bool) {
 	if taken {
 		s.feed.fetchLocked()
 	}
-	s.lookLocked(s.client.now())
+	s.refreshLocked(s.client.now())
 }
 
 // inherit waits until a session that was taken over has its state, has withdrawn its waiting requests, and is valid. Then it
@@ -291,7 +293,7 @@ func (s *Session) inherit(ctx context.Context) error {
 	defer s.mu.Unlock()
 	for s.cause == nil {
 		if q := s.feed.fetch; q != nil && q.stuck != nil {
-			return ofOperation("take over", "", q.stuck)
+			return withOp("take over", "", q.stuck)
 		}
 		missing := s.missingLocked()
 		if missing == "" {

@@ -29,7 +29,7 @@ func WithGrace(d time.Duration) SessionOption {
 	return func(o *sessionOptions) { o.grace, o.graceSet = d, true }
 }
 
-// WithLabel sets a text that `lockstep sessions` shows, such as the host and program. The default is Config.Agent.
+// WithLabel sets a string that `lockstep sessions` shows, such as the host and program. The default is Config.Agent.
 func WithLabel(s string) SessionOption { return func(o *sessionOptions) { o.label = s } }
 
 // Outer is an owner of another session that releases nothing before this process has finished.
@@ -38,8 +38,8 @@ type Outer struct {
 	Owner   OwnerID
 }
 
-// WithOuters names owners inside of which this process does its work, the innermost last: as long as a request of the
-// session waits, so do they. The service then finds deadlocks in which they take part, if their sessions belong to the
+// WithOuters names the owners under whose locks this process runs, the innermost last: as long as a request of the
+// session waits, so do they. The service then finds deadlocks that involve them, if their sessions belong to the
 // same principal. At most the last MaxOuters count.
 func WithOuters(outers ...Outer) SessionOption {
 	return func(o *sessionOptions) { o.outers = outers[max(0, len(outers)-MaxOuters):] }
@@ -92,8 +92,8 @@ func (o lockOptions) forRequest(opts []LockOption) lockOptions {
 	return o.with(opts)
 }
 
-// ofLock returns an option that a single request cannot change.
-func ofLock(name string, set func(*lockOptions)) LockOption {
+// lockOnlyOption returns an option that a single request cannot change.
+func lockOnlyOption(name string, set func(*lockOptions)) LockOption {
 	return func(o *lockOptions) {
 		if o.request {
 			o.wrong = name + " is an option of the lock, not of one request: pass it to Session.Lock or Client.Acquire"
@@ -105,7 +105,7 @@ func ofLock(name string, set func(*lockOptions)) LockOption {
 
 // WithMode selects the mode. The default is ModeExclusive. ModeShared admits other shared holders.
 func WithMode(m Mode) LockOption {
-	return ofLock("WithMode", func(o *lockOptions) {
+	return lockOnlyOption("WithMode", func(o *lockOptions) {
 		o.mode, o.modeSet = m, true
 		o.refuseModeWithPermits()
 	})
@@ -116,8 +116,11 @@ func WithMode(m Mode) LockOption {
 // is in use, a request with another total or with a mode fails with ReasonPermits. Permits are granted
 // in queue order, so small requests cannot starve a large one.
 func WithPermits(n, total uint32) LockOption {
-	return ofLock("WithPermits", func(o *lockOptions) {
-		o.mode, o.permits, o.of, o.permitsSet = ModePermit, n, total, true
+	return lockOnlyOption("WithPermits", func(o *lockOptions) {
+		o.mode = ModePermit
+		o.permits = n
+		o.of = total
+		o.permitsSet = true
 		o.refuseModeWithPermits()
 	})
 }
@@ -134,7 +137,7 @@ const modeWithPermits = "a mode and permits are asked for: a semaphore has no mo
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
 // as valid for slightly less. Acquiring again while holding does not extend the limit, but Grant.Extend does.
 func WithHold(d time.Duration) LockOption {
-	return ofLock("WithHold", func(o *lockOptions) {
+	return lockOnlyOption("WithHold", func(o *lockOptions) {
 		o.hold = d
 		if d <= 0 {
 			o.wrong = fmt.Sprintf("the hold is %v, not positive: leave WithHold out to hold without a limit", d)
@@ -146,7 +149,7 @@ func WithHold(d time.Duration) LockOption {
 // the holder's outstanding writes can finish. It applies when the session expires, the hold ends or an
 // operator breaks the lock.
 func WithLockDelay(d time.Duration) LockOption {
-	return ofLock("WithLockDelay", func(o *lockOptions) { o.delay = d })
+	return lockOnlyOption("WithLockDelay", func(o *lockOptions) { o.delay = d })
 }
 
 // WithPersistence makes grants outlive their session. When the session expires or ends, the lock stays
@@ -154,7 +157,7 @@ func WithLockDelay(d time.Duration) LockOption {
 // `lockstep release PATH --force`), or its hold ends. Use it for work that somebody must inspect before
 // others may continue it.
 func WithPersistence() LockOption {
-	return ofLock("WithPersistence", func(o *lockOptions) { o.persistent = true })
+	return lockOnlyOption("WithPersistence", func(o *lockOptions) { o.persistent = true })
 }
 
 // WithOwner makes the lock reentrant: all requests of the session with the same owner share one grant
@@ -162,7 +165,7 @@ func WithPersistence() LockOption {
 // from 1 to 1<<32-1, the Owner of another handle of this client, or the result of Client.NewOwner. An
 // owner can wait for one request at a time. It is also what deadlock schemes compare: give one owner to all locks of one transaction.
 func WithOwner(id OwnerID) LockOption {
-	return ofLock("WithOwner", func(o *lockOptions) {
+	return lockOnlyOption("WithOwner", func(o *lockOptions) {
 		o.owner = id
 		if id == 0 {
 			o.wrong = "the owner is 0: choose a number from 1"

@@ -67,7 +67,7 @@ func TestWithOwnerTakesOwnersOfTheClient(t *testing.T) {
 		c := s.connect(t, "a")
 		session := c.session(t)
 		first := session.Lock("/a")
-		for _, owner := range []OwnerID{1, FirstAutomaticOwner - 1, first.Owner(), c.NewOwner()} {
+		for _, owner := range []OwnerID{1, firstAutomaticOwner - 1, first.Owner(), c.NewOwner()} {
 			g, err := session.Lock("/a", WithOwner(owner), WithWait(time.Second)).Acquire(t.Context())
 			require.NoError(t, err)
 			assert.Equal(t, owner, g.Owner())

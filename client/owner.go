@@ -6,35 +6,35 @@ import (
 	"sync"
 )
 
-// loan lends a handle's owner to one request at a time, and to the grant that comes of it. Requests
-// beside it get owners of their own, so that the users of a handle exclude each other. The owner
-// stays the same from one request to the next, because deadlock schemes compare its age.
-type loan struct {
+// ownerSlot lends a handle's owner to one request at a time, and to the resulting grant. Concurrent requests get new
+// owners, so that the users of a handle exclude each other. The owner stays the same from one request to the next,
+// because deadlock schemes compare its age.
+type ownerSlot struct {
 	owner OwnerID
 	// shared is set if WithOwner chose the owner, which all requests then share.
 	shared bool
 
 	// mu may be held while Session.mu is taken, not the other way round.
 	mu sync.Mutex
-	// asking is set while a request of owner is under way.
+	// asking is set while a request of owner is in progress.
 	asking bool
 	// holds is what owner has acquired last, or nil.
 	holds interface{ over() bool }
 }
 
-func (s *Session) newLoan(o *lockOptions) *loan {
+func (s *Session) newOwnerSlot(o *lockOptions) *ownerSlot {
 	if last := s.client.lastOwner.Load(); uint64(o.owner) > last {
 		o.wrong = fmt.Sprintf("the owner is %d: choose a number from 1 to %d, or one that this client has assigned",
-			o.owner, FirstAutomaticOwner-1)
+			o.owner, firstAutomaticOwner-1)
 	}
 	if o.owner != 0 {
-		return &loan{owner: o.owner, shared: true}
+		return &ownerSlot{owner: o.owner, shared: true}
 	}
-	return &loan{owner: s.client.NewOwner()}
+	return &ownerSlot{owner: s.client.NewOwner()}
 }
 
 // take returns the owner for a request. The caller must call settle with the outcome.
-func (l *loan) take(s *Session) OwnerID {
+func (l *ownerSlot) take(s *Session) OwnerID {
 	if l.shared {
 		return l.owner
 	}
@@ -48,7 +48,7 @@ func (l *loan) take(s *Session) OwnerID {
 }
 
 // settle ends a request. After an unknown outcome the owner is never lent again.
-func (l *loan) settle(owner OwnerID, got interface{ over() bool }, err error) {
+func (l *ownerSlot) settle(owner OwnerID, got interface{ over() bool }, err error) {
 	if l.shared || owner != l.owner {
 		return
 	}
@@ -64,7 +64,7 @@ func (l *loan) settle(owner OwnerID, got interface{ over() bool }, err error) {
 func (g *Grant) over() bool {
 	g.session.mu.Lock()
 	defer g.session.mu.Unlock()
-	return g.release != nil || g.held.lowered != nil
+	return g.release != nil || g.held.endCause != nil
 }
 
 func (g *Grants) over() bool {

@@ -50,9 +50,9 @@ func TestSearchDialsNobodyIfTheNodeHasAnsweredMeanwhile(t *testing.T) {
 		began := mono.Now()
 		pass(time.Millisecond)
 		c.session(t)
-		assert.Nil(t, l.reach(n, goal{silent: true, heard: began}))
+		assert.Nil(t, l.reach(n, searchGoal{silent: true, heard: began}))
 		for range 10 {
-			l.search(n, goal{silent: true, heard: began})
+			l.search(n, searchGoal{silent: true, heard: began})
 		}
 		assert.Equal(t, 1, l.seekTries, "false alarms do not add up")
 	})

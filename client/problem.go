@@ -32,42 +32,42 @@ func unavailable(why error) *Error {
 	return e
 }
 
-// fate is what to do with a call that was answered with a problem.
-type fate uint8
+// action is what to do with a call that was answered with a problem.
+type action uint8
 
 const (
-	// fateRetry: the request was not executed. Send it again after a pause.
-	fateRetry fate = iota + 1
-	// fateRetryUncertain: the request may have been executed. Send it again after a pause.
-	fateRetryUncertain
-	// fateRebind: bind the session again, then send the request again.
-	fateRebind
-	// fateFail: return the error to the caller.
-	fateFail
-	// fateEpoch: the session belongs to an earlier epoch.
-	fateEpoch
+	// actionRetry: the request was not executed. Send it again after a pause.
+	actionRetry action = iota + 1
+	// actionRetryUncertain: the request may have been executed. Send it again after a pause.
+	actionRetryUncertain
+	// actionRebind: bind the session again, then send the request again.
+	actionRebind
+	// actionFail: return the error to the caller.
+	actionFail
+	// actionEndSession: the session belongs to an earlier epoch.
+	actionEndSession
 )
 
-// judge returns what to do about a problem, and the problem as an error.
-func judge(p *lockstepv1.Problem) (fate, error) {
+// classify returns what to do about a problem, and the problem as an error.
+func classify(p *lockstepv1.Problem) (action, error) {
 	cause := &problemError{code: p.GetCode(), detail: p.GetDetail()}
-	fail := func(family error, reason Reason) (fate, error) {
-		return fateFail, &Error{Err: family, Reason: reason, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
+	fail := func(family error, reason Reason) (action, error) {
+		return actionFail, &Error{Err: family, Reason: reason, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
 	}
 	switch p.GetCode() {
 	case lockstepv1.Code_CODE_NO_LEADER, lockstepv1.Code_CODE_NO_QUORUM,
 		lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, lockstepv1.Code_CODE_STOPPING:
-		return fateRetry, cause
+		return actionRetry, cause
 	case lockstepv1.Code_CODE_UNKNOWN_OUTCOME:
-		return fateRetryUncertain, cause
+		return actionRetryUncertain, cause
 	case lockstepv1.Code_CODE_NOT_BOUND:
-		return fateRebind, cause
+		return actionRebind, cause
 	case lockstepv1.Code_CODE_INVALID:
 		return fail(ErrInvalid, "")
 	case lockstepv1.Code_CODE_WRONG_CLUSTER:
 		return fail(ErrInvalid, ReasonWrongCluster)
 	case lockstepv1.Code_CODE_WRONG_EPOCH:
-		return fateEpoch, cause
+		return actionEndSession, cause
 	case lockstepv1.Code_CODE_VERSION:
 		return fail(ErrInvalid, ReasonVersion)
 	case lockstepv1.Code_CODE_TOO_STALE:
@@ -77,11 +77,11 @@ func judge(p *lockstepv1.Problem) (fate, error) {
 	case lockstepv1.Code_CODE_MEMBERSHIP:
 		return fail(ErrInvalid, ReasonMembership)
 	case lockstepv1.Code_CODE_NO_MEMBER:
-		return fateRetry, cause
+		return actionRetry, cause
 	case lockstepv1.Code_CODE_UNSPECIFIED:
 	}
 	// The code is from a later version, so the outcome is unknown.
-	return fateRetryUncertain, cause
+	return actionRetryUncertain, cause
 }
 
 // permanent reports whether a retry with the same node cannot help.
@@ -89,8 +89,8 @@ func permanent(err error) bool {
 	return errors.Is(err, ErrNotPermitted) || errors.Is(err, ErrInvalid)
 }
 
-// ofOperation adds the name of the operation to an error.
-func ofOperation(op, path string, err error) error {
+// withOp adds the name of the operation to an error.
+func withOp(op, path string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -182,8 +182,8 @@ func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
 	return &Error{Op: op, Path: path, Err: ErrInvalid, Reason: ReasonVersion, Detail: fmt.Sprintf("the node answered with %T", f.GetBody())}
 }
 
-// notAsked returns the error of a call whose context had ended at its start.
-func notAsked(ctx context.Context, op, path string, family error) *Error {
+// notSent returns the error of a call whose context had ended at its start.
+func notSent(ctx context.Context, op, path string, family error) *Error {
 	return &Error{Op: op, Path: path, Err: family, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
 }
 

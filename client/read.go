@@ -11,7 +11,7 @@ import (
 // ask submits q, waits for its answer, and returns the part of it that get selects.
 func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return nil, notAsked(ctx, q.op, q.path, ErrUnavailable)
+		return nil, notSent(ctx, q.op, q.path, ErrUnavailable)
 	}
 	l.submit(&q.call)
 	var r result
@@ -23,7 +23,7 @@ func ask[A any](ctx context.Context, l *link, q *query, get func(*lockstepv1.Nod
 	}
 	switch answer := get(r.frame); {
 	case r.err != nil:
-		return nil, ofOperation(q.op, q.path, r.err)
+		return nil, withOp(q.op, q.path, r.err)
 	case r.frame.GetRefusal() != nil:
 		return nil, refused(q.op, q.path, r.frame.GetRefusal())
 	case answer == nil:
@@ -43,7 +43,7 @@ func (g *Grant) Validate(ctx context.Context) error {
 	s.mu.Unlock()
 	switch {
 	case cause != nil:
-		return ofSession("validate", g.Path(), cause)
+		return sessionError("validate", g.Path(), cause)
 	case released:
 		return &Error{Op: "validate", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
 	}
@@ -81,7 +81,7 @@ func read[A any](
 	ctx context.Context, c *Client, op, path string, o readOptions, frame *lockstepv1.ClientFrame, get func(*lockstepv1.NodeFrame) *A,
 ) (*A, error) {
 	if o.wrong == "" {
-		o.wrong = wrongText("the path", path)
+		o.wrong = checkString("the path", path)
 	}
 	if o.wrong == "" && path != "" && path[0] != '/' {
 		o.wrong = fmt.Sprintf("path %q does not begin with a slash", path)

@@ -39,30 +39,30 @@ func (g *Grant) Release(ctx context.Context) error { return g.awaitRelease(ctx, 
 // beginRelease ends the validity and sends the release. The channel delivers the outcome, or why it
 // is unknown.
 func (g *Grant) beginRelease() chan error {
-	s, told := g.session, make(chan error, 1)
+	s, done := g.session, make(chan error, 1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := g.release
 	switch {
 	case r == nil && s.cause != nil:
-		told <- ofSession("release", g.Path(), s.cause)
-		return told
+		done <- sessionError("release", g.Path(), s.cause)
+		return done
 	case r == nil && !s.grants.has(g.held):
-		told <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: g.held.lowered}
-		return told
+		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: g.held.endCause}
+		return done
 	case r == nil:
 		r = g.releaseLocked(nil)
 	case r.reported:
-		told <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
-		return told
+		done <- &Error{Op: "release", Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: errReleased}
+		return done
 	}
 	if r.decided {
 		r.reported = true
-		told <- r.err
-		return told
+		done <- r.err
+		return done
 	}
-	r.waiters = append(r.waiters, told)
-	return told
+	r.waiters = append(r.waiters, done)
+	return done
 }
 
 // awaitRelease waits for the outcome from beginRelease, or for the end of ctx.
@@ -102,7 +102,7 @@ func (g *Grant) releaseLocked(disposes *acquire) *release {
 	g.release = newRelease(g, disposes)
 	g.detachLocked()
 	if h := g.held; len(h.handles) == 0 {
-		h.lowerLocked(errReleased)
+		h.endValidityLocked(errReleased)
 	}
 	g.release.issueLocked()
 	return g.release
@@ -112,9 +112,11 @@ func newRelease(g *Grant, disposes *acquire) *release {
 	h := g.held
 	r := &release{grant: g, disposes: disposes}
 	r.init(h.session, "release", h.path, r)
-	r.asker = r
+	r.handler = r
 	r.msg.Header = &r.header
-	r.msg.Owner, r.msg.Path, r.msg.Token = uint64(h.owner), h.path, uint64(h.info.Token)
+	r.msg.Owner = uint64(h.owner)
+	r.msg.Path = h.path
+	r.msg.Token = uint64(h.info.Token)
 	r.body.Release = &r.msg
 	r.frame.Body = &r.body
 	return r
@@ -143,11 +145,11 @@ func (r *release) reportLocked(err error) {
 	r.waiters = nil
 }
 
-// overdue implements asker: the callers get an error, and the release continues.
+// overdue implements handler: the callers get an error, and the release continues.
 func (r *release) overdue(*call) bool {
 	probe.Reached(probe.ClientReleaseGoesOn)
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
-	r.reportLocked(r.goesOn())
+	r.reportLocked(r.pendingError())
 	return false
 }

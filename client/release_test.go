@@ -13,9 +13,9 @@ func TestReleasedGrantDoesNotSeeTheNextRelease(t *testing.T) {
 		first, second := acquired(t, session.Lock("/a")), acquired(t, session.Lock("/b"))
 		require.NoError(t, first.Release(t.Context()))
 		require.ErrorIs(t, first.Release(t.Context()), ReasonNotHeld)
-		told := second.beginRelease()
+		done := second.beginRelease()
 		require.ErrorIs(t, first.Release(t.Context()), ReasonNotHeld)
-		require.NoError(t, <-told)
+		require.NoError(t, <-done)
 		s.exactlyOnce(t)
 	})
 }

@@ -20,7 +20,7 @@ type request struct {
 	// op and path are for errors.
 	op, path string
 	decider  decider
-	// withdraws is set if the request is withdrawn when its caller stops waiting. Other requests go on.
+	// withdraws is set if the request is withdrawn when its caller stops waiting. Other requests continue.
 	withdraws bool
 	// ready is closed when the caller can return err. It is nil if there is no caller.
 	ready chan struct{}
@@ -33,9 +33,9 @@ type request struct {
 	queued bool
 	// abandoned is set when the caller no longer wants what it asked for.
 	abandoned bool
-	// decided is set when the decider has the decision, told when ready is closed.
-	decided, told bool
-	err           error
+	// decided is set when the decider has the decision, notified when ready is closed.
+	decided, notified bool
+	err               error
 }
 
 // decision is the outcome of a request, whether an answer, an event or the state has reported it.
@@ -58,8 +58,12 @@ type deciderFunc func(d decision)
 func (f deciderFunc) decidedLocked(d decision) { f(d) }
 
 func (r *request) init(s *Session, op, path string, d decider) {
-	r.session, r.link, r.asker = s, s.link, r
-	r.op, r.path, r.decider = op, path, d
+	r.session = s
+	r.link = s.link
+	r.handler = r
+	r.op = op
+	r.path = path
+	r.decider = d
 }
 
 // newRequest returns a request without a body. Session.mu is held when decided is called.
@@ -93,7 +97,7 @@ func (r *request) do(ctx context.Context) error {
 	return r.await(ctx)
 }
 
-// await waits until the caller is told the outcome, or until ctx ends.
+// await waits until the outcome is known, or until ctx ends.
 func (r *request) await(ctx context.Context) error {
 	select {
 	case <-r.ready:
@@ -106,10 +110,10 @@ func (r *request) await(ctx context.Context) error {
 	return &Error{Op: r.op, Path: r.path, Err: ErrOutcomeUnknown, Detail: "it goes on in the background", Cause: cause(ctx)}
 }
 
-// tellLocked returns err to the caller, if one still waits.
-func (r *request) tellLocked(err error) {
-	if r.ready != nil && !r.told {
-		r.told, r.err = true, err
+// notifyLocked returns err to the caller, if one still waits.
+func (r *request) notifyLocked(err error) {
+	if r.ready != nil && !r.notified {
+		r.notified, r.err = true, err
 		close(r.ready)
 	}
 }
@@ -123,8 +127,8 @@ func (r *request) issueLocked() {
 	}
 	sequence, ok := s.window.take()
 	if !ok {
-		if patience := s.client.cfg.RequestTimeout; patience > 0 {
-			r.deadline = s.client.mono().Now().Add(patience)
+		if timeout := s.client.cfg.RequestTimeout; timeout > 0 {
+			r.deadline = s.client.mono().Now().Add(timeout)
 		}
 		probe.Reached(probe.ClientWindowFull)
 		s.window.backlog = append(s.window.backlog, r)
@@ -139,8 +143,8 @@ func (r *request) issueLocked() {
 	s.link.submit(&r.call)
 }
 
-// anewLocked issues a request again after a pause. It gets a new sequence, because the service has decided the old one.
-func (r *request) anewLocked(after time.Duration) {
+// reissueLocked issues a request again after a pause. It gets a new sequence, because the service has decided the old one.
+func (r *request) reissueLocked(after time.Duration) {
 	s := r.session
 	s.window.finish(r.sequence)
 	r.sequence, r.decided = 0, false
@@ -158,7 +162,7 @@ func (r *request) anewLocked(after time.Duration) {
 	})
 }
 
-// answered implements asker. It gets failures, and those answers that need no place among the session's events.
+// answered implements handler. It gets failures, and those answers that need no place among the session's events.
 func (r *request) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 	s := r.session
 	s.mu.Lock()
@@ -202,7 +206,7 @@ func (r *request) refusedLocked(m *lockstepv1.Refusal) {
 		} else if r.frame.GetRelease() != nil {
 			probe.Reached(probe.ClientReleaseUnderTakeoverWait)
 		}
-		r.anewLocked(refusal.RetryAfter)
+		r.reissueLocked(refusal.RetryAfter)
 	default:
 		r.decideLocked(decision{err: refusal})
 	}
@@ -219,8 +223,8 @@ func (r *request) grantEventLocked(e *lockstepv1.Event) {
 	}
 }
 
-// lostItsPlace explains the error of a wait that was wounded.
-const lostItsPlace = "an older owner came behind it, and the rules of its namespace let nobody wait for a younger one: try again"
+// woundedDetail explains the error of a wait that was wounded.
+const woundedDetail = "an older owner came behind it, and the rules of its namespace let nobody wait for a younger one: try again"
 
 // waitEndedLocked handles a wait that ended without a grant. r is nil if an earlier process made the request.
 func (r *request) waitEndedLocked(reason EndReason) {
@@ -238,7 +242,9 @@ func (r *request) waitEndedLocked(reason EndReason) {
 	case lockstepv1.EndReason_END_REASON_DEADLOCK:
 		e.Err, e.Reason = ErrHeld, ReasonDeadlock
 	case lockstepv1.EndReason_END_REASON_WOUNDED:
-		e.Err, e.Reason, e.Detail = ErrHeld, ReasonDeadlock, lostItsPlace
+		e.Err = ErrHeld
+		e.Reason = ReasonDeadlock
+		e.Detail = woundedDetail
 	case lockstepv1.EndReason_END_REASON_FORBIDDEN:
 		e = forbidden(r.op, r.path)
 	default:
@@ -251,10 +257,10 @@ func (r *request) waitEndedLocked(reason EndReason) {
 func (r *request) failLocked(err error) {
 	err = cmp.Or(r.session.cause, err)
 	if r.session.cause != nil || errors.Is(err, ErrSessionExpired) {
-		r.decideLocked(decision{err: ofSession(r.op, r.path, err)})
+		r.decideLocked(decision{err: sessionError(r.op, r.path, err)})
 		return
 	}
-	r.decideLocked(decision{err: ofOperation(r.op, r.path, err)})
+	r.decideLocked(decision{err: withOp(r.op, r.path, err)})
 }
 
 // decideLocked ends the request. Only its first decision counts.
@@ -270,7 +276,7 @@ func (r *request) decideLocked(d decision) {
 	r.decider.decidedLocked(d)
 }
 
-// overdue implements asker: the caller gets an error, and the request is withdrawn or goes on.
+// overdue implements handler: the caller gets an error, and the request is withdrawn or continues.
 func (r *request) overdue(*call) bool {
 	r.session.mu.Lock()
 	defer r.session.mu.Unlock()
@@ -279,16 +285,18 @@ func (r *request) overdue(*call) bool {
 	case r.withdraws:
 		r.giveUpLocked()
 	default:
-		r.tellLocked(r.goesOn())
+		r.notifyLocked(r.pendingError())
 	}
 	return false // withdrawLocked has dropped the call if possible
 }
 
-// goesOn returns the error for a caller that stops waiting after the RequestTimeout while the request continues.
-func (r *request) goesOn() *Error {
+// pendingError returns the error for a caller that stops waiting after the RequestTimeout while the request continues.
+func (r *request) pendingError() *Error {
 	_, problem := r.outcome()
 	e := unavailable(problem)
-	e.Op, e.Path, e.Detail = r.op, r.path, "it goes on in the background"
+	e.Op = r.op
+	e.Path = r.path
+	e.Detail = "it goes on in the background"
 	e.Cause = joined(ErrOutcomeUnknown, e.Cause)
 	return e
 }

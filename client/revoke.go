@@ -10,7 +10,7 @@ type Revoker struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// String names the operator and the reason for people.
+// String returns the operator and the reason.
 func (r Revoker) String() string {
 	s := r.Principal
 	if r.Label != "" {

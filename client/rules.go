@@ -77,7 +77,7 @@ func ParseDeadlocks(s string) (Deadlocks, error) {
 	return Deadlocks(n), err
 }
 
-// nameOf returns the name of a number. One without a name follows the word other.
+// nameOf returns the name of a number. For a number without a name it returns "other(n)".
 func nameOf(names []string, other string, n uint8) string {
 	if int(n) < len(names) && names[n] != "" {
 		return names[n]
@@ -105,8 +105,8 @@ type Rules struct {
 	Seed      uint64        `json:"seed,omitempty"`
 }
 
-// ListRules lists all rules that were set. With a path, it lists the rules that apply there. Errors are
-// those of ListLocks.
+// ListRules lists all rules that were set. With a path, it lists the rules that apply there. It returns the same errors
+// as ListLocks.
 func (c *Client) ListRules(ctx context.Context, path string, opts ...ReadOption) *List[Rules] {
 	options := readOptionsOf(opts)
 	return list(rulesInfo, func(*lockstepv1.Rules) (page[*lockstepv1.Rules], error) {

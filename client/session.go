@@ -13,8 +13,7 @@ import (
 	"lockstep/client/validity"
 )
 
-// Session shows the service that a client lives: the locks acquired through it are held while it
-// lives. It is safe for concurrent use.
+// Session holds locks for as long as its background heartbeats reach the service. It is safe for concurrent use.
 type Session struct {
 	client *Client
 	link   *link
@@ -43,8 +42,8 @@ type Session struct {
 	state State
 	// cause is why the session is over, nil while it is not.
 	cause error
-	// resigned is set by End and Leave. Nothing is valid from then on.
-	resigned bool
+	// ending is set by End and Leave. Nothing is valid from then on.
+	ending bool
 
 	lifetime lifetime
 	feed     feed
@@ -99,7 +98,7 @@ func (s *Session) Grace() time.Duration {
 func (s *Session) State() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lookLocked(s.client.now())
+	s.refreshLocked(s.client.now())
 	return s.state
 }
 
@@ -110,7 +109,7 @@ func (s *Session) ValidUntil() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.client.now()
-	if s.cause != nil || s.resigned {
+	if s.cause != nil || s.ending {
 		return time.Time{}
 	}
 	return until(now, s.lifetime.span.Remaining(now))
@@ -164,13 +163,13 @@ func (s *Session) enterLocked(state State, at time.Time) {
 	}
 	s.state = state
 	s.observeChangeLocked()
-	s.listeners.tell(SessionEvent{State: state, At: at, Cause: s.cause})
+	s.listeners.notify(SessionEvent{State: state, At: at, Cause: s.cause})
 }
 
 // listeners holds the channels that Session.Events has returned.
 type listeners []chan SessionEvent
 
-func (all *listeners) tell(e SessionEvent) {
+func (all *listeners) notify(e SessionEvent) {
 	for _, l := range *all {
 		if len(l) == cap(l) {
 			select {
@@ -178,7 +177,7 @@ func (all *listeners) tell(e SessionEvent) {
 			default:
 			}
 		}
-		l <- e // nobody else sends, so there is room
+		l <- e // nobody else sends, so this does not block
 		if e.State == StateExpired {
 			close(l)
 		}
@@ -188,19 +187,20 @@ func (all *listeners) tell(e SessionEvent) {
 	}
 }
 
-// lookLocked checks which validities have ended by now, and cancels their contexts. It wakes those who wait for one to begin.
-func (s *Session) lookLocked(now validity.Reading) {
+// refreshLocked checks which validities have ended by now, and cancels their contexts. It wakes the goroutines that
+// wait for something to become valid.
+func (s *Session) refreshLocked(now validity.Reading) {
 	if s.cause != nil {
 		return
 	}
-	if s.lifetime.span.Remaining(now) > 0 && !s.resigned {
+	if s.lifetime.span.Remaining(now) > 0 && !s.ending {
 		s.enterLocked(StateAlive, now.Mono)
 	} else {
 		s.enterLocked(StateJeopardy, now.Mono)
 	}
 	for h := range s.grants.watched {
-		if h.leftLocked(now) <= 0 {
-			h.invalidateLocked(h.ranOutLocked(now))
+		if h.remainingLocked(now) <= 0 {
+			h.invalidateLocked(h.expiryErrorLocked(now))
 		}
 	}
 	s.armLocked(now)
@@ -245,7 +245,7 @@ func (s *Session) armLocked(now validity.Reading) {
 	}
 	consider(s.lifetime.grantSpan.Remaining(now))
 	for h := range s.grants.watched {
-		consider(h.leftLocked(now))
+		consider(h.remainingLocked(now))
 	}
 	if next <= 0 {
 		return
@@ -261,37 +261,37 @@ func (s *Session) armLocked(now validity.Reading) {
 	s.alarm = s.client.mono().AfterFunc(next, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.lookLocked(s.client.now())
+		s.refreshLocked(s.client.now())
 	})
 }
 
 // sweep does the session's periodic work. It returns how long the node may be silent before this client must ask
-// whether the node still runs, or 0 if that does not matter. barred is why no node accepts this client, or nil.
-func (s *Session) sweep(now time.Time, barred error) (maxSilence time.Duration) {
+// whether the node still runs, or 0 if that does not matter. rejected is why no node accepts this client, or nil.
+func (s *Session) sweep(now time.Time, rejected error) (maxSilence time.Duration) {
 	s.mu.Lock()
 	if s.cause != nil {
 		s.mu.Unlock()
 		return 0
 	}
-	s.lookLocked(s.client.now())
+	s.refreshLocked(s.client.now())
 	switch {
 	case s.window.asksForLock():
 		maxSilence = waitingPingAfter
 	case len(s.grants.byLock) > 0:
 		maxSilence = holdingPingAfter
 	}
-	if barred != nil {
+	if rejected != nil {
 		// The service will not tell this client of a grant.
 		for _, r := range s.window.all() {
-			if r.queued && !r.told {
+			if r.queued && !r.notified {
 				r.giveUpLocked()
 			}
 		}
 	}
-	late := s.window.overdue(now, barred)
+	late := s.window.overdue(now, rejected)
 	s.mu.Unlock()
 	for _, r := range late {
-		r.asker.overdue(&r.call)
+		r.handler.overdue(&r.call)
 	}
 	return maxSilence
 }
@@ -299,15 +299,15 @@ func (s *Session) sweep(now time.Time, barred error) (maxSilence time.Duration) 
 // closedLocked returns an error if the session accepts no more requests.
 func (s *Session) closedLocked(op, path string) error {
 	if s.cause != nil {
-		return ofSession(op, path, s.cause)
+		return sessionError(op, path, s.cause)
 	}
-	if s.resigned {
+	if s.ending {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Detail: "the session is being ended"}
 	}
 	return nil
 }
 
-// over ends the session for this client, for good.
+// over ends the session for this client, permanently.
 func (s *Session) over(why *Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -321,7 +321,7 @@ func (s *Session) endLocked(why *Error) {
 	s.cause = why
 	for _, h := range s.grants.byLock {
 		h.invalidateLocked(&Error{Op: "hold", Path: h.path, Err: ErrLost, Cause: why})
-		h.lowered = cmp.Or(h.lowered, s.cause)
+		h.endCause = cmp.Or(h.endCause, s.cause)
 	}
 	if s.alarm != nil {
 		s.alarm.Stop()
@@ -330,7 +330,7 @@ func (s *Session) endLocked(why *Error) {
 	s.cancel(why)
 	s.wakeLocked()
 	for _, c := range s.link.forget(s) {
-		if q, waits := c.asker.(*query); waits {
+		if q, waits := c.handler.(*query); waits {
 			q.answered(c, nil, why)
 		}
 	}
@@ -345,8 +345,8 @@ func errTakenOver() *Error {
 	return &Error{Op: "session", Err: ErrSessionExpired, Reason: ReasonTakenOver}
 }
 
-// ofSession returns the error of an operation whose session is over.
-func ofSession(op, path string, why error) error {
+// sessionError returns the error of an operation whose session is over.
+func sessionError(op, path string, why error) error {
 	var e *Error
 	if !errors.As(why, &e) {
 		return &Error{Op: op, Path: path, Err: ErrSessionExpired, Cause: why}

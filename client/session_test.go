@@ -321,7 +321,7 @@ func TestSessionOptionsAreChecked(t *testing.T) {
 			"grace as long as TTL":  {WithTTL(5 * time.Second), WithGrace(5 * time.Second)},
 			"grace below the drift": {WithTTL(101 * time.Second), WithGrace(2*time.Second - 1)},
 			"negative grace":        {WithGrace(-1)},
-			"endless label":         {WithLabel(string(make([]byte, MaxText+1)))},
+			"endless label":         {WithLabel(string(make([]byte, maxStringBytes+1)))},
 		} {
 			_, err := c.NewSession(t.Context(), opts...)
 			require.ErrorIs(t, err, ErrInvalid, name)
@@ -477,6 +477,6 @@ func TestFirstHeartbeatFollowsTheRequestAndNotTheAnswer(t *testing.T) {
 		session := c.session(t)
 		require.Greater(t, mono.Since(asked), time.Second)
 		s.net.SetLink("c", "n1", simnet.Quality{})
-		assert.Equal(t, session.TTL()/HeartbeatsPerTTL, (<-first).Sub(asked))
+		assert.Equal(t, session.TTL()/heartbeatsPerTTL, (<-first).Sub(asked))
 	})
 }

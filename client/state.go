@@ -22,13 +22,15 @@ func (f *feed) fetchLocked() {
 		s.link.discard(&f.fetch.call)
 	}
 	q := new(fetch)
-	q.asker, q.session, q.timed = q, s, true
+	q.handler = q
+	q.session = s
+	q.timed = true
 	q.frame.Body = &lockstepv1.ClientFrame_GetSession{GetSession: &lockstepv1.GetSession{Session: uint64(s.id)}}
 	f.fetch = q
 	s.link.submit(&q.call)
 }
 
-// overdue implements asker. Without the state nothing becomes valid, so the fetch continues as long as the session lives.
+// overdue implements handler. Without the state nothing becomes valid, so the fetch continues as long as the session lives.
 func (q *fetch) overdue(*call) bool {
 	_, problem := q.outcome()
 	s := q.session
@@ -39,7 +41,7 @@ func (q *fetch) overdue(*call) bool {
 	return false
 }
 
-// answered implements asker.
+// answered implements handler.
 func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
 	s := q.session
 	s.mu.Lock()
@@ -55,13 +57,13 @@ func (q *fetch) answered(_ *call, answer *lockstepv1.NodeFrame, err error) {
 	case state.GetSession().GetIncarnation() > s.incarnation:
 		s.endLocked(errTakenOver())
 	case state.GetSession().GetState() == lockstepv1.SessionStateKind_SESSION_STATE_KIND_EXPIRED:
-		s.endLocked(s.overLocked())
+		s.endLocked(s.endedErrorLocked())
 	default:
 		s.feed.fetch, s.feed.seen = nil, later(s.feed.seen, position(state.GetPosition()))
 		s.feed.adoptGrantsLocked(state, q.first)
 		s.feed.settleRequestsLocked(state, q.via)
 		s.catchUpLocked()
-		s.lookLocked(s.client.now())
+		s.refreshLocked(s.client.now())
 	}
 }
 

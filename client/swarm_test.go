@@ -157,11 +157,11 @@ func (w *swarm) once(ctx context.Context, t *testing.T, session *Session) {
 	if w.oneIn(3) {
 		opts = append(opts, WithWait(w.upTo(2*time.Second)))
 	}
-	patience := 20 * time.Second
+	timeout := 20 * time.Second
 	if w.oneIn(2) {
-		patience = w.upTo(200 * time.Millisecond)
+		timeout = w.upTo(200 * time.Millisecond)
 	}
-	trying, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	trying, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	lock := session.Lock([]string{"/a", "/b", "/c"}[w.rng.draw(3)], lockOpts...)
 	for range 1 + w.rng.draw(2) { // some enter twice
@@ -224,11 +224,11 @@ func (w *swarm) nemesis(ctx context.Context) {
 		case 4:
 			w.s.with(func() { w.s.leader = node })
 		case 5:
-			w.during(lasting, func() { w.s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { w.s.problem = nil })
+			w.runHolding(lasting, func() { w.s.problem = &lockstepv1.Problem{Code: lockstepv1.Code_CODE_NO_LEADER} }, func() { w.s.problem = nil })
 		case 6:
-			w.during(lasting, func() { w.s.swallow = func(*lockstepv1.NodeFrame) bool { return w.oneIn(3) } }, func() { w.s.swallow = nil })
+			w.runHolding(lasting, func() { w.s.swallow = func(*lockstepv1.NodeFrame) bool { return w.oneIn(3) } }, func() { w.s.swallow = nil })
 		case 7:
-			w.during(lasting, func() { w.s.mute = true }, func() { w.s.mute = false })
+			w.runHolding(lasting, func() { w.s.mute = true }, func() { w.s.mute = false })
 		case 8:
 			c.bent.suspended.Add(int64(lasting))
 			c.bent.wallSet.Add(int64(w.upTo(4*time.Second) - 2*time.Second))
@@ -245,7 +245,7 @@ func (w *swarm) nemesis(ctx context.Context) {
 	<-ctx.Done()
 }
 
-func (w *swarm) during(d time.Duration, begin, end func()) {
+func (w *swarm) runHolding(d time.Duration, begin, end func()) {
 	w.s.with(begin)
 	mono.AfterFunc(d, func() { w.s.with(end) })
 }

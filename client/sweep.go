@@ -53,9 +53,9 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	now := l.client.mono().Now()
 	l.mu.Lock()
 	var late []*call
-	barred := l.barred
+	rejected := l.rejected
 	check := func(c *call) {
-		if !c.settled && c.isLate(now, barred) {
+		if !c.settled && c.isLate(now, rejected) {
 			if c.problem == nil {
 				c.problem = l.why
 			}
@@ -78,17 +78,17 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	sessions := slices.Collect(maps.Values(l.sessions))
 	l.mu.Unlock()
 
-	if barred != nil {
-		l.watches.bar(barred)
+	if rejected != nil {
+		l.watches.failAll(rejected)
 	}
 	for _, c := range late {
-		if c.asker.overdue(c) {
+		if c.handler.overdue(c) {
 			l.discard(c)
 		}
 	}
 	maxSilence := time.Duration(0)
 	for _, s := range sessions {
-		if q := s.sweep(now, barred); maxSilence == 0 || q > 0 && q < maxSilence {
+		if q := s.sweep(now, rejected); maxSilence == 0 || q > 0 && q < maxSilence {
 			maxSilence = q
 		}
 	}
@@ -97,15 +97,15 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	}
 	if l.silent(n) {
 		probe.Reached(probe.ClientNodeFellSilent)
-		l.seek(n, goal{silent: true, why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
+		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
 	}
 	dead, next := l.checkNode(n, last, maxSilence)
 	if dead {
 		probe.Reached(probe.ClientNodeDied)
-		l.seek(n, goal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
+		l.seek(n, searchGoal{silent: true, pinged: true, why: fmt.Errorf("node %s: %w", n.node(), errNoPong)})
 	}
 	if ask {
-		l.askWhoLeads(n)
+		l.queryLeader(n)
 	}
 	return next
 }
@@ -137,9 +137,9 @@ type leaderQuery struct {
 	conn *conn
 }
 
-func (l *link) askWhoLeads(n *conn) {
+func (l *link) queryLeader(n *conn) {
 	q := &leaderQuery{conn: n}
-	q.asker, q.oneConn = q, true
+	q.handler, q.oneConn = q, true
 	q.frame.Body = &lockstepv1.ClientFrame_GetStatus{GetStatus: &lockstepv1.GetStatus{}}
 	l.submit(&q.call)
 }
@@ -153,7 +153,7 @@ func (q *leaderQuery) answered(_ *call, f *lockstepv1.NodeFrame, err error) {
 		// The node may have been removed from the cluster. It still relays requests, but has no
 		// events for watches.
 		probe.Reached(probe.ClientNodeKnowsNoLeader)
-		q.link.seek(q.conn, goal{informed: true})
+		q.link.seek(q.conn, searchGoal{informed: true})
 		return
 	}
 	q.link.client.noteLeader(leader)

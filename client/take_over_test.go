@@ -188,8 +188,8 @@ func TestLeaveDropsWhatNobodyHasHeardOf(t *testing.T) {
 		s.net.Cut("n1", "c1")
 		s.net.CutConnections("c1", "n1")
 		pass(time.Second)
-		acquiring := make(chan error, MaxOutstanding+1)
-		for range MaxOutstanding + 1 { // one more than the window allows
+		acquiring := make(chan error, maxOutstanding+1)
+		for range maxOutstanding + 1 { // one more than the window allows
 			go func() {
 				_, err := old.Lock("/a", WithOwner(7)).Acquire(context.Background())
 				acquiring <- err
@@ -199,7 +199,7 @@ func TestLeaveDropsWhatNobodyHasHeardOf(t *testing.T) {
 		leaving := make(chan error, 1)
 		go func() { leaving <- old.Leave(context.Background()) }()
 		pass(time.Second)
-		for range MaxOutstanding + 1 {
+		for range maxOutstanding + 1 {
 			require.ErrorIs(t, <-acquiring, ErrSessionExpired)
 		}
 		s.net.Join("c1", "n1")

@@ -9,13 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// wrongText says why a text cannot be sent, or returns "". The service checks the rest, such as the
-// form of a path. A text that is not UTF-8 must never reach a connection, because it would fail all
+// checkString says why a string cannot be sent, or returns "". The service checks the rest, such as the
+// form of a path. A string that is not UTF-8 must never reach a connection, because it would fail all
 // requests there.
-func wrongText(name, text string) string {
+func checkString(name, text string) string {
 	switch {
-	case len(text) > MaxText:
-		return fmt.Sprintf("%s has %d bytes, at most %d are allowed", name, len(text), MaxText)
+	case len(text) > maxStringBytes:
+		return fmt.Sprintf("%s has %d bytes, at most %d are allowed", name, len(text), maxStringBytes)
 	case !utf8.ValidString(text):
 		return fmt.Sprintf("%s %q is not valid UTF-8", name, text)
 	}
@@ -45,7 +45,7 @@ func joined(errs ...error) error {
 	return causes(all)
 }
 
-// Error implements error. It is one line. That the time was over says nothing if something else is known.
+// Error implements error. It is one line. It omits "deadline exceeded" if a more specific cause is known.
 func (c causes) Error() string {
 	var texts []string
 	for _, err := range c {

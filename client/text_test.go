@@ -18,7 +18,7 @@ func TestTextThatCannotBeSent(t *testing.T) {
 		session := c.session(t)
 		held := acquired(t, session.Lock("/a"))
 		began := c.mono().Now()
-		for name, text := range map[string]string{"not UTF-8": "/caf\xe9", "too long": "/" + strings.Repeat("a", MaxText)} {
+		for name, text := range map[string]string{"not UTF-8": "/caf\xe9", "too long": "/" + strings.Repeat("a", maxStringBytes)} {
 			_, err := c.NewSession(t.Context(), WithLabel(text))
 			calls := map[string]error{"label": err}
 			_, calls["lock"] = session.Lock(text).Acquire(t.Context())

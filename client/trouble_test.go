@@ -68,7 +68,7 @@ func TestBacklogIsNotWaitedForForEver(t *testing.T) {
 		session := s.connect(t, "c").session(t, WithTTL(time.Hour))
 		s.without(lockstepv1.Code_CODE_NO_LEADER)
 		var waiting []<-chan outcome
-		for range MaxOutstanding + 5 {
+		for range maxOutstanding + 5 {
 			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
 		}
 		pass(5 * time.Second)
@@ -95,13 +95,13 @@ func TestFullWindowOfUnknownOutcomes(t *testing.T) {
 			s.swallow = func(*lockstepv1.NodeFrame) bool { return true }
 		})
 		var waiting []<-chan outcome
-		for range MaxOutstanding {
+		for range maxOutstanding {
 			waiting = append(waiting, inBackground(t.Context(), session.Lock("/a", WithMode(ModeShared))))
 		}
 		for _, w := range waiting {
 			require.ErrorIs(t, (<-w).err, ErrOutcomeUnknown)
 		}
-		require.Equal(t, MaxOutstanding, s.holders("/a"))
+		require.Equal(t, maxOutstanding, s.holders("/a"))
 		s.with(func() { s.swallow = nil })
 		s.net.CutConnections("c", "n1")
 		acquired(t, session.Lock("/b"))
@@ -222,7 +222,7 @@ func TestStoppedWatchIsStartedAgain(t *testing.T) {
 			}
 			end := &lockstepv1.WatchEnded{Reason: reasons[0]}
 			reasons = reasons[1:]
-			w.tell(o, &lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
+			w.send(o, &lockstepv1.WatchFrame{Watch: start.GetWatch(), Body: &lockstepv1.WatchFrame_Ended{Ended: end}})
 		}
 		w.happen(3)
 		c := s.connect(t, "c")

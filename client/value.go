@@ -74,7 +74,7 @@ func (v *Value) UnmarshalJSON(data []byte) error {
 }
 
 // Value reads the value of the lock at path, whether or not the lock is held. If the lock has no
-// value, it returns the zero Value. Errors are those of ListLocks.
+// value, it returns the zero Value. It returns the same errors as ListLocks.
 func (c *Client) Value(ctx context.Context, path string, opts ...ReadOption) (Value, error) {
 	options := readOptionsOf(opts)
 	m := &lockstepv1.ListLocks{Prefix: path, Consistency: options.consistency(), Limit: 1} // the lock itself is listed first

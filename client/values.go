@@ -47,7 +47,7 @@ type LogTime time.Duration
 func (t LogTime) Sub(u LogTime) time.Duration { return time.Duration(t - u) }
 
 // Position marks a point in the history of the service's locks. Programs keep it, and give it to
-// WatchAfter to continue from there. What it is made of may change. The zero Position precedes
+// WatchAfter to continue from there. Its contents are opaque. The zero Position precedes
 // everything.
 type Position point.Point
 
@@ -94,7 +94,7 @@ func (p *Position) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Mode is the mode in which a lock is held. The numbers are those of lockstep.v1.Mode.
+// Mode is the mode in which a lock is held. The values match lockstep.v1.Mode.
 type Mode uint8
 
 const (
@@ -180,7 +180,7 @@ const (
 	StateAlive State = 1
 	// StateJeopardy: the session is not valid, but everything may still be recovered.
 	StateJeopardy State = 2
-	// StateExpired: the session is over for this client for good.
+	// StateExpired: the session is over for this client permanently.
 	StateExpired State = 3
 )
 
@@ -192,7 +192,7 @@ func (s State) String() string { return nameOf(stateNames, "STATE", uint8(s)) }
 // MarshalText implements encoding.TextMarshaler.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// LockState is the state of a lock. The numbers are those of lockstep.v1.LockState.
+// LockState is the state of a lock. The values match lockstep.v1.LockState.
 type LockState uint8
 
 const (

@@ -67,12 +67,12 @@ func TestEveryWireValueIsKnown(t *testing.T) {
 	}
 	assert.Contains(t, refused("op", "/a", &lockstepv1.Refusal{Reason: 999}).Detail, "does not know")
 	for number, name := range lockstepv1.Code_name {
-		what, err := judge(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
+		what, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
 		assert.NotZero(t, what, name)
 		require.Error(t, err, name)
 	}
-	what, _ := judge(&lockstepv1.Problem{Code: 999})
-	assert.Equal(t, fateRetryUncertain, what, "nothing is known about a problem of a later version")
+	what, _ := classify(&lockstepv1.Problem{Code: 999})
+	assert.Equal(t, actionRetryUncertain, what, "nothing is known about a problem of a later version")
 	for number, name := range lockstepv1.EventKind_name {
 		if number != 0 {
 			assert.NotEqual(t, "unknown", EventKind(number).String(), name)

@@ -29,7 +29,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, opts ...WatchOption) 
 		o(&options)
 	}
 	return func(yield func(Event, error) bool) {
-		if wrong := wrongText("the prefix", prefix); wrong != "" {
+		if wrong := checkString("the prefix", prefix); wrong != "" {
 			yield(Event{}, &Error{Op: "watch", Err: ErrInvalid, Detail: wrong})
 			return
 		}
@@ -123,7 +123,7 @@ func (w *watch) putLocked(item watchItem) {
 // failLocked ends the watch with a last item, unless it has ended.
 func (w *watch) failLocked(why error) {
 	if !w.stopped {
-		w.putLocked(watchItem{err: ofOperation("watch", w.prefix, why), last: true})
+		w.putLocked(watchItem{err: withOp("watch", w.prefix, why), last: true})
 		w.stopped = true
 	}
 }
@@ -194,7 +194,7 @@ func (h *watchHub) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed = true
-	h.barLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
+	h.failAllLocked(&Error{Err: ErrUnavailable, Reason: ReasonClosed})
 }
 
 // restored handles a new epoch, in which the old positions are meaningless.
@@ -203,7 +203,9 @@ func (h *watchHub) restored() {
 	defer h.mu.Unlock()
 	for w := range h.all {
 		if w.after != nil {
-			w.after, w.listing, w.gone = nil, true, &CompactedError{}
+			w.after = nil
+			w.listing = true
+			w.gone = &CompactedError{}
 		}
 	}
 }
@@ -276,7 +278,7 @@ func (h *watchHub) openLocked() {
 
 // read delivers what the node sends. It returns nil if the node refuses only this stream: the connection still works.
 func (h *watchHub) read(n *conn, ch *channel) error {
-	welcome, err := ch.welcomed()
+	welcome, err := ch.readWelcome()
 	if err != nil {
 		return err
 	}
@@ -298,9 +300,10 @@ func (h *watchHub) read(n *conn, ch *channel) error {
 	}
 }
 
-// refused ends all watches if the node serves this client, but has no room for its watches or does not know such streams.
+// refused ends all watches if the node serves this client, but has no capacity for its watches or does not know such
+// streams.
 func (h *watchHub) refused(ch *channel, p *lockstepv1.Problem) bool {
-	_, why := judge(p)
+	_, why := classify(p)
 	switch p.GetCode() { //nolint:exhaustive // the others concern the whole connection
 	case lockstepv1.Code_CODE_RESOURCE_EXHAUSTED:
 		why = &Error{Err: ErrUnavailable, Reason: ReasonLimit, Detail: p.GetDetail(), RetryAfter: time.Duration(p.GetRetryAfterNs())}
@@ -313,7 +316,7 @@ func (h *watchHub) refused(ch *channel, p *lockstepv1.Problem) bool {
 	defer h.mu.Unlock()
 	if h.channel == ch { // else the watches have moved to another connection
 		h.dropChannelLocked()
-		h.barLocked(why)
+		h.failAllLocked(why)
 	}
 	return true
 }
@@ -387,12 +390,17 @@ func (w *watch) listedLocked(page *lockstepv1.LockList) {
 		listing.Clock = read.At(listing.Time)
 	}
 	if w.gone != nil {
-		w.gone.Locks, w.gone.Position, w.gone.Time, w.gone.Clock = w.listed, at, listing.Time, listing.Clock
+		w.gone.Locks = w.listed
+		w.gone.Position = at
+		w.gone.Time = listing.Time
+		w.gone.Clock = listing.Clock
 		w.putLocked(watchItem{err: w.gone})
 	} else {
 		w.putLocked(watchItem{event: listing})
 	}
-	w.listing, w.listed, w.gone = false, nil, nil
+	w.listing = false
+	w.listed = nil
+	w.gone = nil
 	w.reachedLocked(at)
 }
 
@@ -443,7 +451,7 @@ func (h *watchHub) endedLocked(w *watch, end *lockstepv1.WatchEnded) {
 // restartLocked starts the watch again after a pause.
 func (h *watchHub) restartLocked(w *watch) {
 	c := h.link.client
-	c.mono().AfterFunc(c.pauseFor(w.tries), func() {
+	c.mono().AfterFunc(c.backoffFor(w.tries), func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.startLocked(w)

@@ -37,24 +37,24 @@ func watches(s *service) *watched {
 		}
 		switch {
 		case start.GetWithListing():
-			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
+			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
 				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 1}}}},
 				More:  true, Info: &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
-			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
+			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Listing{Listing: &lockstepv1.LockList{
 				Locks: []*lockstepv1.Lock{{Path: "/a", Holders: []*lockstepv1.Grant{{Token: 2}}}, {Path: "/b"}},
 				Info:  &lockstepv1.ReadInfo{Position: at(w.last)},
 			}}})
 		case after < w.oldest:
-			w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
+			w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Ended{Ended: &lockstepv1.WatchEnded{
 				Reason: lockstepv1.WatchEnded_REASON_HISTORY_GONE, Oldest: at(w.oldest),
 			}}})
 			return
 		}
 		w.streams[id] = o
-		w.tell(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: at(after)}}})
+		w.send(o, &lockstepv1.WatchFrame{Watch: id, Body: &lockstepv1.WatchFrame_Started{Started: &lockstepv1.WatchStarted{Position: at(after)}}})
 		for n := after + 1; n <= w.last; n++ {
-			w.tell(o, happened(id, n))
+			w.send(o, happened(id, n))
 		}
 	}
 	return w
@@ -68,7 +68,7 @@ func happened(id, n uint64) *lockstepv1.WatchFrame {
 	}}}
 }
 
-func (w *watched) tell(o *fakeStream, f *lockstepv1.WatchFrame) { _ = o.out.TryEnqueueMessage(f) }
+func (w *watched) send(o *fakeStream, f *lockstepv1.WatchFrame) { _ = o.out.TryEnqueueMessage(f) }
 
 // happen adds n events.
 func (w *watched) happen(n int) {
@@ -77,7 +77,7 @@ func (w *watched) happen(n int) {
 	for range n {
 		w.last++
 		for id, o := range w.streams {
-			w.tell(o, happened(id, w.last))
+			w.send(o, happened(id, w.last))
 		}
 	}
 }
@@ -280,7 +280,7 @@ func TestInvalidWatchEnds(t *testing.T) {
 			require.ErrorContains(t, err, "no such prefix")
 		}
 		assert.Equal(t, 1, n)
-		for _, err := range c.Watch(t.Context(), string(make([]byte, MaxText+1))) {
+		for _, err := range c.Watch(t.Context(), string(make([]byte, maxStringBytes+1))) {
 			require.ErrorIs(t, err, ErrInvalid)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 // window assigns the sequences of a session's changing requests and tracks acknowledgements: acked
 // is the largest n such that the answers to all sequences up to n, or to their cancellations, have
-// arrived. Requests for which there is no room wait in the backlog.
+// arrived. Requests that do not fit wait in the backlog.
 type window struct {
 	acked uint64
 	last  uint64
@@ -27,7 +27,7 @@ func newWindow(used uint64) window {
 	return window{acked: used, last: used, open: make(map[uint64]*request)}
 }
 
-// take returns a sequence for a request. It returns false if that would be MaxOutstanding or more
+// take returns a sequence for a request. It returns false if that would be maxOutstanding or more
 // after the oldest unanswered one.
 func (w *window) take() (uint64, bool) {
 	if n := len(w.spare); n > 0 {
@@ -35,15 +35,15 @@ func (w *window) take() (uint64, bool) {
 		w.spare = w.spare[:n-1]
 		return sequence, true
 	}
-	if !w.room() {
+	if !w.hasCapacity() {
 		return 0, false
 	}
 	w.last++
 	return w.last, true
 }
 
-// room reports whether take would return a sequence.
-func (w *window) room() bool { return len(w.spare) > 0 || w.last-w.acked < MaxOutstanding }
+// hasCapacity reports whether take would return a sequence.
+func (w *window) hasCapacity() bool { return len(w.spare) > 0 || w.last-w.acked < maxOutstanding }
 
 // giveBack returns a sequence that no node has ever executed.
 func (w *window) giveBack(sequence uint64) { w.spare = append(w.spare, sequence) }
@@ -59,10 +59,10 @@ func (w *window) answer(sequence uint64) {
 	w.answered >>= n
 }
 
-// acknowledge records that the answer to a sequence has arrived, and issues the requests for which that makes room.
+// acknowledge records that the answer to a sequence has arrived, and issues the requests that now fit.
 func (w *window) acknowledge(sequence uint64) {
 	w.answer(sequence)
-	w.moveUp()
+	w.drainBacklog()
 }
 
 // finish is acknowledge for a request that needs nothing more.
@@ -75,11 +75,11 @@ func (w *window) finish(sequence uint64) {
 func (w *window) reuse(sequence uint64) {
 	delete(w.open, sequence)
 	w.giveBack(sequence)
-	w.moveUp()
+	w.drainBacklog()
 }
 
-func (w *window) moveUp() {
-	for len(w.backlog) > 0 && w.room() {
+func (w *window) drainBacklog() {
+	for len(w.backlog) > 0 && w.hasCapacity() {
 		first := w.backlog[0]
 		w.backlog = w.backlog[1:]
 		first.issueLocked()
@@ -111,9 +111,9 @@ func (w *window) drop(r *request) {
 }
 
 // overdue returns the requests in the backlog that are late, each once.
-func (w *window) overdue(now time.Time, barred error) (late []*request) {
+func (w *window) overdue(now time.Time, rejected error) (late []*request) {
 	for _, r := range w.backlog {
-		if r.isLate(now, barred) {
+		if r.isLate(now, rejected) {
 			late = append(late, r)
 		}
 	}

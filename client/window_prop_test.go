@@ -25,7 +25,7 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"take": func(t *rapid.T) {
 				got, ok := w.take()
-				require.Equal(t, last-acked() < MaxOutstanding, ok, "room")
+				require.Equal(t, last-acked() < maxOutstanding, ok, "room")
 				if ok {
 					last++
 					require.Equal(t, last, got)
@@ -44,19 +44,19 @@ func TestProp_WindowAgreesWithSet(t *testing.T) {
 
 func TestWindowFillsAndDrains(t *testing.T) {
 	w := newWindow(0)
-	for want := uint64(1); want <= MaxOutstanding; want++ {
+	for want := uint64(1); want <= maxOutstanding; want++ {
 		got, ok := w.take()
 		require.True(t, ok)
 		require.Equal(t, want, got)
 	}
 	_, ok := w.take()
 	assert.False(t, ok, "the window is full")
-	for s := uint64(2); s <= MaxOutstanding; s++ {
+	for s := uint64(2); s <= maxOutstanding; s++ {
 		w.answer(s)
 	}
 	_, ok = w.take()
 	assert.False(t, ok, "the oldest is still unanswered")
 	w.answer(1)
-	assert.EqualValues(t, MaxOutstanding, w.acked)
+	assert.EqualValues(t, maxOutstanding, w.acked)
 	assert.Zero(t, w.answered)
 }

@@ -51,8 +51,8 @@ func UntilReleased() ValueOption { return func(o *valueOptions) { o.msg.GoesWith
 func (g *Grant) SetValue(ctx context.Context, data []byte, opts ...ValueOption) (Version, error) {
 	s := g.session
 	s.mu.Lock()
-	token, over := g.held.info.Token, g.release != nil || g.held.lowered != nil
-	why := g.held.lowered
+	token, over := g.held.info.Token, g.release != nil || g.held.endCause != nil
+	why := g.held.endCause
 	s.mu.Unlock()
 	if over {
 		return 0, &Error{Op: opWrite, Path: g.Path(), Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
@@ -97,9 +97,9 @@ const opWrite = "write value"
 // change sends a request that has no decider yet, waits for its outcome, and returns the part of its answer that get selects.
 func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFrame) *A) (*A, error) {
 	if ctx.Err() != nil {
-		return nil, notAsked(ctx, r.op, r.path, ErrUnavailable)
+		return nil, notSent(ctx, r.op, r.path, ErrUnavailable)
 	}
-	if wrong := wrongText("the path", r.path); wrong != "" {
+	if wrong := checkString("the path", r.path); wrong != "" {
 		return nil, &Error{Op: r.op, Path: r.path, Err: ErrInvalid, Detail: wrong}
 	}
 	var answer *A
@@ -108,7 +108,7 @@ func change[A any](ctx context.Context, r *request, get func(*lockstepv1.NodeFra
 		if d.err == nil && answer == nil {
 			d.err = unexpected(r.op, r.path, d.answer)
 		}
-		r.tellLocked(d.err)
+		r.notifyLocked(d.err)
 	})
 	if err := r.do(ctx); err != nil {
 		return nil, err

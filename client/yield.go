@@ -21,7 +21,7 @@ type yielding struct {
 // ends after within. Without WithYield, the grant becomes invalid as soon as the client learns of the
 // revocation.
 func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) LockOption {
-	return ofLock("WithYield", func(o *lockOptions) {
+	return lockOnlyOption("WithYield", func(o *lockOptions) {
 		o.yield = (yielding{within, do})
 		if do == nil {
 			o.wrong = "WithYield has no function to call"
@@ -32,7 +32,7 @@ func WithYield(within time.Duration, do func(ctx context.Context, g *Grant)) Loc
 // revokingLocked handles the news that the grant is being revoked.
 func (h *held) revokingLocked(number uint64) {
 	s := h.session
-	if s.cause != nil || s.resigned {
+	if s.cause != nil || s.ending {
 		return
 	}
 	h.revocation = number
@@ -41,12 +41,12 @@ func (h *held) revokingLocked(number uint64) {
 	}
 	var asked []*Grant
 	for _, g := range h.handles {
-		if h.lowered == nil && g.lock != nil && g.lock.options.yield.do != nil {
+		if h.endCause == nil && g.lock != nil && g.lock.options.yield.do != nil {
 			asked = append(asked, g)
 		}
 	}
 	if len(asked) == 0 {
-		h.letGoLocked()
+		h.confirmRevocationLocked()
 		return
 	}
 	probe.Reached(probe.ClientYielded)
@@ -77,27 +77,27 @@ func (h *held) yield(asked []*Grant) {
 	all.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	h.letGoLocked()
+	h.confirmRevocationLocked()
 }
 
-// letGoLocked ends the validity of a revoked grant for good and then tells the service, which frees
+// confirmRevocationLocked ends the validity of a revoked grant permanently and then tells the service, which frees
 // the lock.
-func (h *held) letGoLocked() {
+func (h *held) confirmRevocationLocked() {
 	s := h.session
-	if !s.grants.has(h) || s.cause != nil || s.resigned {
+	if !s.grants.has(h) || s.cause != nil || s.ending {
 		return // it has ended, or will end with the session
 	}
 	why := &Error{Op: "hold", Path: h.path, Err: ErrLost, Detail: "it was revoked" + h.by(), Reason: ReasonRevoked}
-	h.lowerLocked(why)
+	h.endValidityLocked(why)
 	// This also applies if the grant was being released: an acquire that re-entered the grant
 	// before the revocation must not treat it as valid.
-	h.lowered = why
+	h.endCause = why
 	r := s.newRequest("let go", h.path, func(d decision) {
 		if d.err != nil { // otherwise an event reports the end of the grant
 			s.client.mono().AfterFunc(s.client.cfg.BackoffMax, func() {
 				s.mu.Lock()
 				defer s.mu.Unlock()
-				h.letGoLocked()
+				h.confirmRevocationLocked()
 			})
 		}
 	})

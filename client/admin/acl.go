@@ -12,7 +12,7 @@ import (
 	"lockstep/client"
 )
 
-// Rights is a set of things that a principal may do at a path and everywhere below it.
+// Rights is a set of permissions that a principal has at a path and everywhere below it.
 type Rights uint8
 
 // Every right includes RightRead.
@@ -82,8 +82,7 @@ type AccessRule struct {
 	Rights    Rights `json:"rights"`
 }
 
-// Quota bounds what each matching principal may use. A bound of 0 is no bound of its own: that of the
-// quota with the next longest pattern applies.
+// Quota bounds what each matching principal may use. A limit of 0 is inherited from the quota with the next longest pattern.
 type Quota struct {
 	// Principal is as in AccessRule.
 	Principal string `json:"principal,omitempty"`
@@ -111,22 +110,22 @@ type RevokedCertificate struct {
 	Before time.Time `json:"before,omitzero"`
 }
 
-// Access is an access control list together with the caller's place in it.
+// Access is an access control list together with the caller's identity.
 type Access struct {
 	ACL
 	// Version increases with every change. It is 0 if no list was ever set.
 	Version uint64 `json:"version"`
-	// Principal is the caller's. If it is no operator, the list has only what applies to it.
+	// Principal names the caller. If it is not an operator, the list has only what applies to it.
 	Principal string `json:"principal"`
 	Operator  bool   `json:"operator"`
-	// Usage is what principals use, those who use most first. A caller that is no operator gets its own.
+	// Usage lists the usage of each principal, highest first. A caller that is not an operator gets only its own.
 	Usage []Usage `json:"usage"`
 	// Passwords are in order of ID. Only operators get them.
 	Passwords []Password      `json:"passwords,omitempty"`
 	Read      client.ReadInfo `json:"-"`
 }
 
-// Access returns who may do what. Errors are those of ListLocks.
+// Access returns who may do what. It returns the same errors as [client.Client.ListLocks].
 func (a *Client) Access(ctx context.Context, opts ...client.ReadOption) (*Access, error) {
 	const op = "read rights"
 	f, err := a.backend.Read(ctx, op, "", opts, func(consistency *lockstepv1.Consistency, _ uint32) *lockstepv1.ClientFrame {

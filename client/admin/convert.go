@@ -41,7 +41,7 @@ func finishBackups(b *ScheduledBackups, m *lockstepv1.ScheduledBackups) {
 
 func finishAccess(a *Access, m *lockstepv1.ACL) { a.ACL = aclOf(m) }
 
-// timeOfDay converts Unix time in nanoseconds, and wallTime in seconds. In the protocol, 0 stands for the zero time.
+// timeOfDay converts Unix time in nanoseconds, and wallTime in seconds. In the protocol, 0 means the zero time.
 func timeOfDay(ns int64) time.Time {
 	if ns == 0 {
 		return time.Time{}

@@ -25,15 +25,14 @@ type HistoryQuery struct {
 	Since time.Time
 	// Limit is the maximum number of records; 0 means 1,000.
 	Limit int
-	// Wait is how long the node that answers waits for the audit logs of the others. It is at most 4 s, which 0
-	// also means.
+	// Wait is how long the node that answers waits for the audit logs of the others. The default and the maximum are 4 s.
 	Wait time.Duration
 }
 
 // defaultHistory is the default of HistoryQuery.Limit.
 const defaultHistory = 1000
 
-// History is what the audit logs of the nodes say, the latest first.
+// History holds records from the audit logs of the nodes, newest first.
 type History struct {
 	Records []HistoryRecord `json:"records"`
 	// More is set if there are older records.
@@ -69,8 +68,8 @@ type HistoryRecord struct {
 	By       string `json:"by,omitempty"`
 	ByClient string `json:"by_client,omitempty"`
 	Reason   string `json:"reason,omitempty"`
-	// Relay is the node through which the request came that caused it, if its client was not connected to the
-	// leader. It is set for sessions, and for what few clients may do.
+	// Relay is the node that forwarded the request, if its client was not connected to the
+	// leader. It is set for sessions, and for privileged requests.
 	Relay string `json:"relay,omitempty"`
 	// Lost counts similar records that were left out before this one.
 	Lost uint64 `json:"lost,omitempty"`
@@ -91,10 +90,10 @@ type HistoryGap struct {
 	// Of is set if only some records are missing, because a principal wrote more than its share. It is their action, or
 	// "use" for the everyday use of locks. The other fields are set only with it.
 	Of string `json:"of,omitempty"`
-	// Principal is whose records are missing. It is empty if several principals wrote them, or if the client may not
-	// know.
+	// Principal names the principal whose records are missing. It is empty if several principals wrote them, or if the
+	// client may not know.
 	Principal string `json:"principal,omitempty"`
-	// Lost is how many are missing at most. It is 0 if the client may not know.
+	// Lost is an upper bound on the number of missing records. It is 0 if the client may not know.
 	Lost uint64 `json:"lost,omitempty"`
 	// Since is the time of the first missing record.
 	Since time.Time `json:"since,omitzero"`
@@ -103,7 +102,7 @@ type HistoryGap struct {
 // HistoryNode is a node whose audit log was asked for.
 type HistoryNode struct {
 	Node string `json:"node"`
-	// Problem is why it contributed nothing, or not everything, or empty.
+	// Problem says why its records are missing or incomplete. It is empty otherwise.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -178,7 +177,7 @@ func (h *History) add(page *lockstepv1.History) error {
 	return nil
 }
 
-// extend adds what is missing to what later pages lack of the same kind, if there is anything.
+// extend merges g into a known gap with the same action and principal, and reports whether one exists.
 func (h *History) extend(g HistoryGap) bool {
 	i := slices.IndexFunc(h.Missing, func(later HistoryGap) bool {
 		return g.Of != "" && later.Of == g.Of && later.Principal == g.Principal

@@ -17,14 +17,14 @@ type MemberInfo struct {
 	// has caught up. If a voter's disk is being replaced, the voter first loses its vote.
 	Joining bool `json:"joining"`
 	// Disk is the ID of the member's disk. It is empty until a node has seen the disk. Only operators get the ID; others
-	// get a word instead.
+	// get a placeholder.
 	Disk string `json:"disk,omitempty"`
 	// Replaces names the member whose place this one takes. That member is removed as soon as this one
 	// has caught up.
 	Replaces string `json:"replaces,omitempty"`
 }
 
-// Replica reports whether the member has no vote and is to get none. It serves watches and stale reads.
+// Replica reports whether the member is a permanent non-voter. It serves watches and stale reads.
 func (m MemberInfo) Replica() bool { return !m.Voter && !m.Joining }
 
 // ListMembers asks the leader for the members of the cluster. It fails with ErrUnavailable.

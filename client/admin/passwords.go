@@ -30,7 +30,7 @@ type PasswordLimits struct {
 	Networks []netip.Prefix `json:"networks,omitempty"`
 }
 
-// IssuePassword draws a password for a principal, and returns it with its description. The cluster only gets its hash,
+// IssuePassword generates a password for a principal, and returns it with its description. The cluster only gets its hash,
 // so nobody can show it again. The note is for operators, and has up to 256 bytes. Client.Access lists the passwords.
 //
 // Errors:
@@ -54,9 +54,9 @@ func (a *Client) IssuePassword(ctx context.Context, principal, note string, limi
 	return text, passwordOf(m), nil
 }
 
-// LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if somebody else
-// changes the access control list meanwhile. Callers that the new limits exclude are cut off. Errors are those of IssuePassword;
-// an unknown ID is ErrInvalid.
+// LimitPassword lets edit change the limits of a password, and returns the new description. It calls edit again if
+// somebody else changes the access control list meanwhile. Callers that the new limits exclude are cut off. It returns
+// the same errors as IssuePassword; an unknown ID is ErrInvalid.
 func (a *Client) LimitPassword(ctx context.Context, id string, edit func(*PasswordLimits)) (p Password, err error) {
 	const op = "limit password"
 	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
@@ -73,7 +73,7 @@ func (a *Client) LimitPassword(ctx context.Context, id string, edit func(*Passwo
 }
 
 // RevokePassword removes a password forever, and returns its description. Its callers are cut off. Their sessions and leases
-// go on until their time ends. Errors are those of LimitPassword.
+// last until they expire. It returns the same errors as LimitPassword.
 func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err error) {
 	const op = "revoke password"
 	err = a.changePassword(ctx, op, func(now *Access) (*lockstepv1.Password, error) {
@@ -83,7 +83,7 @@ func (a *Client) RevokePassword(ctx context.Context, id string) (p Password, err
 	return p, err
 }
 
-// changePassword sends the present access control list with one change. It starts over if somebody else was faster.
+// changePassword sends the current access control list with one change. It starts over if somebody else was faster.
 func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*Access) (*lockstepv1.Password, error)) error {
 	for {
 		now, err := a.Access(ctx)
@@ -102,7 +102,7 @@ func (a *Client) changePassword(ctx context.Context, op string, changeOf func(*A
 	}
 }
 
-// password returns the password with an ID. Its errors do not repeat a text that may be a secret.
+// password returns the password with an ID. Its errors do not repeat a string that may be a secret.
 func (a *Access) password(op, id string) (Password, error) {
 	switch i := slices.IndexFunc(a.Passwords, func(p Password) bool { return p.ID == id }); {
 	case i >= 0:

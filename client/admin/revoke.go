@@ -43,7 +43,7 @@ func (a *Client) Revoke(ctx context.Context, path string, token client.Token, op
 
 // Break ends the grant with this token at once, without asking its holder. The holder may act on
 // the grant until it learns of its end, so only resources that check tokens are protected. Use it
-// in emergencies only. Errors are those of Revoke.
+// in emergencies only. It returns the same errors as Revoke.
 func (a *Client) Break(ctx context.Context, path string, token client.Token, opts ...RevokeOption) error {
 	_, err := a.revoke(ctx, "break", &lockstepv1.Revoke{Path: path, Token: uint64(token), Now: true}, opts)
 	return err

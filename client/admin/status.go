@@ -59,11 +59,11 @@ type Status struct {
 	CountsHidden bool `json:"counts_hidden,omitempty"`
 	// Backups is the state of the backups that the node writes by itself, or nil if it writes none.
 	Backups *ScheduledBackups `json:"backups,omitempty"`
-	// Clients is the number of client connections to the node, and Requests that of the requests which it
+	// Clients is the number of client connections to the node, and Requests the number of requests that it
 	// has received on them since it started.
 	Clients  uint64 `json:"clients,omitempty"`
 	Requests uint64 `json:"requests,omitempty"`
-	// Certificates are those of the node. It is nil if the node's network has none.
+	// Certificates describes the node's certificates. It is nil if the node's network has none.
 	Certificates *Certificates `json:"certificates,omitempty"`
 	// DiskFree is the number of bytes that can still be written to the disk of the node's data. 0: unknown.
 	DiskFree uint64 `json:"disk_free_bytes,omitempty"`
@@ -75,23 +75,23 @@ type Status struct {
 	HeartbeatTimeout time.Duration `json:"heartbeat_timeout_ns,omitempty"`
 }
 
-// Distance is how long a message to another node and its answer take.
+// Distance is the round-trip time to another node.
 type Distance struct {
 	Node      string        `json:"node"`
 	RoundTrip time.Duration `json:"round_trip_ns"`
 }
 
-// Certificates are those that a node uses for new connections.
+// Certificates describes the certificates that a node uses for new connections.
 type Certificates struct {
 	// Serial is the serial number of the node's own certificate in hexadecimal digits, and Issued the time at which
-	// it was issued. Both are zero if the node runs an earlier version.
+	// it was issued.
 	Serial string    `json:"serial,omitempty"`
 	Issued time.Time `json:"issued,omitzero"`
 	// ValidUntil is when the node's own certificate expires.
 	ValidUntil time.Time `json:"valid_until"`
 	// Issuer is the ID of the authority that issued it.
 	Issuer string `json:"issuer"`
-	// Authorities are those that the node trusts.
+	// Authorities lists the authorities that the node trusts.
 	Authorities []Authority `json:"authorities"`
 }
 

@@ -8,7 +8,7 @@ import (
 	"lockstep/client"
 )
 
-// Usage is what a principal uses, with what outlived its sessions.
+// Usage counts the resources of a principal, including those that outlived its sessions.
 type Usage struct {
 	Principal string `json:"principal"`
 	Sessions  uint32 `json:"sessions"`
@@ -23,17 +23,17 @@ type Usage struct {
 	Rules      uint32 `json:"rules"`
 	// Memory is the number of bytes that its locks, waiting requests and unread answers take.
 	Memory uint64 `json:"memory_bytes"`
-	// Requests is how many requests the leader received from it in a second lately.
+	// Requests is its recent request rate at the leader, per second.
 	Requests float64 `json:"requests_per_second"`
 	// Busiest is the address of the machine from which most of them came, or "" if there is no such machine.
 	Busiest string `json:"busiest,omitempty"`
 }
 
-// Left is something that outlives the session that made it.
+// Left is a lock, lock delay, value or set of rules that outlives the session that created it.
 type Left struct {
 	Path string   `json:"path"`
 	Kind LeftKind `json:"kind"`
-	// Token is that of the lock, or of the grant that the lock delay follows.
+	// Token identifies the persistent grant, or the grant that the lock delay follows.
 	Token client.Token `json:"token,omitempty"`
 	// Principal is charged for it.
 	Principal string `json:"principal"`
@@ -66,8 +66,9 @@ func (k LeftKind) String() string {
 // MarshalText implements encoding.TextMarshaler.
 func (k LeftKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// ListLeft lists what outlives the session that made it, at and below prefix. With a principal, it lists only what that one
-// is charged for. The ReadInfo describes the last page. It returns the same errors as [client.Client.ListLocks].
+// ListLeft lists what outlives the session that made it, at and below prefix. With a principal, it lists only what is
+// charged to that principal. The ReadInfo describes the last page. It returns the same errors as
+// [client.Client.ListLocks].
 func (a *Client) ListLeft(ctx context.Context, prefix, principal string, opts ...client.ReadOption) ([]Left, client.ReadInfo, error) {
 	const op = "list what was left behind"
 	if err := a.backend.CheckString(op, "the principal", principal); err != nil {
@@ -94,8 +95,8 @@ func (a *Client) ListLeft(ctx context.Context, prefix, principal string, opts ..
 	}
 }
 
-// Free removes something that was left behind: it frees a persistent lock, clears a value, or removes rules. A lock delay
-// passes by itself, so nothing happens to it. Errors are those of Revoke, SetValue and SetRules.
+// Free removes something that was left behind: it frees a persistent lock, clears a value, or removes rules. A lock
+// delay expires by itself, so nothing happens to it. It returns the same errors as Revoke, SetValue and SetRules.
 func (a *Client) Free(ctx context.Context, l Left) error {
 	switch l.Kind {
 	case LeftLock:

@@ -50,9 +50,9 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 	in := &Inside{c: c, present: map[client.Token]bool{}}
 	for e, err := range c.Watch(listen, d.path, client.WatchExact(), client.WatchListing()) {
 		if err != nil {
-			return nil, errors.Join(err, in.away(ctx))
+			return nil, errors.Join(err, in.withdraw(ctx))
 		}
-		in.follow(e)
+		in.apply(e)
 		if in.grant == nil {
 			in.grant, err = s.Lock(d.path, client.WithMode(client.ModeShared)).Acquire(ctx)
 			if err != nil {
@@ -63,11 +63,11 @@ func (d Double) Enter(ctx context.Context, c *client.Client, s *client.Session) 
 			return in, nil
 		}
 	}
-	return nil, errors.Join(ended(ctx), in.away(ctx))
+	return nil, errors.Join(ended(ctx), in.withdraw(ctx))
 }
 
-// away withdraws a participant that could not enter.
-func (in *Inside) away(ctx context.Context) error {
+// withdraw withdraws a participant that could not enter.
+func (in *Inside) withdraw(ctx context.Context) error {
 	if in.grant == nil {
 		return nil
 	}
@@ -98,7 +98,7 @@ func (in *Inside) Leave(ctx context.Context) error {
 		case err != nil:
 			return err
 		}
-		in.follow(e)
+		in.apply(e)
 		maps.DeleteFunc(mine, func(t client.Token, _ bool) bool { return !in.present[t] })
 		if len(mine) == 0 {
 			return nil
@@ -107,8 +107,8 @@ func (in *Inside) Leave(ctx context.Context) error {
 	return ended(ctx)
 }
 
-// follow updates the set of participants.
-func (in *Inside) follow(e client.Event) {
+// apply updates the set of participants.
+func (in *Inside) apply(e client.Event) {
 	switch e.Kind { //nolint:exhaustive // the others change nobody's presence
 	case client.EventListing:
 		clear(in.present)

@@ -17,7 +17,7 @@ type Gate struct{ path string }
 // NewGate returns the gate at path. A gate is open until somebody closes it.
 func NewGate(path string) Gate { return Gate{path} }
 
-// Close closes the gate. Closing a closed gate has no effect. Errors are those of
+// Close closes the gate. Closing a closed gate has no effect. It returns the same errors as
 // client.Session.SetValue.
 func (g Gate) Close(ctx context.Context, s *client.Session) error {
 	_, err := s.SetValue(ctx, g.path, []byte(closed), client.IfVersion(0))
@@ -34,7 +34,7 @@ func (g Gate) Open(ctx context.Context, s *client.Session) error {
 }
 
 // Wait returns when the gate is open, or has been open at some moment since the call. It needs no
-// session. Errors are those of client.Client.Value and client.Client.Watch, or the cause of ctx.
+// session. It returns the same errors as client.Client.Value and client.Client.Watch, or the cause of ctx.
 func (g Gate) Wait(ctx context.Context, c *client.Client) error {
 	for {
 		// The listing of a watch may be stale: it could show the gate as it was before it was
@@ -50,14 +50,14 @@ func (g Gate) Wait(ctx context.Context, c *client.Client) error {
 		if open {
 			return nil
 		}
-		if err := g.opened(ctx, c, list.Read().Position); !errors.Is(err, client.ReasonCompacted) {
+		if err := g.awaitOpen(ctx, c, list.Read().Position); !errors.Is(err, client.ReasonCompacted) {
 			return err
 		}
 	}
 }
 
-// opened waits until the gate is opened after a position.
-func (g Gate) opened(ctx context.Context, c *client.Client, after client.Position) error {
+// awaitOpen waits until the gate is opened after a position.
+func (g Gate) awaitOpen(ctx context.Context, c *client.Client, after client.Position) error {
 	for e, err := range c.Watch(ctx, g.path, client.WatchExact(), client.WatchAfter(after)) {
 		if err != nil || e.Kind == client.EventValueCleared {
 			return err

@@ -15,9 +15,8 @@ type Election struct {
 	options []client.LockOption
 }
 
-// New returns the election at path for the candidates of one session. Options are those of the
-// lock: for example client.WithHold limits a term, and client.WithLockDelay adds a pause after a leader was
-// lost.
+// New returns the election at path for the candidates of one session. The options apply to the lock: for example
+// client.WithHold limits a term, and client.WithLockDelay adds a pause after a leader was lost.
 func New(session *client.Session, path string, options ...client.LockOption) *Election {
 	return &Election{session: session, path: path, options: options}
 }
@@ -26,11 +25,11 @@ func New(session *client.Session, path string, options ...client.LockOption) *El
 type Term struct{ grant *client.Grant }
 
 // Campaign waits in fair order until the candidate leads, and then publishes the proclamation. It
-// must have 1 to client.MaxValue bytes. Each call is a separate candidate. Errors are those of
+// must have 1 to client.MaxValue bytes. Each call is a separate candidate. It returns the same errors as
 // client.Lock.Acquire and client.Grant.SetValue. If Campaign fails, the candidate does not lead.
 func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, error) {
 	if len(proclamation) == 0 {
-		return nil, errSilent
+		return nil, errEmptyProclamation
 	}
 	grant, err := e.session.Lock(e.path, e.options...).Acquire(ctx)
 	if err != nil {
@@ -43,20 +42,20 @@ func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, er
 	return t, nil
 }
 
-// errSilent is the error for an empty proclamation, which would make the leader invisible.
-var errSilent = &client.Error{Op: "campaign", Err: client.ErrInvalid, Detail: "the proclamation is empty: say who leads"}
+// errEmptyProclamation is the error for an empty proclamation, which would make the leader invisible.
+var errEmptyProclamation = &client.Error{Op: "campaign", Err: client.ErrInvalid, Detail: "the proclamation is empty: say who leads"}
 
 // Proclaim replaces the proclamation for the rest of the term. It returns client.ReasonNotHeld if the
 // term is over.
 func (t *Term) Proclaim(ctx context.Context, proclamation []byte) error {
 	if len(proclamation) == 0 {
-		return errSilent
+		return errEmptyProclamation
 	}
 	_, err := t.grant.SetValue(ctx, proclamation, client.UntilReleased())
 	return err
 }
 
-// Resign ends the term, and the next candidate leads. Errors are those of client.Grant.Release.
+// Resign ends the term, and the next candidate leads. It returns the same errors as client.Grant.Release.
 func (t *Term) Resign(ctx context.Context) error { return t.grant.Release(ctx) }
 
 // Context returns a context that ends when this process can no longer be sure that it leads.
@@ -89,7 +88,7 @@ func Current(ctx context.Context, c *client.Client, path string, options ...clie
 }
 
 // Observe yields the current leader and then every change, without gaps, until ctx ends or the
-// caller leaves the loop. It needs no session. Errors are those of client.Client.Watch, except
+// caller leaves the loop. It needs no session. It returns the same errors as client.Client.Watch, except
 // client.ReasonCompacted: after a gap in the history, Observe continues with the current leader.
 func Observe(ctx context.Context, c *client.Client, path string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {

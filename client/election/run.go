@@ -9,10 +9,10 @@ import (
 	"lockstep/client"
 )
 
-// Run calls lead while this process is the leader of the election at path. It waits for its
-// turn, and campaigns again after it lost the leadership: when its session expired, or when
-// the cluster could not be reached. So lead may be called several times, but
-// never twice at once. It also campaigns again if the namespace's deadlock scheme does not let it wait.
+// Run calls lead while this process is the leader of the election at path. It waits in the queue, and campaigns again
+// after it lost the leadership: when its session expired, or when the cluster could not be reached. So lead may be
+// called several times, but never twice at once. It also campaigns again if the namespace's deadlock scheme does not
+// let it wait.
 //
 // The context of lead ends when this process can no longer be sure that it leads; lead must
 // return then. What lead returns after that is ignored. If lead returns while it still
@@ -20,8 +20,8 @@ import (
 // and an error at once if the service will never accept the request, such as
 // client.ErrInvalid or client.ErrNotPermitted.
 //
-// Observe and Current show "HOST PID" of the leader's process. Options are those of the
-// lock, such as client.WithLockDelay for a pause after a leader was lost.
+// Observe and Current show "HOST PID" of the leader's process. The options apply to the lock, such as
+// client.WithLockDelay for a pause after a leader was lost.
 func Run(ctx context.Context, c *client.Client, path string, lead func(ctx context.Context) error, options ...client.LockOption) error {
 	host, err := os.Hostname()
 	if err != nil {
@@ -32,7 +32,7 @@ func Run(ctx context.Context, c *client.Client, path string, lead func(ctx conte
 	for tries := 0; ctx.Err() == nil; tries++ {
 		grant, err := c.Acquire(ctx, path, append([]client.LockOption{client.WithOwner(owner)}, options...)...)
 		refused := errors.Is(err, client.ReasonDeadlock)
-		if !refused { // a candidate that had to give way keeps its age, so that it has its turn
+		if !refused { // a candidate that had to give way keeps its age, so that it eventually wins
 			owner = c.NewOwner()
 		}
 		if err == nil {

@@ -65,14 +65,14 @@ func New(store Store) *Guard { return &Guard{store: store, busy: locks{held: mak
 // highest floor seen. The highest floor is itself the token of a grant that a later one excludes.
 // After any other error the outcome is unknown: do not write then, either.
 func (g *Guard) Check(ctx context.Context, resource string, token, floor client.Token) error {
-	if err := valid(resource, token, floor); err != nil {
+	if err := validate(resource, token, floor); err != nil {
 		return err
 	}
 	highest, err := g.store.Raise(ctx, resource, floor)
 	if err != nil {
 		return fmt.Errorf("fence: check token %d at %q: %w", token, resource, err)
 	}
-	if err := judge(resource, token, highest); err != nil {
+	if err := checkToken(resource, token, highest); err != nil {
 		g.rejected.Add(1)
 		return err
 	}
@@ -101,7 +101,7 @@ func (g *Guard) Do(ctx context.Context, resource string, token, floor client.Tok
 	return write(ctx)
 }
 
-func valid(resource string, token, floor client.Token) error {
+func validate(resource string, token, floor client.Token) error {
 	switch {
 	case resource == "":
 		return fmt.Errorf("%w: the resource has no name", ErrInvalid)
@@ -113,7 +113,7 @@ func valid(resource string, token, floor client.Token) error {
 	return nil
 }
 
-func judge(resource string, token, highest client.Token) error {
+func checkToken(resource string, token, highest client.Token) error {
 	if token <= highest {
 		probe.Reached(probe.FenceRefusedThePast)
 		return &StaleError{Resource: resource, Token: token, Highest: highest}
@@ -128,7 +128,7 @@ type locks struct {
 }
 
 type entry struct {
-	wanted int
+	refs int
 	// free contains one element while the mutex is unlocked.
 	free chan struct{}
 }
@@ -141,13 +141,13 @@ func (l *locks) lock(ctx context.Context, name string) (unlock func(), err error
 		e.free <- struct{}{}
 		l.held[name] = e
 	}
-	e.wanted++
+	e.refs++
 	l.mu.Unlock()
 	leave := func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		e.wanted--
-		if e.wanted == 0 {
+		e.refs--
+		if e.refs == 0 {
 			delete(l.held, name)
 		}
 	}

@@ -62,14 +62,14 @@ func (s SQL) Create(ctx context.Context, db *sql.DB) error {
 // together with the floor, and no other guarded transaction on the resource comes between. After
 // any error the caller must roll back. After ErrConflict it may try again.
 func (s SQL) Check(ctx context.Context, tx *sql.Tx, resource string, token, floor client.Token) error {
-	if err := valid(resource, token, floor); err != nil {
+	if err := validate(resource, token, floor); err != nil {
 		return err
 	}
 	highest, err := s.raise(ctx, tx, resource, floor)
 	if err != nil {
 		return err
 	}
-	return judge(resource, token, highest)
+	return checkToken(resource, token, highest)
 }
 
 // Do runs write in a new transaction, after the check. If the transaction conflicts with another

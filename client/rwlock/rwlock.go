@@ -15,7 +15,7 @@ type RW struct {
 	options []client.LockOption
 }
 
-// New returns the read-write lock at path. Options are those of the lock, except its mode and
+// New returns the read-write lock at path. The options apply to the lock, except its mode and
 // owner.
 func New(session *client.Session, path string, options ...client.LockOption) *RW {
 	return &RW{session: session, path: path, options: options}
@@ -25,10 +25,10 @@ func New(session *client.Session, path string, options ...client.LockOption) *RW
 // valid. Pass the grant's token and floor with every write.
 type Func func(ctx context.Context, g *client.Grant) error
 
-// Read runs fn concurrently with other readers. The error is that of the acquire, or fn's.
+// Read runs fn concurrently with other readers. It returns the error of the acquire or of fn.
 func (rw *RW) Read(ctx context.Context, fn Func) error { return rw.do(ctx, client.ModeShared, fn) }
 
-// Write runs fn while nobody else reads or writes. The error is that of the acquire, or fn's.
+// Write runs fn while nobody else reads or writes. It returns the error of the acquire or of fn.
 func (rw *RW) Write(ctx context.Context, fn Func) error {
 	return rw.do(ctx, client.ModeExclusive, fn)
 }
@@ -37,12 +37,12 @@ func (rw *RW) do(ctx context.Context, m client.Mode, fn Func) error {
 	return rw.session.Lock(rw.path, append(slices.Clip(rw.options), client.WithMode(m))...).Do(ctx, fn)
 }
 
-// Update runs look as a reader. If look returns true, Update runs write as the only holder. Nobody
-// writes between the two: if another writer had to go first, Update runs look again, as the only
-// holder, before write. look must therefore have no side effects.
-func (rw *RW) Update(ctx context.Context, look func(ctx context.Context, g *client.Grant) (bool, error), write Func) error {
+// Update runs read as a reader. If read returns true, Update runs write as the only holder. Nobody
+// writes between the two: if another writer had to go first, Update runs read again, as the only
+// holder, before write. read must therefore have no side effects.
+func (rw *RW) Update(ctx context.Context, read func(ctx context.Context, g *client.Grant) (bool, error), write Func) error {
 	err := rw.Read(ctx, func(held context.Context, g *client.Grant) error {
-		if needed, err := look(held, g); err != nil || !needed {
+		if needed, err := read(held, g); err != nil || !needed {
 			return err
 		}
 		// The reader's context ends with its validity as a reader, so the upgrade must not use it.
@@ -55,7 +55,7 @@ func (rw *RW) Update(ctx context.Context, look func(ctx context.Context, g *clie
 		return err
 	}
 	return rw.Write(ctx, func(held context.Context, g *client.Grant) error {
-		if needed, err := look(held, g); err != nil || !needed {
+		if needed, err := read(held, g); err != nil || !needed {
 			return err
 		}
 		return write(held, g)

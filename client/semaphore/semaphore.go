@@ -15,13 +15,13 @@ type Semaphore struct {
 	options []client.LockOption
 }
 
-// New returns the semaphore at path with the given total number of permits. Options are those of
-// the lock, except its mode, permits and owner.
+// New returns the semaphore at path with the given total number of permits. The options apply to the lock, except its
+// mode, permits and owner.
 func New(session *client.Session, path string, permits uint32, options ...client.LockOption) *Semaphore {
 	return &Semaphore{session: session, path: path, permits: permits, options: options}
 }
 
-// Acquire waits for n permits. Releasing the grant returns all of them. Errors are those of
+// Acquire waits for n permits. Releasing the grant returns all of them. It returns the same errors as
 // client.Lock.Acquire, with ErrInvalid if n exceeds the total.
 func (s *Semaphore) Acquire(ctx context.Context, n uint32, opts ...client.LockOption) (*client.Grant, error) {
 	return s.lock(n).Acquire(ctx, opts...)

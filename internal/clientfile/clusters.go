@@ -51,9 +51,9 @@ func ReadFile(name string) (*Clusters, error) {
 	return c, c.add(name)
 }
 
-// ReadFiles reads the clusters of the system's file and the user's file, as far as they exist.
+// ReadFiles reads the clusters of the system's file and the user's file, if they exist.
 // Clusters and the default of the user's file replace those of the system's file. A user who has a file
-// needs no permission to read that of the system, whose folder may be closed because it has keys.
+// needs no permission to read the system's file, whose folder may be protected because it contains keys.
 func ReadFiles(system, user string) (*Clusters, error) {
 	c := &Clusters{}
 	if err := c.add(system); errors.Is(err, fs.ErrPermission) {
@@ -132,15 +132,15 @@ func (c *Clusters) Choose(name string) (*Cluster, error) {
 	if found := c.Named(name); found != nil {
 		return found, nil
 	}
-	there := "there are none"
+	known := "there are none"
 	if len(c.All) > 0 {
-		there = "the clusters are: " + strings.Join(c.Names(), ", ")
+		known = "the clusters are: " + strings.Join(c.Names(), ", ")
 	}
 	if c.Denied != nil {
-		there += fmt.Sprintf("; there may be more: %v", c.Denied)
+		known += fmt.Sprintf("; there may be more: %v", c.Denied)
 	}
 	return nil, &Error{
 		File: at.File, Line: at.Line, Word: name, Choices: c.Names(),
-		Detail: fmt.Sprintf("there is no cluster %q; %s", name, there),
+		Detail: fmt.Sprintf("there is no cluster %q; %s", name, known),
 	}
 }

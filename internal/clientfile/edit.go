@@ -81,7 +81,7 @@ func onlyComments(s string) (comments string, only bool) {
 }
 
 // Put adds a cluster, or changes the options of an existing one if replace is true. It writes paths
-// below the file's folder relative to that folder. Otherwise an existing cluster is an ErrExists.
+// below the file's folder relative to that folder. Without replace, it returns ErrExists for an existing cluster.
 func (e *Edit) Put(c *Cluster, replace bool) error {
 	if old := e.file.Named(c.Name); old != nil && !replace {
 		return fmt.Errorf("cluster %s %w: %s", c.Name, ErrExists, old.At)

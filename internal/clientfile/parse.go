@@ -61,7 +61,7 @@ func Parse(name string, data []byte) (*Clusters, error) {
 	r := reader{name: name, file: &Clusters{}}
 	r.options("", root, []string{keyDefault, keyClusters}, r.option)
 	if len(r.problems) == 0 && len(r.file.All) == 0 && r.file.Default == "" {
-		r.wrong(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
+		r.addError(root, keyClusters, "is missing: add a cluster with `lockstep config add`")
 	}
 	return r.file, errors.Join(r.problems...)
 }
@@ -73,8 +73,8 @@ type reader struct {
 	problems []error
 }
 
-// wrong adds a problem, and returns it.
-func (r *reader) wrong(at *yaml.Node, key, format string, args ...any) *Error {
+// addError adds a problem, and returns it.
+func (r *reader) addError(at *yaml.Node, key, format string, args ...any) *Error {
 	problem := &Error{File: r.name, Line: at.Line, Key: key, Detail: fmt.Sprintf(format, args...)}
 	r.problems = append(r.problems, problem)
 	return problem
@@ -84,7 +84,7 @@ func (r *reader) wrong(at *yaml.Node, key, format string, args ...any) *Error {
 // known is nil.
 func (r *reader) options(prefix string, node *yaml.Node, known []string, read func(key string, name, value *yaml.Node)) {
 	if node.Kind != yaml.MappingNode {
-		r.wrong(node, strings.TrimSuffix(prefix, "."), "write `name: value` on a line for each of its options")
+		r.addError(node, strings.TrimSuffix(prefix, "."), "write `name: value` on a line for each of its options")
 		return
 	}
 	seen := map[string]int{}
@@ -95,14 +95,14 @@ func (r *reader) options(prefix string, node *yaml.Node, known []string, read fu
 		seen[name.Value] = name.Line
 		switch {
 		case name.Kind != yaml.ScalarNode || name.Value == "":
-			r.wrong(name, strings.TrimSuffix(prefix, "."), "has an option without a name")
+			r.addError(name, strings.TrimSuffix(prefix, "."), "has an option without a name")
 		case twice:
-			r.wrong(name, key, "is set twice, first on line %d", first)
+			r.addError(name, key, "is set twice, first on line %d", first)
 		case known != nil && !slices.Contains(known, name.Value):
-			unknown := r.wrong(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
+			unknown := r.addError(name, key, "no such option; the options are: %s", strings.Join(known, ", "))
 			unknown.Word, unknown.Choices = name.Value, known
 		case value.Tag == "!!null":
-			r.wrong(name, key, "has no value: set one, or remove the line")
+			r.addError(name, key, "has no value: set one, or remove the line")
 		default:
 			read(key, name, value)
 		}
@@ -136,7 +136,7 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 		case keyTransport:
 			c.Transport = r.text(key, value)
 			if err := transport.Name(c.Transport).Validate(); err != nil {
-				r.wrong(value, key, "%v", err)
+				r.addError(value, key, "%v", err)
 			}
 		}
 	})
@@ -146,21 +146,21 @@ func (r *reader) cluster(key string, name, value *yaml.Node) {
 	}
 	for _, option := range required {
 		if c.Lines[option] == 0 {
-			r.wrong(name, key, "%s is missing", option)
+			r.addError(name, key, "%s is missing", option)
 		}
 	}
 }
 
 func (r *reader) endpoints(key string, value *yaml.Node) []string {
 	if value.Kind != yaml.SequenceNode || len(value.Content) == 0 {
-		r.wrong(value, key, "write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
+		r.addError(value, key, "write a list of addresses, such as [10.0.0.1:7411, 10.0.0.2:7411]")
 		return nil
 	}
 	var endpoints []string
 	for _, item := range value.Content {
 		address := r.text(key, item)
 		if err := CheckAddress(address); address != "" && err != nil {
-			r.wrong(item, key, "%v", err)
+			r.addError(item, key, "%v", err)
 		}
 		endpoints = append(endpoints, address)
 	}
@@ -170,7 +170,7 @@ func (r *reader) endpoints(key string, value *yaml.Node) []string {
 // CheckAddress refuses the address of a node if it is not host:port.
 func CheckAddress(address string) error {
 	_, port, err := net.SplitHostPort(address)
-	if number, wrong := strconv.ParseUint(port, 10, 16); err != nil || wrong != nil || number == 0 {
+	if number, addError := strconv.ParseUint(port, 10, 16); err != nil || addError != nil || number == 0 {
 		return fmt.Errorf("%q is not an address: write host:port, such as 10.0.0.1:7411", address)
 	}
 	return nil
@@ -187,7 +187,7 @@ func (r *reader) path(key string, value *yaml.Node) string {
 
 func (r *reader) text(key string, value *yaml.Node) string {
 	if value.Kind != yaml.ScalarNode || value.Value == "" {
-		r.wrong(value, key, "needs a single value")
+		r.addError(value, key, "needs a single value")
 		return ""
 	}
 	return value.Value

@@ -10,8 +10,8 @@ import (
 	"strconv"
 )
 
-// explain adds to a denied permission which file or folder denies it, to whom that belongs, and as
-// which user this process runs. It returns other errors unchanged.
+// explain adds details to a permission error: the file or folder that denies access, its owner, and the user of this
+// process. It returns other errors unchanged.
 func explain(name string, err error) error {
 	if !errors.Is(err, fs.ErrPermission) {
 		return err

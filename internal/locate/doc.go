@@ -1,7 +1,7 @@
 // Package locate decides which cluster a client connects to, with which certificates, and says where
 // each value comes from. It opens no connection.
 //
-// The first source that has a value counts, in this order:
+// The first source that has a value wins, in this order:
 //
 //  1. the options of the caller: endpoints, certificates, a data directory
 //  2. the cluster that the caller names, if a configuration file has it

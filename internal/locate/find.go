@@ -41,8 +41,8 @@ func clusters(r Request, system string) (*clientfile.Clusters, error) {
 }
 
 type finder struct {
-	asked Request
-	found Found
+	request Request
+	found   Found
 	// system is the path of the configuration file for all users.
 	system string
 }
@@ -57,7 +57,7 @@ func Given(r Request) (*Found, error) {
 	switch {
 	case len(f.found.Endpoints) == 0:
 		return nil, fmt.Errorf("there are no endpoints: name nodes with --endpoints or %s", EnvEndpoints)
-	case !f.certified():
+	case !f.hasCertificates():
 		return nil, fmt.Errorf("there are no certificates: name them with --ca, --cert and --key, or %s, %s and %s", EnvCA, EnvCert, EnvKey)
 	}
 	return f.checked()
@@ -66,7 +66,7 @@ func Given(r Request) (*Found, error) {
 func find(r Request, system string) (*Found, error) {
 	f := newFinder(r, system)
 	sources := []func() error{f.options, f.named, f.variables, f.files, f.development}
-	if r.ConfigFile != "" { // what the caller names counts before variables
+	if r.ConfigFile != "" { // an explicit file takes precedence over variables
 		sources = slices.Insert(sources, 2, f.files)
 	}
 	if err := f.first(sources...); err != nil {
@@ -76,8 +76,8 @@ func find(r Request, system string) (*Found, error) {
 }
 
 func newFinder(r Request, system string) *finder {
-	f := &finder{asked: r, system: system}
-	f.asked.Endpoints = clean(r.Endpoints)
+	f := &finder{request: r, system: system}
+	f.request.Endpoints = clean(r.Endpoints)
 	if r.Cluster != "" {
 		f.found.Cluster = Value{r.Cluster, Option}
 	}
@@ -89,7 +89,7 @@ func newFinder(r Request, system string) *finder {
 // first calls the sources until nothing is missing.
 func (f *finder) first(sources ...func() error) error {
 	for _, source := range sources {
-		if err := source(); err != nil || len(f.found.Endpoints) > 0 && f.certified() {
+		if err := source(); err != nil || len(f.found.Endpoints) > 0 && f.hasCertificates() {
 			return err
 		}
 	}
@@ -100,36 +100,36 @@ func (f *finder) first(sources ...func() error) error {
 func (f *finder) checked() (*Found, error) {
 	for _, address := range f.found.Endpoints {
 		if err := clientfile.CheckAddress(address); err != nil {
-			return nil, wrongIn(f.found.EndpointsFrom, err)
+			return nil, withOrigin(f.found.EndpointsFrom, err)
 		}
 	}
 	if err := transport.Name(f.found.Transport.Value).Validate(); err != nil {
-		return nil, wrongIn(f.found.Transport.From, err)
+		return nil, withOrigin(f.found.Transport.From, err)
 	}
 	return &f.found, nil
 }
 
-// wrongIn adds the origin of a wrong value, unless the caller gave it.
-func wrongIn(from string, err error) error {
+// withOrigin adds the origin of a wrong value, unless the caller gave it.
+func withOrigin(from string, err error) error {
 	if from == Option {
 		return err
 	}
 	return fmt.Errorf("%s: %w", from, err)
 }
 
-// certified reports whether no certificates are missing.
-func (f *finder) certified() bool { return f.asked.HasCertificates || f.found.CA.Value != "" }
+// hasCertificates reports whether no certificates are missing.
+func (f *finder) hasCertificates() bool { return f.request.HasCertificates || f.found.CA.Value != "" }
 
 // options reads the options of the caller.
 func (f *finder) options() error {
-	f.endpoints(f.asked.Endpoints, Option)
-	if f.asked.CA+f.asked.Cert+f.asked.Key != "" {
-		if err := f.three(f.asked.CA, f.asked.Cert, f.asked.Key); err != nil {
+	f.endpoints(f.request.Endpoints, Option)
+	if f.request.CA+f.request.Cert+f.request.Key != "" {
+		if err := f.certificateFiles(f.request.CA, f.request.Cert, f.request.Key); err != nil {
 			return err
 		}
 	}
-	if f.asked.DataDir != "" {
-		return f.directory(f.asked.DataDir)
+	if f.request.DataDir != "" {
+		return f.directory(f.request.DataDir)
 	}
 	return nil
 }
@@ -137,14 +137,14 @@ func (f *finder) options() error {
 // named uses the cluster that the caller names, unless no file has it: then the name is only what the
 // nodes must confirm.
 func (f *finder) named() error {
-	if f.asked.Cluster == "" {
+	if f.request.Cluster == "" {
 		return nil
 	}
-	all, err := clusters(f.asked, f.system)
+	all, err := clusters(f.request, f.system)
 	if err != nil {
 		return err
 	}
-	if c := all.Named(f.asked.Cluster); c != nil {
+	if c := all.Named(f.request.Cluster); c != nil {
 		f.cluster(c)
 	}
 	return nil
@@ -154,7 +154,7 @@ func (f *finder) variables() error {
 	f.variableCluster()
 	f.endpoints(clean(strings.Split(os.Getenv(EnvEndpoints), ",")), EnvEndpoints)
 	if os.Getenv(EnvCA)+os.Getenv(EnvCert)+os.Getenv(EnvKey) != "" {
-		if err := f.three("", "", ""); err != nil {
+		if err := f.certificateFiles("", "", ""); err != nil {
 			return err
 		}
 	}
@@ -174,7 +174,7 @@ func (f *finder) variableCluster() {
 // files uses the configuration files, if there are any.
 func (f *finder) files() error {
 	f.variableCluster()
-	all, err := clusters(f.asked, f.system)
+	all, err := clusters(f.request, f.system)
 	if err != nil || len(all.Files) == 0 {
 		return err
 	}
@@ -212,7 +212,7 @@ func filesToWrite() string {
 
 // note records that a place provides both endpoints and certificates, if both are missing so far.
 func (f *finder) note(place string) {
-	if len(f.found.Endpoints) == 0 && f.found.CA.Value == "" && !f.asked.HasCertificates {
+	if len(f.found.Endpoints) == 0 && f.found.CA.Value == "" && !f.request.HasCertificates {
 		f.found.both = place
 	}
 }
@@ -233,19 +233,19 @@ func (f *finder) transport(name, from string) {
 
 // certificates sets the certificates unless an earlier source had some. They always belong together.
 func (f *finder) certificates(ca, cert, key Value) {
-	if !f.certified() {
+	if !f.hasCertificates() {
 		f.found.CA, f.found.Cert, f.found.Key = ca, cert, key
 	}
 }
 
-// three sets the certificates to the given files, and takes those that are empty from the variables.
-func (f *finder) three(ca, cert, key string) error {
+// certificateFiles sets the certificates to the given files, and takes those that are empty from the variables.
+func (f *finder) certificateFiles(ca, cert, key string) error {
 	values := []Value{{ca, Option}, {cert, Option}, {key, Option}}
 	for i, variable := range []string{EnvCA, EnvCert, EnvKey} {
 		if values[i].Value == "" {
 			values[i] = Value{os.Getenv(variable), variable}
 		}
-		if values[i].Value == "" && !f.certified() {
+		if values[i].Value == "" && !f.hasCertificates() {
 			missing := variable + " is not set"
 			if ca+cert+key != "" {
 				missing = []string{"--ca", "--cert", "--key"}[i] + " is missing, and " + missing

@@ -61,8 +61,7 @@ type Found struct {
 	both string
 }
 
-// Origins says where the endpoints and the certificates came from, as far as the caller did not give
-// them.
+// Origins says where the endpoints and the certificates came from, unless the caller gave them.
 func (f *Found) Origins() string {
 	of := ""
 	if f.Cluster.Value != "" {

@@ -1,4 +1,4 @@
-// Package point has what a client.Position is made of. Users of the client cannot see it: only the
+// Package point defines the contents of a client.Position. Users of the client cannot see it: only the
 // packages of this module can convert a position to a [Point].
 package point
 

@@ -1,4 +1,4 @@
-// Package traffic has what a client tells the recorders of tests about its traffic with the nodes. Users
+// Package traffic defines the hooks through which tests record a client's traffic with the nodes. Users
 // of the client cannot import it.
 package traffic
 

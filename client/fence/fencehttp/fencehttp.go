@@ -57,13 +57,13 @@ func Handler(g *fence.Guard, resource func(*http.Request) string, next http.Hand
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		let := false
+		served := false
 		err = g.Do(r.Context(), resource(r), token, floor, func(ctx context.Context) error {
-			let = true
+			served = true
 			next.ServeHTTP(w, r.WithContext(ctx))
 			return nil
 		})
-		if !let {
+		if !served {
 			http.Error(w, err.Error(), status(err))
 		}
 	})

@@ -18,7 +18,7 @@ from . import _background
 from ._clock import Stopwatch
 from ._errors import ConfigError, Error, Exhausted, LockLost, Refused, Unavailable
 from ._http import Json
-from ._nodes import PATIENCE, Nodes
+from ._nodes import RPC_TIMEOUT, Nodes
 
 _TICK = 0.25  # timers do not notice that the machine was suspended
 _BEYOND_WAIT = 5.0  # for the answer to a wait that is over
@@ -37,7 +37,7 @@ class Terms(NamedTuple):
 class Lease:
     def __init__(self, nodes: Nodes, terms: Terms, on_lost: Callable[[LockLost], object]) -> None:
         self._nodes, self._terms, self._on_lost = nodes, terms, on_lost
-        self._patience = min(max(terms.ttl / 8, 0.25), PATIENCE)
+        self._rpc_timeout = min(max(terms.ttl / 8, 0.25), RPC_TIMEOUT)
         self._secret = self._token = ""
         self._validity = (Stopwatch(), 0.0)
         self._mutex = threading.RLock()
@@ -150,7 +150,9 @@ class Lease:
 
         while True:
             try:
-                answer, sent = await self._nodes.call("Acquire", request, PATIENCE, limit=end + _BEYOND_WAIT - monotonic(), waits=wait > 0)
+                answer, sent = await self._nodes.call(
+                    "Acquire", request, RPC_TIMEOUT, limit=end + _BEYOND_WAIT - monotonic(), waits=wait > 0
+                )
                 self._token, self._validity = answer["token"], (sent, answer.get("validForMs", 0) / 1000)
                 while self._until_extension() <= 0:
                     await self._extend()
@@ -163,7 +165,7 @@ class Lease:
                     raise type(error)(f"{self._terms.request['path']}: {error}", error.reason) from None
 
     async def _extend(self) -> None:
-        answer, sent = await self._nodes.call("Extend", lambda: {"secret": self._secret, "token": self._token}, self._patience)
+        answer, sent = await self._nodes.call("Extend", lambda: {"secret": self._secret, "token": self._token}, self._rpc_timeout)
         if not self.loss:
             self._validity = (sent, answer.get("validForMs", 0) / 1000)
 
@@ -174,7 +176,7 @@ class Lease:
         try:
             if self._secret:
                 limit = max(self._left(), _MIN_RELEASE)
-                await self._nodes.call("Release", lambda: {"secret": self._secret}, min(self._patience, limit / 2), limit=limit)
+                await self._nodes.call("Release", lambda: {"secret": self._secret}, min(self._rpc_timeout, limit / 2), limit=limit)
         except Error as error:
             if error.reason in ("lease_ended", "lease_unknown"):
                 if self._left() > 0:  # so it has not run out: an operator has taken it away

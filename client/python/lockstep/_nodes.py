@@ -18,13 +18,13 @@ from ._config import Config
 from ._errors import ConfigError, Unavailable
 from ._http import Connection, Json, connect, load_tls
 
-PATIENCE = 3.0
+RPC_TIMEOUT = 3.0
 # A frozen node is as silent as a long queue. So the client probes each node at which requests wait. It notices the silence within 4 s,
 # and the service keeps their places for 6 s or more.
 _PROBE_EVERY = 1.0
 _REPEAT_WITHIN = 30.0  # a single connection can die silently, too
 _MAX_CONNECTING = 8  # hundreds of handshakes at once would all be late
-_STATUS_PATIENCE = 2.0
+_STATUS_TIMEOUT = 2.0
 _STATUS_LASTS = 5.0
 _AVOID_SILENT = 60.0
 _IDLE_LASTS = 20.0
@@ -69,16 +69,16 @@ class Nodes:
         self.loop = _background.loop()
 
     async def call(
-        self, method: str, request: Callable[[], Json], patience: float, *, limit: float = math.inf, waits: bool = False
+        self, method: str, request: Callable[[], Json], rpc_timeout: float, *, limit: float = math.inf, waits: bool = False
     ) -> tuple[Json, Stopwatch]:
         """Returns the answer, and the time since its request was sent. It gives up after `limit` seconds, or a long outage."""
         end, served, pause, repeats = monotonic() + limit, monotonic(), 0.05, False
-        longest = _REPEAT_WITHIN * random.uniform(0.5, 1) if waits else patience
+        longest = _REPEAT_WITHIN * random.uniform(0.5, 1) if waits else rpc_timeout
         failures: dict[str, Exception] = {}
         tried: set[_Node] = set()
         while (left := min(end, served + self._timeout) - monotonic()) > 0:
             if method == "Acquire" and self._connecting >= _MAX_CONNECTING:
-                await self._turn(min(left, PATIENCE), first=repeats)
+                await self._turn(min(left, RPC_TIMEOUT), first=repeats)
                 continue
             repeats = True  # from now on, it may have a place to lose
             node = min((node for node in self._all.values() if node not in tried), key=self._rank, default=None)
@@ -86,7 +86,7 @@ class Nodes:
                 if all(_is_mismatch(error) for error in failures.values()):
                     raise ConfigError(f"check the endpoints and the certificates: {_describe(failures)}")
                 await asyncio.sleep(min(left, pause * random.uniform(0.5, 1)))
-                tried, pause = set(), min(2 * pause, patience / 3)
+                tried, pause = set(), min(2 * pause, rpc_timeout / 3)
                 continue
             began = monotonic()
             try:
@@ -95,7 +95,7 @@ class Nodes:
                     return answered
                 tried, served = set(), monotonic()
             except (OSError, EOFError, ValueError, asyncio.LimitOverrunError, ConfigError, Unavailable) as error:
-                if waits and monotonic() - began > _STATUS_PATIENCE + PATIENCE:
+                if waits and monotonic() - began > _STATUS_TIMEOUT + RPC_TIMEOUT:
                     served = monotonic()  # the time in the queue was no outage
                 tried.add(node)
                 failures[node.address] = error
@@ -128,12 +128,12 @@ class Nodes:
             node.close()
 
     async def _attempt(
-        self, node: _Node, method: str, request: Callable[[], Json], patience: float, waits: bool
+        self, node: _Node, method: str, request: Callable[[], Json], rpc_timeout: float, waits: bool
     ) -> tuple[Json, Stopwatch] | None:
         """Returns None if a waiting request should be repeated."""
         self._connecting += 1
         try:
-            connection = await within(min(patience, _STATUS_PATIENCE), self._connection(node, _STATUS_LASTS, holds=method != "Acquire"))
+            connection = await within(min(rpc_timeout, _STATUS_TIMEOUT), self._connection(node, _STATUS_LASTS, holds=method != "Acquire"))
         finally:
             self._connecting -= 1
             if self._turns and self._connecting < _MAX_CONNECTING:
@@ -143,11 +143,11 @@ class Nodes:
         def go_on() -> bool:
             if not node.probe and monotonic() - node.status_at > _PROBE_EVERY:
                 node.probe = asyncio.create_task(self._probe(node))
-            return monotonic() - began < patience and node.silent_at < began and term == self._term
+            return monotonic() - began < rpc_timeout and node.silent_at < began and term == self._term
 
         try:
             sent, post = Stopwatch(), connection.post("LeaseService/" + method, request())
-            answer = await (within(_PROBE_EVERY / 2, post, go_on) if waits else within(patience, post))
+            answer = await (within(_PROBE_EVERY / 2, post, go_on) if waits else within(rpc_timeout, post))
             node.silent_at = -math.inf
             return answer, sent
         except TimeoutError:
@@ -160,7 +160,7 @@ class Nodes:
 
     async def _probe(self, node: _Node) -> None:
         try:
-            node.keep(await within(_STATUS_PATIENCE, self._connection(node, 0)))
+            node.keep(await within(_STATUS_TIMEOUT, self._connection(node, 0)))
         except Exception as error:
             self._failed(node, error)
         node.probe = None
@@ -170,7 +170,7 @@ class Nodes:
         if connection is None:
             with suppress(ConfigError):  # somebody is renewing the files
                 self._tls = load_tls(self._config)
-            connection = await connect(node.address, self._tls, self._config.password, PATIENCE)
+            connection = await connect(node.address, self._tls, self._config.password, RPC_TIMEOUT)
         elif monotonic() - node.status_at < status_lasts:
             return connection
         try:

@@ -56,13 +56,13 @@ export class Connections {
     for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 
-  /** Rejects with a Silence after `patience.ms`. It waits again while `patience.goOn` says so. */
-  async post<T>(method: string, body: object, patience: { ms: number; goOn?: () => boolean }, signal?: AbortSignal): Promise<T> {
+  /** Rejects with a Silence after `rpcTimeout.ms`. It waits again while `rpcTimeout.goOn` says so. */
+  async post<T>(method: string, body: object, rpcTimeout: { ms: number; goOn?: () => boolean }, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
     const path = `/lockstep.v1.${method}`;
     const sent = request({ ...splitAddress(this.#address), method: "POST", path, headers: this.#headers, agent: this.#agent });
     const stop = () => sent.destroy(new Silence("no answer in time"));
-    const timer = setInterval(() => patience.goOn?.() || stop(), patience.ms);
+    const timer = setInterval(() => rpcTimeout.goOn?.() || stop(), rpcTimeout.ms);
     signal?.addEventListener("abort", stop);
     try {
       return await new Promise<T>((resolve, reject) => {

@@ -6,7 +6,7 @@ import { basename } from "node:path";
 import { ExhaustedError, LockLostError, NotAcquiredError, RefusedError } from "./errors.js";
 import type { Fence, Grant, LockOptions } from "./grant.js";
 import { interrupted, onInterrupt } from "./interrupt.js";
-import { type Answered, type Nodes, PATIENCE_MS } from "./nodes.js";
+import { type Answered, type Nodes, RPC_TIMEOUT_MS } from "./nodes.js";
 
 /** Timers do not notice that the machine was suspended. */
 const TICK_MS = 250;
@@ -33,7 +33,7 @@ function termsOf([path, ...more]: readonly string[], options: LockOptions) {
   const mode = of ? { permits, of } : shared ? { mode: "MODE_SHARED" } : {};
   const label = options.label || `node ${[...basename(process.argv[1] ?? "")].slice(0, 32).join("")}, pid ${process.pid} on ${hostname()}`;
   const request = { path, ...mode, and: more.map((path) => ({ path, ...mode })), ttlMs: Math.round(ttlMs), value, label };
-  return { request, ttlMs, waitMs, marginMs, signal, patienceMs: Math.min(Math.max(ttlMs / 8, 250), PATIENCE_MS) };
+  return { request, ttlMs, waitMs, marginMs, signal, rpcTimeoutMs: Math.min(Math.max(ttlMs / 8, 250), RPC_TIMEOUT_MS) };
 }
 
 const fenceOf = ({ token, floor }: Leased): Fence => ({ token: BigInt(token), floor: BigInt(floor ?? 0) });
@@ -107,7 +107,7 @@ export class Lease {
       secret: (this.#secret ||= randomBytes(16).toString("hex")),
       waitMs: waitMs === Infinity ? -1 : waitMs && Math.max(Math.ceil(end - performance.now()), 1),
     });
-    const call = { method: "Acquire", request, patienceMs: PATIENCE_MS, waits: waitMs > 0, signal: this.#stop.signal };
+    const call = { method: "Acquire", request, rpcTimeoutMs: RPC_TIMEOUT_MS, waits: waitMs > 0, signal: this.#stop.signal };
     for (;;) {
       try {
         this.#last = await this.#nodes.call<Leased>({ ...call, limitMs: end + BEYOND_WAIT_MS - performance.now() });
@@ -123,8 +123,8 @@ export class Lease {
 
   async #extend(): Promise<void> {
     const request = () => ({ secret: this.#secret, token: this.#last?.answer.token });
-    const { patienceMs } = this.#terms;
-    this.#last = await this.#nodes.call<Leased>({ method: "Extend", request, patienceMs, signal: this.#stop.signal });
+    const { rpcTimeoutMs } = this.#terms;
+    this.#last = await this.#nodes.call<Leased>({ method: "Extend", request, rpcTimeoutMs, signal: this.#stop.signal });
   }
 
   #left(): number {
@@ -178,9 +178,9 @@ export class Lease {
 
   async #release(secret: string): Promise<void> {
     const limitMs = Math.max(this.#left(), MIN_RELEASE_MS);
-    const patienceMs = Math.min(this.#terms.patienceMs, limitMs / 2);
+    const rpcTimeoutMs = Math.min(this.#terms.rpcTimeoutMs, limitMs / 2);
     try {
-      if (secret) await this.#nodes.call({ method: "Release", request: () => ({ secret }), patienceMs, limitMs });
+      if (secret) await this.#nodes.call({ method: "Release", request: () => ({ secret }), rpcTimeoutMs, limitMs });
     } catch (error) {
       const { message, reason } = error as RefusedError;
       if (isGone(error)) {

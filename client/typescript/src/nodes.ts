@@ -7,13 +7,13 @@ import type { Config } from "./config.js";
 import { ConfigError, RefusedError, UnavailableError } from "./errors.js";
 import { Connections, loadTLS, Silence } from "./http.js";
 
-export const PATIENCE_MS = 3000;
+export const RPC_TIMEOUT_MS = 3000;
 // A frozen node is as silent as a long queue. So the client probes each node at which requests wait. It notices the silence within 4 s,
 // and the service keeps their places for 6 s or more.
 const PROBE_EVERY_MS = 1000;
 const REPEAT_WITHIN_MS = 30_000; // a single connection can die silently, too
 const MAX_CONNECTING = 8; // hundreds of handshakes at once would all be late
-const STATUS_PATIENCE_MS = 2000;
+const STATUS_TIMEOUT_MS = 2000;
 const STATUS_LASTS_MS = 5000;
 const AVOID_SILENT_MS = 60_000;
 
@@ -38,7 +38,7 @@ interface Call {
   method: string;
   request: () => object;
   /** The time for one attempt. */
-  patienceMs: number;
+  rpcTimeoutMs: number;
   /** The time for all attempts. */
   limitMs?: number;
   waits?: boolean;
@@ -88,21 +88,21 @@ export class Nodes {
           throw new ConfigError(`check the endpoints and the certificates: ${describe(failures)}`);
         }
         await sleep(Math.min(left, upTo(pause)), undefined, { signal: call.signal });
-        pause = Math.min(2 * pause, call.patienceMs / 3);
+        pause = Math.min(2 * pause, call.rpcTimeoutMs / 3);
         tried.clear();
         continue;
       }
       const began = now();
       // A node without a leader is silent for 2 s. A shorter attempt would take that for a wait in the queue.
-      const patienceMs = call.waits ? Math.min(upTo(REPEAT_WITHIN_MS), end - began) : Math.min(call.patienceMs, left);
+      const rpcTimeoutMs = call.waits ? Math.min(upTo(REPEAT_WITHIN_MS), end - began) : Math.min(call.rpcTimeoutMs, left);
       try {
-        const answered = await this.#attempt<T>(node, call, patienceMs);
+        const answered = await this.#attempt<T>(node, call, rpcTimeoutMs);
         if (answered) return answered;
         served = now();
         tried.clear();
       } catch (error) {
         if (error instanceof RefusedError || call.signal?.aborted) throw error;
-        if (call.waits && now() - began > STATUS_PATIENCE_MS + PATIENCE_MS) served = now(); // the time in the queue was no outage
+        if (call.waits && now() - began > STATUS_TIMEOUT_MS + RPC_TIMEOUT_MS) served = now(); // the time in the queue was no outage
         tried.add(node);
         failures.set(node.address, error as Error);
         this.#failed(node, error);
@@ -126,11 +126,11 @@ export class Nodes {
   }
 
   /** Returns nothing if a waiting request should be repeated. */
-  async #attempt<T>(node: Node, call: Call, patienceMs: number): Promise<Answered<T> | undefined> {
+  async #attempt<T>(node: Node, call: Call, rpcTimeoutMs: number): Promise<Answered<T> | undefined> {
     if (!node.connections.hasIdle() || now() > node.statusUntil) {
       this.#connecting++;
       try {
-        await this.#learn(node, Math.min(patienceMs, STATUS_PATIENCE_MS), call.signal);
+        await this.#learn(node, Math.min(rpcTimeoutMs, STATUS_TIMEOUT_MS), call.signal);
       } catch (error) {
         if (call.method === "Acquire" || !isBusy(error)) throw error; // a principal beyond its quota may still extend and release
       } finally {
@@ -140,12 +140,12 @@ export class Nodes {
     const [began, term, avoided] = [now(), this.#term, node.avoidUntil];
     const goOn = () => {
       void this.#probe(node);
-      return now() - began < patienceMs && node.avoidUntil <= avoided && term === this.#term;
+      return now() - began < rpcTimeoutMs && node.avoidUntil <= avoided && term === this.#term;
     };
-    const patience = call.waits ? { ms: PROBE_EVERY_MS / 2, goOn } : { ms: patienceMs };
+    const rpcTimeout = call.waits ? { ms: PROBE_EVERY_MS / 2, goOn } : { ms: rpcTimeoutMs };
     try {
       const elapsedMs = stopwatch();
-      const answer = await node.connections.post<T>(`LeaseService/${call.method}`, call.request(), patience, call.signal);
+      const answer = await node.connections.post<T>(`LeaseService/${call.method}`, call.request(), rpcTimeout, call.signal);
       node.avoidUntil = 0;
       return { answer, elapsedMs };
     } catch (error) {
@@ -158,18 +158,18 @@ export class Nodes {
   async #probe(node: Node): Promise<void> {
     if (node.probing || now() < node.statusUntil - STATUS_LASTS_MS + PROBE_EVERY_MS) return;
     node.probing = true;
-    await this.#learn(node, STATUS_PATIENCE_MS).catch((error) => this.#failed(node, error));
+    await this.#learn(node, STATUS_TIMEOUT_MS).catch((error) => this.#failed(node, error));
     node.probing = false;
   }
 
-  async #learn(node: Node, patienceMs: number, signal?: AbortSignal): Promise<void> {
+  async #learn(node: Node, rpcTimeoutMs: number, signal?: AbortSignal): Promise<void> {
     try {
       if (!node.connections.hasIdle()) this.#tls = loadTLS(this.#config);
     } catch {
       // Somebody is renewing the files.
     }
     node.connections.use(this.#tls);
-    const { status } = await node.connections.post<{ status: Status }>("ClusterService/GetStatus", {}, { ms: patienceMs }, signal);
+    const { status } = await node.connections.post<{ status: Status }>("ClusterService/GetStatus", {}, { ms: rpcTimeoutMs }, signal);
     if (this.#config.cluster && this.#config.cluster !== status.cluster) {
       throw new ConfigError(`the node belongs to cluster ${status.cluster}, not to ${this.#config.cluster}`);
     }

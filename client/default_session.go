@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// closingTime bounds how long Close waits for the service to end the client's own session.
-const closingTime = time.Second
+// closeTimeout bounds how long Close waits for the service to end the client's own session.
+const closeTimeout = time.Second
 
-// ownSession is the session that a client keeps for Acquire, Do and Admin.
-type ownSession struct {
-	// turn holds one element while somebody uses session or opens it.
-	turn    chan struct{}
+// defaultSession is the session that a client keeps for Acquire, Do and package admin.
+type defaultSession struct {
+	// sem holds one element while somebody uses session or opens it.
+	sem     chan struct{}
 	session *Session
 }
 
@@ -36,7 +36,7 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 	if err != nil {
 		return err
 	}
-	return during(ctx, g, fn)
+	return runHolding(ctx, g, fn)
 }
 
 // Acquire waits in the queue of the lock at path until it is granted. Only ctx and [WithWait] limit the time in the
@@ -48,7 +48,7 @@ func (c *Client) Do(ctx context.Context, path string, fn func(ctx context.Contex
 func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (*Grant, error) {
 	began, options := c.mono().Now(), lockOptionsOf(opts)
 	for {
-		s, err := c.own.get(ctx, c)
+		s, err := c.defaultSession.get(ctx, c)
 		if err != nil {
 			return nil, err
 		}
@@ -64,11 +64,11 @@ func (c *Client) Acquire(ctx context.Context, path string, opts ...LockOption) (
 	}
 }
 
-// get returns the session, which it opens if there is none that lives.
-func (o *ownSession) get(ctx context.Context, c *Client) (*Session, error) {
+// get returns the session, and opens a new one if necessary.
+func (o *defaultSession) get(ctx context.Context, c *Client) (*Session, error) {
 	select {
-	case o.turn <- struct{}{}:
-		defer func() { <-o.turn }()
+	case o.sem <- struct{}{}:
+		defer func() { <-o.sem }()
 	case <-c.ctx.Done():
 		return nil, &Error{Op: "acquire", Err: ErrUnavailable, Reason: ReasonClosed}
 	case <-ctx.Done():
@@ -89,11 +89,11 @@ func (o *ownSession) get(ctx context.Context, c *Client) (*Session, error) {
 
 // end ends the session, so that others get its locks at once and not after its TTL. Nobody can use it
 // afterwards.
-func (o *ownSession) end(c *Client) {
-	ctx, cancel := c.withTimeout(context.Background(), closingTime)
+func (o *defaultSession) end(c *Client) {
+	ctx, cancel := c.withTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	select {
-	case o.turn <- struct{}{}: // and it stays taken
+	case o.sem <- struct{}{}: // and it stays taken
 	case <-ctx.Done(): // a caller is opening the session, and fails when the client stops
 		return
 	case <-c.ctx.Done(): // closed before
