@@ -163,8 +163,8 @@ func (a *acquire) awaitValidityLocked(ctx context.Context) bool {
 		}
 		if s.lifetime.tooSlowAt.Sub(granted) >= s.lifetime.ttl {
 			// Such grants never become valid, and only keep the locks from everybody else.
-			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "it was granted, but the service is too far away " +
-				"for the TTL: heartbeats take longer than they keep the session valid; ask for a longer TTL"}
+			a.failure = &Error{Op: a.op, Path: a.path, Err: ErrLost, Detail: "the lock was granted, but the latency is too high " +
+				"for the TTL: heartbeats are acknowledged too late to keep the session valid; use a longer TTL"}
 			return false
 		}
 		probe.Reached(probe.ClientGrantWaitedForValidity)
@@ -213,7 +213,7 @@ func (a *acquire) disposedLocked(err error) {
 
 // missed returns the error of an acquire whose grant of a lock has ended already.
 func missed(path string) error {
-	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "it was granted, and ended before the caller had it"}
+	return &Error{Op: "acquire", Path: path, Err: ErrLost, Detail: "the grant ended before it reached the caller"}
 }
 
 // releasePendingLocked reports whether an acquire that was refused because of its owner's grant will

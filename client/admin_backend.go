@@ -85,7 +85,7 @@ func (b adminBackend) Status(ctx context.Context, endpoint string) (*lockstepv1.
 	if err != nil {
 		return nil, withOp("status", "", err)
 	}
-	defer n.close(errors.New("asked and answered"))
+	defer n.close(errors.New("status request finished"))
 	ctx, cancel := c.withTimeout(ctx, statusTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { n.close(context.Cause(ctx)) })

@@ -112,7 +112,7 @@ func (c *Client) backup(ctx context.Context, address string, w io.Writer) error 
 				refused.Reason = ReasonForbidden // a node refuses a backup for no other reason
 			}
 		default:
-			err = fmt.Errorf("%s sent a frame that this client does not know", n.node())
+			err = fmt.Errorf("%s sent an unknown frame", n.node())
 		}
 	}
 	return err

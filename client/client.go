@@ -210,7 +210,7 @@ func (c *Client) hello() *lockstepv1.Hello {
 }
 
 // errIdleEpoch is returned by noteWelcome for a node whose newer epoch has not been proven.
-var errIdleEpoch = errors.New("no cluster serves in the epoch of the node yet")
+var errIdleEpoch = errors.New("no cluster is serving in the node's epoch yet")
 
 // noteWelcome stores what a node's Welcome says, or refuses the node. A newer epoch ends every
 // session of older epochs. A node with an older epoch has missed a restore and must not be used.
@@ -237,13 +237,13 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	case !restored:
 	case w.GetEpoch() < c.epoch && c.serves:
 		defer c.mu.Unlock()
-		return fmt.Errorf("node %s is of epoch %d, the cluster went on to %d", w.GetNode(), w.GetEpoch(), c.epoch)
+		return fmt.Errorf("node %s is in epoch %d, but the cluster has moved to epoch %d", w.GetNode(), w.GetEpoch(), c.epoch)
 	case !served:
 		defer c.mu.Unlock()
 		if w.GetLeader() != nil {
 			c.leader = w.GetLeader() // it can say more
 		}
-		return fmt.Errorf("node %s is of epoch %d, this client works with epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, errIdleEpoch)
+		return fmt.Errorf("node %s is in epoch %d, but this client uses epoch %d: %w", w.GetNode(), w.GetEpoch(), c.epoch, errIdleEpoch)
 	}
 	if restored {
 		c.clusterID = "" // a restored cluster is formed again, with a new ID
@@ -251,7 +251,7 @@ func (c *Client) noteWelcome(w *lockstepv1.Welcome) error {
 	if id := w.GetClusterId(); id != "" && c.clusterID != "" && id != c.clusterID {
 		defer c.mu.Unlock()
 		return &Error{Err: ErrInvalid, Reason: ReasonWrongCluster, Detail: fmt.Sprintf(
-			"node %s belongs to another cluster that is called %q, too: its ID is %s, and this client works with %s",
+			"node %s belongs to a different cluster that is also named %q: its ID is %s, but this client expects %s",
 			w.GetNode(), c.cluster, id, c.clusterID)}
 	}
 	c.epoch, c.serves = w.GetEpoch(), served || c.serves && !restored
@@ -360,7 +360,7 @@ func (c *Client) reloadEndpoints() {
 	if len(now) == 0 || slices.Equal(now, before) {
 		return
 	}
-	c.log.Warn("the configuration names other nodes now", "endpoints", now, "before", before)
+	c.log.Warn("the configured endpoints have changed", "endpoints", now, "before", before)
 	c.mu.Lock()
 	c.endpoints = now
 	c.mu.Unlock()

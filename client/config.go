@@ -94,16 +94,16 @@ func (c Config) Validate() error {
 		refuse("%s", wrong)
 	}
 	if c.Connections < 1 || c.Connections > MaxConnections {
-		refuse("Connections is %d, not within 1 to %d", c.Connections, MaxConnections)
+		refuse("Connections is %d: want 1 to %d", c.Connections, MaxConnections)
 	}
 	if c.DialTimeout <= 0 {
-		refuse("DialTimeout is %v, not positive", c.DialTimeout)
+		refuse("DialTimeout must be positive, got %v", c.DialTimeout)
 	}
 	if c.RequestTimeout < 0 {
-		refuse("RequestTimeout is %v, negative", c.RequestTimeout)
+		refuse("RequestTimeout must not be negative, got %v", c.RequestTimeout)
 	}
 	if c.SilenceTimeout <= 0 {
-		refuse("SilenceTimeout is %v, not positive", c.SilenceTimeout)
+		refuse("SilenceTimeout must be positive, got %v", c.SilenceTimeout)
 	}
 	if c.BackoffMin <= 0 || c.BackoffMax < c.BackoffMin {
 		refuse("BackoffMin %v and BackoffMax %v: need 0 < BackoffMin <= BackoffMax", c.BackoffMin, c.BackoffMax)

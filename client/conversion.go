@@ -72,11 +72,11 @@ func (g *Grant) begin(ctx context.Context, to Mode, wait time.Duration) (*conver
 	case ctx.Err() != nil:
 		return nil, notSent(ctx, "convert", h.path, ErrTimeout)
 	case rights(to) == 0:
-		return refuse(ErrInvalid, "", "there is no such mode", nil)
+		return refuse(ErrInvalid, "", "unknown mode", nil)
 	case g.release != nil || h.endCause != nil || !s.grants.has(h):
 		return refuse(ErrLost, ReasonNotHeld, "", h.endCause)
 	case h.converting:
-		return refuse(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant goes on", nil)
+		return refuse(ErrInvalid, ReasonAlreadyWaiting, "another conversion of the grant is in progress", nil)
 	}
 	c := newConversion(h, to, wait)
 	h.converting, h.info.Mode = true, common(c.from, to)
@@ -104,7 +104,7 @@ func (c *conversion) decidedLocked(d decision) {
 	h.converting = false
 	switch {
 	case d.err == nil && !c.session.grants.has(h):
-		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, and has ended since", Cause: h.endCause}
+		d.err = &Error{Op: c.op, Path: h.path, Err: ErrLost, Detail: "the grant was converted, but has since ended", Cause: h.endCause}
 	case d.err == nil: // there is no new token if the service had this mode already, after a downgrade that was withdrawn
 		h.info.Mode = c.to
 	case errors.Is(d.err, ReasonNotHeld):

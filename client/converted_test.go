@@ -36,7 +36,7 @@ func TestConversionOfAGrantThatHasEndedSince(t *testing.T) {
 		})
 		err := g.Downgrade(t.Context())
 		require.ErrorIs(t, err, ErrLost)
-		require.ErrorContains(t, err, "has ended since")
+		require.ErrorContains(t, err, "has since ended")
 		assert.False(t, g.Held())
 	})
 }

@@ -95,10 +95,10 @@ const (
 	// Error.RetryAfter suggests when to try again.
 	ReasonLimit Reason = "a limit of the service is reached"
 	// ReasonTooStale: the node cannot show that its state is as fresh as ReadStale requires.
-	ReasonTooStale Reason = "the node's state is not as fresh as asked"
+	ReasonTooStale Reason = "the node's state is too stale"
 	// ReasonCompacted: the service no longer keeps the events that a watch asked for. Watch yields
 	// it as a *CompactedError with a new listing.
-	ReasonCompacted Reason = "the events asked for are compacted"
+	ReasonCompacted Reason = "the requested events have been compacted"
 )
 
 // ReasonForbidden comes with ErrNotPermitted: the client's principal lacks a right. Error.Detail names
@@ -115,10 +115,10 @@ const (
 	ReasonConversion Reason = "the owner holds the lock in another mode"
 	// ReasonAlreadyWaiting: the owner already waits for a lock. To wait for several locks, use
 	// different owners, or Session.Locks.
-	ReasonAlreadyWaiting Reason = "the owner waits already"
+	ReasonAlreadyWaiting Reason = "the owner is already waiting"
 	// ReasonOrder: the namespace requires locks to be acquired in the order of their paths, and the
 	// owner holds a lock that comes after this one.
-	ReasonOrder Reason = "the locks of this namespace are acquired in order"
+	ReasonOrder Reason = "the locks of this namespace must be acquired in order"
 	// ReasonPermits: the lock is in use with another total number of permits, or with modes.
 	ReasonPermits Reason = "the lock is in use with another number of permits"
 	// ReasonValueChanged: the value no longer has the version given to IfVersion. Read it again.
@@ -130,11 +130,11 @@ const (
 	// use.
 	ReasonNamespaceInUse Reason = "the namespace is in use"
 	// ReasonMembership: the cluster refuses the change to its members.
-	ReasonMembership Reason = "the members stay as they are"
+	ReasonMembership Reason = "the membership change was refused"
 	// ReasonWrongCluster: the endpoint belongs to another cluster than the configured one.
 	ReasonWrongCluster Reason = "the endpoint belongs to another cluster"
 	// ReasonVersion: the client and the node have no protocol version in common.
-	ReasonVersion Reason = "the protocol versions do not fit"
+	ReasonVersion Reason = "incompatible protocol versions"
 )
 
 // Error describes a failed request. errors.Is finds Err, Reason and Cause in it.

@@ -57,7 +57,7 @@ type Blocker struct {
 func (c *Client) Explain(ctx context.Context, path string, limit int, opts ...ReadOption) (*Explanation, error) {
 	options := readOptionsOf(opts)
 	if limit < 1 || limit > MaxExplained {
-		options.wrong = fmt.Sprintf("%d waiters are asked for: want 1 to %d", limit, MaxExplained)
+		options.wrong = fmt.Sprintf("the limit is %d waiters: want 1 to %d", limit, MaxExplained)
 	}
 	m := &lockstepv1.Explain{Path: path, Consistency: options.consistency(), Limit: uint32(limit)}
 	frame := &lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Explain{Explain: m}}

@@ -45,7 +45,9 @@ func (g *Grant) Extend(ctx context.Context, d time.Duration) error {
 	s.mu.Unlock()
 	switch {
 	case d <= 0:
-		return &Error{Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold is %v, not positive: release the lock to end it", d)}
+		return &Error{
+			Op: op, Path: h.path, Err: ErrInvalid, Detail: fmt.Sprintf("the hold must be positive, got %v: release the lock to end it", d),
+		}
 	case over:
 		return &Error{Op: op, Path: h.path, Err: ErrLost, Reason: ReasonNotHeld, Cause: why}
 	case errors.Is(context.Cause(ctx), ErrLost) && !g.Held(): // ctx is the grant's, and the service has yet to report the end
@@ -72,7 +74,7 @@ func (x *extension) decidedLocked(d decision) {
 	case granted == nil:
 		d.err = unexpected(x.op, x.path, d.answer)
 	case h.endCause != nil:
-		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and the grant has ended since", Cause: h.endCause}
+		d.err = &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but the grant has since ended", Cause: h.endCause}
 	case h.capped:
 		d.err = x.applyLocked(time.Duration(granted.GetHoldRemainingNs()))
 	}
@@ -87,7 +89,7 @@ func (x *extension) applyLocked(remaining time.Duration) error {
 	h.hold = validity.Later(h.hold, validity.Since(x.first, validity.HoldLength(remaining)), now)
 	x.session.refreshLocked(now)
 	if h.hold.Remaining(now) <= 0 {
-		return &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, and had ended again when the answer arrived"}
+		return &Error{Op: x.op, Path: x.path, Err: ErrLost, Detail: "the hold was extended, but expired before the answer arrived"}
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ func TestAnotherClusterOfTheSameNameIsRefused(t *testing.T) {
 		s.with(func() { s.clusterID = "second" })
 		_, err = c.AdminBackend().Status(t.Context(), "n1:1")
 		require.ErrorIs(t, err, ReasonWrongCluster)
-		assert.ErrorContains(t, err, "its ID is second, and this client works with first")
+		assert.ErrorContains(t, err, "its ID is second, but this client expects first")
 		s.with(func() { assert.Equal(t, "first", s.hello.GetClusterId(), "nodes can refuse the client, too") })
 
 		s.net.CutConnections("c", "n1")

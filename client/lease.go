@@ -99,7 +99,7 @@ func (l *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	}}
 	_, err := l.learn(ctx, q)
 	if err == nil && !l.Held() {
-		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended, and had ended again when the answer arrived"}
+		return &Error{Op: q.op, Path: q.path, Err: ErrLost, Detail: "the lease was extended, but expired before the answer arrived"}
 	}
 	return err
 }
@@ -134,7 +134,7 @@ func leaseQuery(op, path string) *query {
 }
 
 // errSecret does not quote the secret, because errors end up in logs.
-func errSecret(op string) error { return invalid(op, "the secret must be a text of 16 to 256 bytes") }
+func errSecret(op string) error { return invalid(op, "the secret must be a string of 16 to 256 bytes") }
 
 // learn asks for the state of the lease, and reports whether it waits. The service has measured the remaining time after the first
 // sending of this request, so the validity counts from there.

@@ -149,7 +149,7 @@ func (l *link) adopt(c *conn) {
 // drop takes back the unanswered calls from c. They may or may not have taken effect.
 func (l *link) drop(c *conn, why error) (useful bool) {
 	if why == nil {
-		why = fmt.Errorf("connection to %s given up for a better one: %w", c.address, transport.ErrClosed)
+		why = fmt.Errorf("connection to %s replaced by a better one: %w", c.address, transport.ErrClosed)
 	}
 	c.close(why)
 	<-c.read // frames of two connections must not mix

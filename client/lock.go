@@ -87,9 +87,9 @@ func (l *Lock) check(ctx context.Context, o *lockOptions) error {
 	case !strings.HasPrefix(l.path, "/"):
 		detail = fmt.Sprintf("path %q does not begin with a slash", l.path)
 	case o.delay < 0:
-		detail = fmt.Sprintf("the lock delay is %v, negative", o.delay)
+		detail = fmt.Sprintf("the lock delay must not be negative, got %v", o.delay)
 	case o.yield.do != nil && o.yield.within <= 0:
-		detail = fmt.Sprintf("the time to yield within is %v, not positive", o.yield.within)
+		detail = fmt.Sprintf("the time limit of WithYield must be positive, got %v", o.yield.within)
 	}
 	if detail != "" {
 		return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: detail}

@@ -62,9 +62,9 @@ func CheckRequests(requested []LockRequest) error {
 	}
 	switch n := len(requested); {
 	case n == 0:
-		return refuse("no lock is named: name at least one")
+		return refuse("no locks requested: name at least one")
 	case n > MaxLocksAtOnce:
-		return refuse("%d locks are asked for at once, at most %d are allowed: take a lock above them, or several groups", n, MaxLocksAtOnce)
+		return refuse("%d locks requested at once, at most %d are allowed: lock a common parent, or split the request", n, MaxLocksAtOnce)
 	}
 	seen := make(map[string]bool, len(requested))
 	for _, w := range requested {

@@ -56,7 +56,7 @@ func (l *Lock) refuseNested(ctx context.Context, o *lockOptions) error {
 		if blocks {
 			return &Error{Op: "acquire", Path: l.path, Err: ErrInvalid, Detail: fmt.Sprintf(
 				"this call runs under %s, and would wait for itself: give it WithOwner with the Owner of that grant, or take another lock; "+
-					"work that shall get the lock later needs a context that does not come from Do's", g.Path())}
+					"to get the lock after Do returns, use a context that is not derived from Do's", g.Path())}
 		}
 	}
 	return nil

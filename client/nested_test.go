@@ -91,7 +91,7 @@ func TestNestedCallsOfAllKinds(t *testing.T) {
 			go func() { later <- cl.Do(context.WithoutCancel(ctx), "/a", nothing, client.WithWait(time.Minute)) }()
 			limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 			defer cancel()
-			require.ErrorContains(t, cl.Do(limited, "/a", nothing), "needs a context that does not come from Do's")
+			require.ErrorContains(t, cl.Do(limited, "/a", nothing), "use a context that is not derived from Do's")
 			<-mono.After(time.Second)
 			return nil
 		}))

@@ -76,7 +76,7 @@ func load(f renewal.Files, names certs.Pair, wall func() time.Time) (*certs.Cred
 	names.Cert, names.Key = f.Cert, f.Key
 	own, err := certs.Load(f.CA, names, wall)
 	if err == nil && own.Node != "" {
-		return nil, fmt.Errorf("%w: it is that of node %s, and clients need their own", certs.ErrKind, own.Node)
+		return nil, fmt.Errorf("%w: it belongs to node %s; use a client certificate", certs.ErrKind, own.Node)
 	}
 	return own, err
 }

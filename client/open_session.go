@@ -90,11 +90,11 @@ func (o sessionOptions) check() error {
 	switch {
 	case detail != "":
 	case o.ttl <= 0:
-		detail = fmt.Sprintf("the TTL is %v, not positive", o.ttl)
+		detail = fmt.Sprintf("the TTL must be positive, got %v", o.ttl)
 	case o.grace < validity.MinGrace(o.ttl):
-		detail = fmt.Sprintf("the grace is %v; a TTL of %v needs at least %v for clocks that drift", o.grace, o.ttl, validity.MinGrace(o.ttl))
+		detail = fmt.Sprintf("the grace is %v; a TTL of %v needs at least %v to allow for clock drift", o.grace, o.ttl, validity.MinGrace(o.ttl))
 	case o.grace >= o.ttl:
-		detail = fmt.Sprintf("the grace is %v, which leaves nothing of a TTL of %v to consider valid in", o.grace, o.ttl)
+		detail = fmt.Sprintf("the grace is %v, but must be shorter than the TTL of %v", o.grace, o.ttl)
 	default:
 		return nil
 	}
@@ -120,7 +120,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 	if epoch := c.Epoch(); credential.Epoch != epoch {
 		return nil, &Error{
 			Op: "take over", Err: ErrSessionExpired, Reason: ReasonNewEpoch,
-			Detail: fmt.Sprintf("the session is of epoch %d, the cluster of %d", credential.Epoch, epoch),
+			Detail: fmt.Sprintf("the session belongs to epoch %d, but the cluster is in epoch %d", credential.Epoch, epoch),
 		}
 	}
 	var nonce [8]byte
@@ -158,7 +158,7 @@ func (c *Client) TakeOver(ctx context.Context, credential Credential) (*Session,
 
 // abandon stops the heartbeats of a session that the application has no handle on.
 func (s *Session) abandon() {
-	s.over(&Error{Op: "session", Err: ErrSessionExpired, Detail: "nobody waited for it", Reason: ReasonClosed})
+	s.over(&Error{Op: "session", Err: ErrSessionExpired, Detail: "the caller stopped waiting for it", Reason: ReasonClosed})
 }
 
 // taken returns the error of a take-over that took effect on the service.
@@ -318,13 +318,13 @@ func (s *Session) missingLocked() string {
 	case s.feed.fetch != nil:
 		return "the state of the session has not arrived yet"
 	case s.feed.withdrawing > 0:
-		return "what the session waited for is not withdrawn yet"
+		return "the session's waiting requests have not been withdrawn yet"
 	case s.state != StateAlive:
 		return "no heartbeat was acknowledged yet"
 	}
 	for _, h := range s.grants.byLock {
 		if !h.holdKnown {
-			return "the rest of a hold is not known yet"
+			return "the remaining time of a hold is not known yet"
 		}
 	}
 	return ""

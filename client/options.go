@@ -132,7 +132,7 @@ func (o *lockOptions) refuseModeWithPermits() {
 }
 
 // modeWithPermits is what is wrong with a request for a mode and for permits.
-const modeWithPermits = "a mode and permits are asked for: a semaphore has no modes, so leave one of them out"
+const modeWithPermits = "both a mode and permits were given: a semaphore has no modes, so omit one of them"
 
 // WithHold limits how long a grant lasts. The service ends the grant after d, and the client treats it
 // as valid for slightly less. Acquiring again while holding does not extend the limit, but Grant.Extend does.
@@ -140,7 +140,7 @@ func WithHold(d time.Duration) LockOption {
 	return lockOnlyOption("WithHold", func(o *lockOptions) {
 		o.hold = d
 		if d <= 0 {
-			o.wrong = fmt.Sprintf("the hold is %v, not positive: leave WithHold out to hold without a limit", d)
+			o.wrong = fmt.Sprintf("the hold must be positive, got %v: leave WithHold out to hold without a limit", d)
 		}
 	})
 }
@@ -168,7 +168,7 @@ func WithOwner(id OwnerID) LockOption {
 	return lockOnlyOption("WithOwner", func(o *lockOptions) {
 		o.owner = id
 		if id == 0 {
-			o.wrong = "the owner is 0: choose a number from 1"
+			o.wrong = "the owner is 0: choose a positive number"
 		}
 	})
 }
@@ -189,7 +189,7 @@ func WithWait(d time.Duration) LockOption {
 	return func(o *lockOptions) {
 		o.wait = d
 		if d < 0 {
-			o.wrong = fmt.Sprintf("the wait is %v, negative: leave WithWait out to wait without a limit", d)
+			o.wrong = fmt.Sprintf("the wait must not be negative, got %v: leave WithWait out to wait without a limit", d)
 		}
 	}
 }
@@ -215,7 +215,7 @@ func ReadStale(bound time.Duration) ReadOption {
 	return func(o *readOptions) {
 		o.stale = &bound
 		if bound < 0 && bound != AnyAge {
-			o.wrong = fmt.Sprintf("the age is %v, negative: use AnyAge for no bound", bound)
+			o.wrong = fmt.Sprintf("the age must not be negative, got %v: use AnyAge for no bound", bound)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func ReadPageSize(n int) ReadOption {
 	return func(o *readOptions) {
 		o.page = uint32(n)
 		if n < 1 || n > MaxPageSize {
-			o.wrong = fmt.Sprintf("the page size is %d, not within 1 to %d", n, MaxPageSize)
+			o.wrong = fmt.Sprintf("the page size is %d: want 1 to %d", n, MaxPageSize)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (e *problemError) Error() string {
 func unavailable(why error) *Error {
 	e := &Error{Err: ErrUnavailable, Cause: why}
 	if why == nil {
-		e.Detail = "no node has answered yet; check endpoints, network and that a majority of the nodes runs"
+		e.Detail = "no node has answered yet; check endpoints, network and that a majority of the nodes is running"
 	}
 	return e
 }
@@ -163,7 +163,7 @@ func refused(op, path string, r *lockstepv1.Refusal) *Error {
 	known, ok := refusals[r.GetReason()]
 	if !ok {
 		e.Err = ErrInvalid
-		e.Detail = fmt.Sprintf("refused for a reason this client does not know (%d): %s", r.GetReason(), r.GetDetail())
+		e.Detail = fmt.Sprintf("refused for an unknown reason (%d): %s", r.GetReason(), r.GetDetail())
 		return e
 	}
 	e.Err, e.Reason = known.err, known.reason
@@ -184,7 +184,7 @@ func unexpected(op, path string, f *lockstepv1.NodeFrame) *Error {
 
 // notSent returns the error of a call whose context had ended at its start.
 func notSent(ctx context.Context, op, path string, family error) *Error {
-	return &Error{Op: op, Path: path, Err: family, Detail: "the context had ended before anything was asked", Cause: cause(ctx)}
+	return &Error{Op: op, Path: path, Err: family, Detail: "the context ended before the request was sent", Cause: cause(ctx)}
 }
 
 // forbidden returns the error of a request that was waiting when its principal lost the right.

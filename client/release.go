@@ -85,7 +85,7 @@ func (g *Grant) awaitRelease(ctx context.Context, waiter chan error) error {
 		g.release.waiters = slices.DeleteFunc(g.release.waiters, func(w chan error) bool { return w == waiter })
 		return &Error{
 			Op: "release", Path: g.Path(), Err: ErrOutcomeUnknown,
-			Detail: "it goes on in the background", Cause: cause(ctx),
+			Detail: "the request continues in the background", Cause: cause(ctx),
 		}
 	}
 }

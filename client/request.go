@@ -107,7 +107,7 @@ func (r *request) await(ctx context.Context) error {
 	if r.withdraws {
 		return r.withdraw(cause(ctx))
 	}
-	return &Error{Op: r.op, Path: r.path, Err: ErrOutcomeUnknown, Detail: "it goes on in the background", Cause: cause(ctx)}
+	return &Error{Op: r.op, Path: r.path, Err: ErrOutcomeUnknown, Detail: "the request continues in the background", Cause: cause(ctx)}
 }
 
 // notifyLocked returns err to the caller, if one still waits.
@@ -224,7 +224,7 @@ func (r *request) grantEventLocked(e *lockstepv1.Event) {
 }
 
 // woundedDetail explains the error of a wait that was wounded.
-const woundedDetail = "an older owner came behind it, and the rules of its namespace let nobody wait for a younger one: try again"
+const woundedDetail = "an older owner needs the lock, and takes precedence in this namespace: try again"
 
 // waitEndedLocked handles a wait that ended without a grant. r is nil if an earlier process made the request.
 func (r *request) waitEndedLocked(reason EndReason) {
@@ -296,7 +296,7 @@ func (r *request) pendingError() *Error {
 	e := unavailable(problem)
 	e.Op = r.op
 	e.Path = r.path
-	e.Detail = "it goes on in the background"
+	e.Detail = "the request continues in the background"
 	e.Cause = joined(ErrOutcomeUnknown, e.Cause)
 	return e
 }

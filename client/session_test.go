@@ -435,7 +435,7 @@ func TestLockOfATooSlowClientIsGivenBack(t *testing.T) {
 		pass(5 * time.Second)
 		_, err := session.Lock("/slow").Acquire(t.Context())
 		require.ErrorIs(t, err, ErrLost)
-		require.ErrorContains(t, err, "ask for a longer TTL")
+		require.ErrorContains(t, err, "use a longer TTL")
 		pass(5 * time.Second)
 		assert.Zero(t, s.holders("/slow"))
 		assert.NoError(t, session.Context().Err(), "the session goes on")

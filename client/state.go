@@ -74,7 +74,7 @@ func (q *fetch) repeat() {
 	defer s.mu.Unlock()
 	if s.cause == nil && s.feed.fetch == q {
 		s.feed.fetchLocked()
-		s.feed.fetch.stuck = &Error{Err: ErrUnavailable, Detail: "the node refuses to tell the state of the session"}
+		s.feed.fetch.stuck = &Error{Err: ErrUnavailable, Detail: "the node refused to send the state of the session"}
 		s.wakeLocked()
 	}
 }

@@ -97,7 +97,7 @@ func (l *link) sweep(last sweepMode) sweepMode {
 	}
 	if l.silent(n) {
 		probe.Reached(probe.ClientNodeFellSilent)
-		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s leaves requests unanswered", n.node())})
+		l.seek(n, searchGoal{silent: true, why: fmt.Errorf("node %s is not answering requests", n.node())})
 	}
 	dead, next := l.checkNode(n, last, maxSilence)
 	if dead {

@@ -166,7 +166,7 @@ func ParseMode(s string) (Mode, error) {
 			return m, nil
 		}
 	}
-	return 0, invalid("", "there is no mode %q: want IS, IX, S, SIX or X", s)
+	return 0, invalid("", "unknown mode %q: want IS, IX, S, SIX or X", s)
 }
 
 // MarshalText implements encoding.TextMarshaler.

@@ -63,9 +63,9 @@ func TestEveryWireValueIsKnown(t *testing.T) {
 	for number, name := range lockstepv1.Reason_name {
 		e := refused("op", "/a", &lockstepv1.Refusal{Reason: lockstepv1.Reason(number)})
 		require.NotNil(t, e.Err, name)
-		assert.NotContains(t, e.Detail, "does not know", name)
+		assert.NotContains(t, e.Detail, "unknown reason", name)
 	}
-	assert.Contains(t, refused("op", "/a", &lockstepv1.Refusal{Reason: 999}).Detail, "does not know")
+	assert.Contains(t, refused("op", "/a", &lockstepv1.Refusal{Reason: 999}).Detail, "unknown reason")
 	for number, name := range lockstepv1.Code_name {
 		what, err := classify(&lockstepv1.Problem{Code: lockstepv1.Code(number)})
 		assert.NotZero(t, what, name)

@@ -29,7 +29,7 @@ func ForToken(t Token) ValueOption {
 	return func(o *valueOptions) {
 		switch before := Token(o.msg.GetToken()); {
 		case t == 0:
-			o.wrong = "the write is for the token 0, which no grant has"
+			o.wrong = "0 is not a valid token"
 		case before != 0 && before != t:
 			o.wrong = fmt.Sprintf("the write is for two grants, with the tokens %d and %d", before, t)
 		}

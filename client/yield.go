@@ -92,7 +92,7 @@ func (h *held) confirmRevocationLocked() {
 	// This also applies if the grant was being released: an acquire that re-entered the grant
 	// before the revocation must not treat it as valid.
 	h.endCause = why
-	r := s.newRequest("let go", h.path, func(d decision) {
+	r := s.newRequest("confirm revocation", h.path, func(d decision) {
 		if d.err != nil { // otherwise an event reports the end of the grant
 			s.client.mono().AfterFunc(s.client.cfg.BackoffMax, func() {
 				s.mu.Lock()

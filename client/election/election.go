@@ -43,7 +43,7 @@ func (e *Election) Campaign(ctx context.Context, proclamation []byte) (*Term, er
 }
 
 // errEmptyProclamation is the error for an empty proclamation, which would make the leader invisible.
-var errEmptyProclamation = &client.Error{Op: "campaign", Err: client.ErrInvalid, Detail: "the proclamation is empty: say who leads"}
+var errEmptyProclamation = &client.Error{Op: "campaign", Err: client.ErrInvalid, Detail: "the proclamation must not be empty"}
 
 // Proclaim replaces the proclamation for the rest of the term. It returns client.ReasonNotHeld if the
 // term is over.

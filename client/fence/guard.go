@@ -13,13 +13,13 @@ import (
 
 var (
 	// ErrStale is wrapped by the *StaleError that refuses a late write.
-	ErrStale = errors.New("fence: the lock has passed on since")
+	ErrStale = errors.New("fence: the lock has a newer holder")
 	// ErrInvalid means that the resource has no name, the token is 0, or the floor is not below the
 	// token. No grant has such a token or floor.
 	ErrInvalid = errors.New("fence: invalid resource, token or floor")
 	// ErrConflict means that another transaction created the resource's row at the same time. Roll
 	// back and try again. Only from SQL.
-	ErrConflict = errors.New("fence: another transaction was faster; roll back and try again")
+	ErrConflict = errors.New("fence: conflict with another transaction; roll back and try again")
 )
 
 // StaleError describes a refused write. It wraps ErrStale.

@@ -137,7 +137,7 @@ func TestFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                     "is empty",
 		"rules:\n- {principal: a, path: /a}\n": `gives no rights to "a"`,
-		"rules:\n- {principal: a, path: /a, rights: write}\n": `there is no right "write"`,
+		"rules:\n- {principal: a, path: /a, rights: write}\n": `unknown right "write"`,
 		"rulez: []\n": "rulez",
 		"rules: [\n":  "cannot be used",
 	} {

@@ -281,7 +281,7 @@ func (f *finder) directory(dir string) error {
 			return fmt.Errorf("%w there: start one with `lockstepd dev --data %s`: %w", ErrUnknown, filepath.Dir(dir), err)
 		}
 		if err != nil {
-			return fmt.Errorf("the endpoints are unreadable: %w", err)
+			return fmt.Errorf("cannot read the endpoints: %w", err)
 		}
 		endpoints := clean(strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == ',' }))
 		if len(endpoints) == 0 {

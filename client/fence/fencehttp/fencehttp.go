@@ -89,7 +89,7 @@ func parse(sent []string) (token, floor client.Token, err error) {
 	for i, word := range words {
 		numbers[i], err = strconv.ParseUint(word, 10, 64)
 		if err != nil {
-			return 0, 0, fmt.Errorf("%s: %q is no number of a grant", Header, word)
+			return 0, 0, fmt.Errorf("%s: %q is not a valid token or floor", Header, word)
 		}
 	}
 	return client.Token(numbers[0]), client.Token(numbers[1]), nil

@@ -82,7 +82,7 @@ class Client:
         if not (1 <= ttl < math.inf and wait >= 0 and 0 <= margin <= ttl / 2):
             raise ValueError("ttl must be at least 1 second, wait at least 0, and margin between 0 and ttl/2")
         if (shared and of) or (permits != 1 and not of) or permits < 1:
-            raise ValueError("a counting lock needs `of` and at least one permit, and cannot be shared")
+            raise ValueError("a semaphore needs `of` and at least one permit, and cannot be shared")
         mode: Json = {"permits": permits, "of": of} if of else {"mode": "MODE_SHARED"} if shared else {}
         request = {"path": path, **mode, "ttlMs": round(ttl * 1000), "label": label or _label()}
         if more:

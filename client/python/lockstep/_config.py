@@ -40,7 +40,7 @@ class Finder:
 
     def find(self) -> Config:
         if not re.fullmatch("[!-~]*", self._password):
-            raise ConfigError("the password has spaces or unusual characters: use it as `lockstep passwords` has printed it")
+            raise ConfigError("the password has spaces or unusual characters: use it exactly as `lockstep passwords` printed it")
         sources = [self._options, self._named, self._variables, self._files, self._development]
         if self._file:
             sources.insert(2, self._files)

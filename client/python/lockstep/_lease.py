@@ -104,7 +104,7 @@ class Lease:
         return self._left() - self._terms.ttl * 2 / 3
 
     def _error(self, why: str, reason: str) -> LockLost:
-        return LockLost(f"stop the work under the lock {self._terms.request['path']}: {why}", reason)
+        return LockLost(f"stop working under the lock {self._terms.request['path']}: {why}", reason)
 
     def _lose(self, why: str, reason: str) -> None:
         with self._mutex:
@@ -182,7 +182,7 @@ class Lease:
                 if self._left() > 0:  # so it has not run out: an operator has taken it away
                     self.loss = self.loss or self._error(str(error), error.reason)
             elif self._token and not self.loss:
-                logging.getLogger("lockstep").warning("%s stays taken until its TTL is over: %s", self._terms.request["path"], error)
+                logging.getLogger("lockstep").warning("%s stays locked until its TTL expires: %s", self._terms.request["path"], error)
         finally:
             _open.discard(self)
             self._ended.set_result(None)

@@ -56,7 +56,7 @@ class Finder {
 
   find(): Config {
     if (/[^!-~]/.test(this.password)) {
-      throw new ConfigError("the password has spaces or unusual characters: use it as `lockstep passwords` has printed it");
+      throw new ConfigError("the password has spaces or unusual characters: use it exactly as `lockstep passwords` printed it");
     }
     const sources = [this.options, this.named, ...(this.asked.config ? [this.files] : []), this.variables, this.files, this.development];
     for (const source of sources) {

@@ -28,7 +28,7 @@ function termsOf([path, ...more]: readonly string[], options: LockOptions) {
     throw new RangeError("ttlMs must be at least 1,000, waitMs at least 0, and marginMs between 0 and ttlMs/2");
   }
   if ((shared && of) || (permits !== 1 && !of) || permits < 1) {
-    throw new RangeError("a counting lock needs `of` and at least one permit, and cannot be shared");
+    throw new RangeError("a semaphore needs `of` and at least one permit, and cannot be shared");
   }
   const mode = of ? { permits, of } : shared ? { mode: "MODE_SHARED" } : {};
   const label = options.label || `node ${[...basename(process.argv[1] ?? "")].slice(0, 32).join("")}, pid ${process.pid} on ${hostname()}`;
@@ -162,7 +162,7 @@ export class Lease {
   }
 
   #error(why: string, reason: string): LockLostError {
-    return new LockLostError(`stop the work under the lock ${this.#terms.request.path}: ${why}`, reason);
+    return new LockLostError(`stop working under the lock ${this.#terms.request.path}: ${why}`, reason);
   }
 
   #lose(why: string, reason: string): void {
@@ -186,7 +186,7 @@ export class Lease {
       if (isGone(error)) {
         if (this.#left() > 0) this.#lose(message, reason); // so it has not run out: an operator has taken it away
       } else if (this.#last && !this.#loss) {
-        process.emitWarning(`${this.#terms.request.path} stays taken until its TTL is over: ${message}`, "LockstepWarning");
+        process.emitWarning(`${this.#terms.request.path} stays locked until its TTL expires: ${message}`, "LockstepWarning");
       }
     }
   }
