@@ -292,17 +292,24 @@ holds: build native ## 100,000 holds with all clocks at the bound: no validity o
 	@$(SIM) swarm --native $(NATIVE) --scene rates-beyond --from 1 --seeds 4 --again 0 --no-shrink $(SIM_ARGS)
 
 .PHONY: mutants
-mutants: build guest ## switch on each mutant: an oracle must catch it (RUN=regexp chooses, TRANSPORT=tcp, quic or auto)
-	@$(SIM) mutants $(if $(RUN),--run '$(RUN)') $(OVER) $(SIM_ARGS)
+mutants: build native ## an oracle must catch each mutant within 300 attempts (RUN=regexp chooses, TRANSPORT=tcp, quic or auto)
+	@$(SIM) mutants --native $(NATIVE) $(if $(RUN),--run '$(RUN)') $(OVER) $(SIM_ARGS)
 
-# Known seeds first, then the same fresh ones each time: seeds bound it, not seconds.
 .PHONY: mutants-ci
-mutants-ci: build guest ## the same for the gate: 20 seeds for each mutant at most, and for each oracle
-	@$(SIM) mutants --seeds 20 --within 0 $(SIM_ARGS)
+mutants-ci: build guest ## each oracle catches a mutant that all others miss, within 16 schedules of a written plan
+	@$(SIM) plans --claims sim/testdata/oracles $(SIM_ARGS)
 
 .PHONY: plans
-plans: build guest ## play the plans in sim/testdata/plans: each must come out as it says
+plans: build guest ## run the written plans once, without mutants: each must pass
 	@$(SIM) plans $(SIM_ARGS)
+
+.PHONY: reaches
+reaches: build guest ## written plans reach their coverage marks and catch their mutants, within 16 schedules
+	@$(SIM) plans --claims $(SIM_ARGS)
+
+.PHONY: admit
+admit: build guest ## check a new plan: each of its claims must hold in 10 of 20 schedules (FILE=my.plan)
+	@$(SIM) plans --admit $(FILE) $(SIM_ARGS)
 
 .PHONY: history
 history: build ## judge a stored history and draw it: FILE=run.jsonl (PAGE=run.html)
@@ -325,37 +332,32 @@ chaos: build woven ## faults on real processes for TIME (1m): kills, stops, cuts
 chaos-canary: build woven ## real processes with a mutant (RUN=name): an oracle must catch it; and without clients
 	@mkdir -p $(BIN)/chaos
 	$(GO_BUILD) -tags probes -overlay $(MUTANTS) -o $(BIN)/chaos/lockstepd ./cmd/lockstepd
-	@status=0; $(SIM) chaos --seed $(firstword $(CHAOS_SEEDS)) --time $(or $(TIME),30s) --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
+	@for attempt in 1 2 3 4; do status=0; \
+	    $(SIM) chaos --plan sim/testdata/chaos/cloned_and_wiped_disks.plan --with-mutant $(or $(RUN),old-deadlines-after-election) --out $(BIN)/chaos/canary || status=$$?; \
+	    [ $$status = 0 ] || break; \
+	  done; \
 	  if [ $$status != 10 ]; then echo "!!! the mutant was not caught"; exit 1; fi; echo 'caught, as it must be'
 	@printf 'plan 2\nseed 7\nset duration=1s\n' > $(BIN)/chaos/empty.plan; status=0; \
 	  $(SIM) chaos --plan $(BIN)/chaos/empty.plan --out $(BIN)/chaos/canary > $(BIN)/chaos/empty.txt || status=$$?; \
 	  if [ $$status != 14 ]; then echo "!!! a run without clients ended with $$status, not as vacuous"; exit 1; fi; echo 'a run without clients is vacuous, as it must be'
 
-# Real processes make something else of a schedule each time, but it is the same schedule.
-# The first seed has a cloned and a wiped disk, and changes of leader with a TTL of 3 s, which the canary needs.
-# The second has a replaced and a rolled-back disk. Choose them anew when seeds draw other faults.
-CHAOS_SEEDS := 5781 4571
-.PHONY: chaos-ci
-chaos-ci: chaos-canary ## fixed schedules on real processes, 30 s each, and a mutant that they must catch
-	@for seed in $(CHAOS_SEEDS); do $(SIM) chaos --seed $$seed --time 30s || exit; done
+.PHONY: chaos-nightly
+chaos-nightly: chaos-canary ## written plans on real processes, 30 s each, and a mutant that they must catch
+	@failed=; for plan in sim/testdata/chaos/*.plan; do $(SIM) chaos --strict --plan $$plan || failed+=" $$plan"; done; \
+	  [ -z "$$failed" ] || { echo "!!! failed:$$failed"; exit 1; }
 
-# The histories of all runs of the guest as it is, for `make tla-trace`.
-HISTORIES = $(BIN)/histories/$$(sha256sum < $(GUEST) | cut -c1-16)
-
+# Any 16 consecutive seeds include all four transports. Seeds 1 (plain) and 16 (QUIC and TLS) run twice.
 .PHONY: sim-ci
-sim-ci: build guest ## the seeds of the gate: they bring about every fault and reach every coverage mark
-	@rm -rf $(BIN)/histories
-	@$(SIM) swarm --seeds-in sim/testdata/seeds.txt --coverage --histories "$(HISTORIES)" $(SIM_ARGS)
+sim-ci: build guest ## seeds 1 to 16 break no guarantee, and two of them repeat exactly
+	@$(SIM) swarm --from 1 --seeds 16 --again 15 --no-gates $(SIM_ARGS)
 
-# Native runs propose, and the guest decides: after these, sim-ci and mutants-ci pass until the guest changes.
-.PHONY: seeds seeds-sim seeds-mutants
-seeds: seeds-sim seeds-mutants ## choose the seeds of the gate anew, and those that catch mutants (20 minutes)
-seeds-sim: build guest native ## only those of sim-ci
-	@$(SIM) seeds --write $(SIM_ARGS)
-seeds-mutants: build guest native ## only those that catch mutants (RUN=regexp chooses)
-	@$(SIM) mutants --native $(NATIVE) --fresh --best 4 --within 1m --only hunt,oracles --write $(if $(RUN),--run '$(RUN)') || true
-	@# A new build knows the proposals.
-	@$(MAKE) mutants SIM_ARGS='--best 4 --write $(SIM_ARGS)'
+# `make reaches` checks the marks that written plans claim. Only the guest can show that runs repeat exactly.
+.PHONY: sim-nightly
+sim-nightly: build guest native ## 300 fresh seeds, and more until every fault has occurred and every coverage mark was reached
+	@status=0; \
+	  $(SIM) swarm --seeds 10 --again 1 --no-gates $(SIM_ARGS) || status=$$?; \
+	  $(SIM) swarm --native $(NATIVE) --seeds 300 --coverage --extra-seeds 2700 \
+	    --except-marks-of sim/testdata/plans,chaos/plan/directed $(SIM_ARGS) && exit $$status
 
 ##@ Specify it
 
@@ -383,11 +385,11 @@ tla: $(CHECKER) ## check every specification, and that each of its mutants is fo
 tla-large: $(CHECKER) ## the larger configurations, which take hours (RUN=Module chooses)
 	@node tla/run.mjs --large yes $(if $(RUN),--only '$(RUN)')
 
-# Runs that are recorded already are not played again: those of sim-ci are enough.
 TRACE_LEAST ?= 200
 .PHONY: tla-trace
 tla-trace: build guest $(CHECKER) ## recorded runs are behaviours of the specifications, and those of mutants are not
-	@node tla/record.mjs --sim $(SIM) --out "$(HISTORIES)" --events $$(( 500 * $(TRACE_LEAST) )) > $(BIN)/traces.txt
+	@rm -rf $(BIN)/histories
+	@node tla/record.mjs --sim $(SIM) --out $(BIN)/histories --events $$(( 500 * $(TRACE_LEAST) )) > $(BIN)/traces.txt
 	@xargs node tla/trace.mjs --least $(TRACE_LEAST) < $(BIN)/traces.txt
 	@node tla/mutants.mjs --sim $(SIM) --out $(BIN)/tla-mutants
 

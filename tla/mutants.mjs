@@ -2,7 +2,7 @@
 //
 // Simulates mutants.plan with mutants of the engine and the nodes, and replays the recorded histories in
 // the specifications. The specifications must accept the run without a mutant, and reject a step of
-// each mutant. The exit code is 1 otherwise.
+// each mutant in one of 16 schedules. The exit code is 1 otherwise.
 
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync } from 'node:fs';
@@ -17,6 +17,8 @@ const mutants = [
   'old-secret-accepted', 'leases-early-after-election',
 ];
 
+const attempts = 16;
+
 const options = { sim: null, out: null, mutants: mutants.join() };
 for (let i = 2; i < process.argv.length; i += 2) {
   const name = process.argv[i].slice(2);
@@ -28,8 +30,8 @@ for (let i = 2; i < process.argv.length; i += 2) {
 }
 
 // rejected runs the plan with a mutant, or with none. It returns the step that the specifications reject, or null.
-async function rejected(mutant) {
-  const more = mutant ? ['--with-mutant', mutant] : [];
+async function rejected(mutant, schedule) {
+  const more = ['--schedule', String(schedule), ...(mutant ? ['--with-mutant', mutant] : [])];
   const file = await record({ sim: options.sim, out: options.out, plan: join(here, 'mutants.plan'), more, name: mutant ?? 'none' });
   if (!file) throw new Error(`the run with ${mutant ?? 'no mutant'} left no history`);
   const played = spawnSync(process.execPath, [join(here, 'trace.mjs'), file], { encoding: 'utf8' });
@@ -41,15 +43,26 @@ async function rejected(mutant) {
 
 rmSync(options.out, { recursive: true, force: true });
 mkdirSync(options.out, { recursive: true });
-const wrong = await rejected(null);
-if (wrong) {
-  console.log(`!!! the run without a mutant is rejected: ${wrong}`);
-  process.exit(1);
+
+// A rejection says something about a mutant only if the same schedule is accepted without it.
+const accepted = new Set();
+async function requireAccepted(schedule) {
+  const wrong = accepted.has(schedule) ? null : await rejected(null, schedule);
+  if (wrong) {
+    console.log(`!!! schedule ${schedule} is rejected without a mutant: ${wrong}`);
+    process.exit(1);
+  }
+  accepted.add(schedule);
 }
+
 const list = options.mutants.split(',');
 const lost = [];
 for (const mutant of list) {
-  const found = await rejected(mutant);
+  let found = null;
+  for (let schedule = 1; schedule <= attempts && !found; schedule++) {
+    await requireAccepted(schedule);
+    found = await rejected(mutant, schedule);
+  }
   console.log(`${mutant}: ${found?.slice(0, 160) ?? 'NOT FOUND'}`);
   if (!found) lost.push(mutant);
 }

@@ -1,8 +1,8 @@
 // node record.mjs --sim PROGRAM --out DIR [--events N] [--seeds-of WORD]
 //
 // Ensures that DIR has histories of the simulator with at least N events for the specifications, in
-// which each kind of fault has begun at least once. It uses the histories that DIR already has, for
-// example from `make sim-ci`, and records more runs if necessary. Their seeds are derived from WORD.
+// which each kind of fault has begun at least once. It uses the histories that DIR already has,
+// and records more runs if necessary. Their seeds are derived from WORD.
 //
 // The program prints the files of a selection with enough events and all kinds of faults on standard
 // output, and progress on standard error. The exit code is 1 if a kind never began, or if the
@@ -18,7 +18,7 @@ import * as locks from './locktrace.mjs';
 import * as sessions from './sessiontrace.mjs';
 
 const workers = 2;
-const most = 8; // the number of rounds: a fault that was drawn may still find no moment to begin
+const maxRounds = 32; // a fault that was drawn may still find no moment to begin
 const together = 4; // the number of kinds of faults that are requested for one run
 
 // seeds derives n seeds of 40 bits from a word.
@@ -96,7 +96,7 @@ async function main({ sim, out, events, word }) {
   if (runs.length > 0) console.error(`${runs.length} runs are recorded already, with ${sum(runs)} events`);
   const kinds = allKinds(sim);
   const missing = () => kinds.filter(({ name }) => !runs.some((r) => r.kinds.has(name)));
-  for (let round = 0; sum(runs) < events || (missing().length > 0 && round < most); round++) {
+  for (let round = 0; sum(runs) < events || (missing().length > 0 && round < maxRounds); round++) {
     const plans = drawn(missing());
     const list = seeds(`${word} ${round}`, plans.length);
     let next = 0;

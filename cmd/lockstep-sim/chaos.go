@@ -55,6 +55,7 @@ type realRun struct {
 	out       string
 	keep      string
 	mutants   []string
+	strict    bool
 }
 
 func (a *app) chaosCommand() *cobra.Command {
@@ -80,6 +81,7 @@ command therefore stores every failure below --out: the history, the plan and th
 	flags.Uint64Var(&r.seed, "seed", 0, "generate the plan from this seed (default: a random seed)")
 	flags.DurationVar(&r.duration, "time", 2*time.Minute, "how long to inject faults")
 	flags.StringVar(&r.plan, "plan", "", "read the plan from this file, without the parts that real processes cannot execute")
+	flags.BoolVar(&r.strict, "strict", false, "fail unless the grants, leases, keys and faults of the --plan occur, as for a seed")
 	flags.StringVar(&r.lockstepd, "lockstepd", "", "a lockstepd built with probes (default chaos/lockstepd beside this program)")
 	flags.StringVar(&r.out, "out", "chaos-failures", "directory for failures")
 	flags.StringVar(&r.keep, "history", "", "store the history in this file, even if the run passes")
@@ -179,7 +181,7 @@ func (r *realRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*j
 	if err != nil {
 		known.Broken = err.Error()
 	}
-	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, SmallIsFine: r.plan != ""}), nil
+	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, SmallIsFine: r.plan != "" && !r.strict}), nil
 }
 
 // writeReal prints which faults fired and what the oracles found.

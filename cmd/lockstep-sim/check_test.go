@@ -119,7 +119,7 @@ func TestCheckAgreesWithTheRun(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "run.jsonl")
 			args := []string{
-				"run", "--guest", guest, "--plan", "../../sim/testdata/plans/a_client_that_is_cut_off_goes_on.plan",
+				"run", "--guest", guest, "--plan", "../../sim/testdata/oracles/validity.plan",
 				"--with-mutant", c.plant, "--history", file, "--no-shrink", "--once",
 			}
 			var out, errs bytes.Buffer

@@ -38,11 +38,10 @@ func TestWrongUsageSaysWhatToWrite(t *testing.T) {
 		{"no time", "draw --seed 1 --time 0", "--time 0s: want more than 0"},
 		{"less than no time", "swarm --time -5s", "--time -5s: want more than 0"},
 		{"no clients", "draw --seed 1 --clients 0", "--clients 0: want more than 0"},
-		{"nothing to do", "mutants --only=", "--only is empty"},
-		{"bugs and no hunt", "mutants --run readers-pass-writer --only canary", "--only leaves the hunt out"},
+		{"no attempts", "mutants --seeds 0", "--seeds 0: want at least 1"},
+		{"schedule without a plan", "run --seed 1 --schedule 2", "choose one of --seed and --schedule"},
 		{"no bug left", "mutants --run Q", `no mutant matches "Q"`},
 		{"no regular expression", "mutants --run (", "--run: "},
-		{"unknown part", "mutants --only hunting", `unknown name "hunting"`},
 		{"typo in a format", "kinds -o jsn", `did you mean "json"?`},
 		{"argument too many", "swarm now", `unexpected argument "now"`},
 	} {

@@ -41,7 +41,7 @@ func came(v judge.Verdict) error {
 	return verdictError(v)
 }
 
-// errLives is returned when a mutant was not caught, an oracle caught none, or a plan did not have
+// errLives is returned when a mutant was not caught, or a plan did not have
 // its expected result.
 var errLives = errors.New("check failed")
 
@@ -65,7 +65,7 @@ func report(w io.Writer, err error) int {
 		return exitInterrupted
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, errNoGuest):
 		return exitMissing
-	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig), errors.Is(err, swarm.ErrChosen),
+	case errors.Is(err, plan.ErrInvalid), errors.Is(err, swarm.ErrConfig),
 		errors.Is(err, regression.ErrExpectation), errors.As(err, &damage):
 		return exitUsage
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -34,7 +33,7 @@ const (
 	quiet = "plan 2\nseed 7\nset duration=1s\n"
 	once  = quiet + "step c1/w1 acquire keep=10ms\n"
 	again = quiet + "worker c1/w1\nstep c1/w1 acquire again=1 keep=10ms\n"
-	// taken is a plan in which release-ignores-count frees a lock that its owner still holds.
+	// taken is a plan in which release-ignores-count frees a lock that its owner still holds, in every schedule.
 	taken = "plan 2\nseed 5\nset duration=1s\n" +
 		"step c1/w1 acquire path=/orders/1 again=1 keep=300ms act=50ms\nstep c2/w1 think=100ms acquire path=/orders/1 keep=300ms act=50ms\n"
 )
@@ -80,29 +79,37 @@ func TestRunThatNobodyCanDecideFails(t *testing.T) {
 	assert.Contains(t, last(says), "verdict=undecided")
 }
 
-func TestPlansThatDoNotComeOutAsTheySayFail(t *testing.T) {
+func TestPlansThatMissTheirExpectationsFail(t *testing.T) {
 	dir := t.TempDir()
-	const reentered = "# reaches engine: an owner acquired a lock that it already held\n"
-	file(t, dir, "right.plan", "# expect ok\n"+reentered+again)
+	const unreached = "engine: an ended session had more grants and waiters than one entry may free"
 	for name, text := range map[string]string{
-		"mark":    "# expect ok\n# reaches engine: an ended session had more grants and waiters than one entry may free\n" + again,
-		"verdict": "# expect liveness\n" + again, "silence": "# expect WIT\n" + again, "quiet": "# expect ok\n" + quiet,
-		"oracle": "# mutant release-ignores-count expect WATCH\n" + taken,
+		"right":    "# expect ok\n# reaches engine: an owner acquired a lock that it already held\n" + again,
+		"mark":     "# expect ok\n# reaches " + unreached + "\n" + once,
+		"quiet":    "# expect ok\n" + quiet,
+		"verdict":  "# mutant release-ignores-count expect liveness\n" + once,
+		"silence":  "# mutant release-ignores-count expect WIT\n" + once,
+		"oracle":   "# mutant release-ignores-count expect WATCH\n" + taken,
+		"needless": "# mutant release-ignores-count expect only PORC\n" + taken,
 	} {
-		file(t, dir, name+".plan", text)
+		file(t, dir, name+".plan", text+"set voters=1\n")
 	}
 	code, says := gated(t, "plans", dir)
 	assert.Equal(t, exitFailure, code, says)
+	assert.Contains(t, says, "quiet.plan: the verdict is vacuous instead of ok")
+	assert.Contains(t, says, "1 of 7 plans")
+
+	code, says = gated(t, "plans", "--claims", dir)
+	assert.Equal(t, exitFailure, code, says)
 	for _, want := range []string{
-		"right: ok, as expected",
-		`mark: "engine: an ended session had more grants and waiters than one entry may free" was not reached`,
-		"verdict: the verdict is ok instead of liveness",
-		"silence: nothing was found: the verdict is ok",
-		"quiet: the verdict is vacuous instead of ok",
-		"oracle: WATCH found nothing, but ",
-		"5 of 6 plans did not have the expected result",
+		`ok .*right.plan`,
+		`mark.plan: "` + unreached + `" was reached in 0 of 16 schedules`,
+		`verdict.plan: .* the verdict is ok instead of liveness`,
+		`silence.plan: .* nothing was found: the verdict is ok`,
+		`oracle.plan: .* WATCH found nothing, but `,
+		`needless.plan: .* PORC is not needed`,
+		`5 of 6 plans`,
 	} {
-		assert.Contains(t, says, want)
+		assert.Regexp(t, want, says)
 	}
 }
 
@@ -118,9 +125,7 @@ func TestSwarmThatDoesNotCoverEverythingFails(t *testing.T) {
 }
 
 func TestSwarmInWhichTooLittleHappensFails(t *testing.T) {
-	// These seeds have few workers. Ten arbitrary ones have about as many operations as the gate requires.
-	args := append([]string{"swarm", "--seed", "2,7,2,7,2,7,2,7,2,7"}, small...)
-	code, says := gated(t, args...)
+	code, says := swarmWith(t, swarm.Config{Seeds: swarm.SeedsFrom(1, 10), Workers: 1, Gates: true}, machine(func(*host.Run) {}).play(t))
 	assert.Equal(t, 14, code, says)
 	assert.Regexp(t, `10 runs had \d+ operations together, which is fewer than 50 each`, says)
 }
@@ -128,11 +133,16 @@ func TestSwarmInWhichTooLittleHappensFails(t *testing.T) {
 // swarmOf runs a swarm of one run with play. It returns the exit code and the output.
 func swarmOf(t *testing.T, play swarm.Play) (int, string) {
 	t.Helper()
+	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, Again: 1}, play)
+}
+
+func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Play) (int, string) {
+	t.Helper()
 	var out bytes.Buffer
 	a := &app{stdout: &out, stderr: &out}
 	cmd := new(cobra.Command)
 	cmd.SetContext(t.Context())
-	err := a.playSwarm(cmd, swarm.Config{Seeds: []uint64{1}, Workers: 1, Again: 1}, a.deps(play, &out), new(render.Table))
+	err := a.playSwarm(cmd, cfg, a.deps(play, &out), new(render.Table))
 	return report(&out, err), out.String()
 }
 
@@ -201,7 +211,7 @@ func (c *cut) Write(p []byte) (int, error) {
 // TestBugsThatLiveFail hunts release-ignores-count in a plan that shows it.
 func TestBugsThatLiveFail(t *testing.T) {
 	bug := slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool { return d.Name != "release-ignores-count" })
-	cfg, h := mutants.Config{Bugs: bug, Fresh: []uint64{1}, Workers: 1}, simtest.Host(t)
+	cfg, h := mutants.Config{Bugs: bug, Seeds: []uint64{1}, Workers: 1}, simtest.Host(t)
 	playing := func(text string, change func(o *judge.Options)) swarm.Play {
 		return func(ctx context.Context, drawn plan.Plan, opts judge.Options) (*judge.Judged, error) {
 			change(&opts)
@@ -228,17 +238,7 @@ func TestBugsThatLiveFail(t *testing.T) {
 		o.Steps, o.Silent = 1, slices.DeleteFunc(catalog.Oracles(), func(o string) bool { return o == catalog.PORC })
 	})))
 
-	// PORC and WIT both notice a lock that is granted twice, so neither is needed to catch this mutant.
-	both := cfg
-	both.Bugs = slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool { return d.Name != "one-free-lock-is-enough" })
-	text, err := os.ReadFile("../../sim/testdata/plans/one_of_two_locks_is_granted_twice.plan")
-	require.NoError(t, err)
-	needs, err := mutants.Needs(t.Context(), both, nil, playing(string(text), same), func(mutants.Need) {})
-	require.NoError(t, err)
-	assert.ErrorContains(t, verdictOf(mutants.Report{Oracles: needs}),
-		fmt.Sprintf("no mutant needs these oracles: %s", strings.Join(catalog.Oracles(), ", ")))
-
-	// The canary acts in one run of a hundred, but not in this one.
+	// The canary acts in one run of a hundred, and only if a lock is granted twice.
 	var errs bytes.Buffer
 	canary, err := mutants.Canary(t.Context(), cfg, swarm.Deps{Play: playing(once, same), Now: time.Now, Out: io.Discard})
 	require.NoError(t, err)

@@ -3,9 +3,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
+	"slices"
 	"strings"
-	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,68 +14,114 @@ import (
 	"lockstep/sim/swarm"
 )
 
-// plansDirs are the directories of the regression plans, which failed once or must fail, and of the
+// plansDirs are the directories of the regression plans, of the plans that show that each oracle is needed, and of the
 // directed plans, which reach rare branches.
-var plansDirs = []string{"sim/testdata/plans", "chaos/plan/directed"}
+var plansDirs = []string{"sim/testdata/plans", "sim/testdata/oracles", "chaos/plan/directed"}
 
 func (a *app) plansCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "plans [DIR]...",
-		Short: "Run the regression and directed plans and compare their results",
-		Long: `Runs every plan in DIR (default ` + strings.Join(plansDirs, " and ") + `). Comments
-in each plan state the expected result:
+		Use:   "plans [DIR|FILE]...",
+		Short: "Run written plans, or check what they claim to reach and catch",
+		Long: `Runs each plan once, without mutants. Every verdict must be ok. The default directories are
+` + strings.Join(plansDirs, ", ") + `.
 
-  # expect ok
+Comments in a plan may claim that it catches a mutant or reaches a coverage mark:
+
   # mutant readers-pass-writer expect liveness LIVE
+  # mutant watch-skips-event expect only WATCH
   # reaches engine: an owner acquired a lock that it already held
 
-They name the mutants to plant, the verdict or the oracles that must find something, and the
-coverage marks that must be reached.`,
+--claims checks these instead: it tries the schedule seeds 1 to 16 until each claim has held
+once. Check a new plan with --admit, so that unrelated changes will not break its claims.`,
 		Example: `  lockstep-sim plans
-  lockstep-sim plans my-plans`,
+  lockstep-sim plans --claims sim/testdata/oracles
+  lockstep-sim plans --admit my.plan`,
 	}
-	patience := swarm.DefaultConfig(1).Patience
-	cmd.Flags().DurationVar(&patience, "patience", patience, "maximum real time of one run")
+	var opts judge.Options
+	var claims, admit bool
+	flags := cmd.Flags()
+	flags.DurationVar(&opts.Patience, "patience", swarm.DefaultConfig(1).Patience, "maximum real time of one run")
+	flags.BoolVar(&claims, "claims", false, "each claim must hold in 1 of 16 schedules")
+	flags.BoolVar(&admit, "admit", false, "each claim must hold in 10 of 20 schedules")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := chooseOne(cmd, "claims", "admit"); err != nil {
+			return err
+		}
 		if len(args) == 0 {
 			args = plansDirs
 		}
-		var plans []regression.Plan
-		for _, dir := range args {
-			if _, err := os.Stat(dir); err != nil {
-				return err
-			}
-			some, err := regression.Read(os.DirFS(dir))
-			if err != nil {
-				return err
-			}
-			if len(some) == 0 {
-				return usage("%s: no plan in %s: the names of plans end in %s", cmd.CommandPath(), dir, regression.Ending)
-			}
-			plans = append(plans, some...)
+		plans, err := readPlans(cmd, args)
+		if err != nil {
+			return err
 		}
-		return a.playing(cmd.Context(), func(play swarm.Play) error { return a.playPlans(cmd, plans, play, judge.Options{Patience: patience}) })
+		if claims || admit {
+			plans = slices.DeleteFunc(plans, func(p regression.Plan) bool { return !p.HasClaims() })
+		}
+		if len(plans) == 0 {
+			return usage("%s: none of the plans names a mutant or a coverage mark", cmd.CommandPath())
+		}
+		return a.playing(cmd.Context(), func(play swarm.Play) error {
+			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {
+				switch {
+				case claims:
+					return p.CheckClaims(ctx, play, opts, regression.DefaultBudget())
+				case admit:
+					return p.CheckClaims(ctx, play, opts, regression.AdmissionBudget())
+				}
+				return p.Check(ctx, play, opts)
+			})
+		})
 	}
 	return cmd
 }
 
-func (a *app) playPlans(cmd *cobra.Command, plans []regression.Plan, play swarm.Play, opts judge.Options) error {
-	var wrong atomic.Int64
-	tell := func(says string) { fmt.Fprint(a.stdout, says) }
-	_, err := swarm.Each(cmd.Context(), a.workers, plans, tell, func(ctx context.Context, p regression.Plan) (string, error) {
-		j, err := p.Play(ctx, play, opts)
+// readPlans reads the plans in the given files and directories. Each plan is named by its path.
+func readPlans(cmd *cobra.Command, paths []string) ([]regression.Plan, error) {
+	var plans []regression.Plan
+	for _, path := range paths {
+		some, err := regression.Read(path)
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", p.Name, err)
+			return nil, err
 		}
-		if problem := p.Wrong(j); problem != "" {
-			wrong.Add(1)
-			told := swarm.Told(swarm.RunOf(p.Plan.Seed, j), "")
-			return fmt.Sprintf("%s: %s, though the plan expects %s\n%s", p.Name, problem, p.Expects(), told), nil
+		if len(some) == 0 {
+			return nil, usage("%s: no *%s files in %s", cmd.CommandPath(), regression.Extension, path)
 		}
-		return fmt.Sprintf("%s: %s, as expected, in %.1fs\n", p.Name, p.Expects(), j.Wall.Seconds()), nil
+		plans = append(plans, some...)
+	}
+	return plans, nil
+}
+
+type planCheck func(context.Context, regression.Plan) (regression.Result, error)
+
+// checkPlans checks all plans and prints each result. Its error names every plan that failed.
+func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check planCheck) error {
+	type outcome struct {
+		regression.Result
+		name string
+		took time.Duration
+	}
+	var failed []string
+	show := func(o outcome) {
+		if len(o.Problems) == 0 {
+			fmt.Fprintf(a.stdout, "ok    %s (attempts: %d, %.1fs)\n", o.name, o.Attempts, o.took.Seconds())
+			return
+		}
+		failed = append(failed, o.name)
+		for _, problem := range o.Problems {
+			fmt.Fprintf(a.stdout, "FAIL  %s: %s\n", o.name, problem)
+		}
+	}
+	_, err := swarm.Each(ctx, a.workers, plans, show, func(ctx context.Context, p regression.Plan) (outcome, error) {
+		start := time.Now()
+		r, err := check(ctx, p)
+		if err != nil {
+			return outcome{}, fmt.Errorf("%s: %w", p.Name, err)
+		}
+		return outcome{r, p.Name, time.Since(start)}, nil
 	})
-	if err == nil && wrong.Load() > 0 {
-		return fmt.Errorf("%w: %d of %d plans did not have the expected result", errLives, wrong.Load(), len(plans))
+	if err == nil && len(failed) > 0 {
+		slices.Sort(failed)
+		return fmt.Errorf("%w: %d of %d plans: %s", errLives, len(failed), len(plans), strings.Join(failed, ", "))
 	}
 	return err
 }

@@ -49,6 +49,7 @@ failure until you understand it.
   run      run one seed or one plan
   shrink   reduce a failing plan to the smallest one that still fails
   check    check a stored history and draw it
+  plans    run written plans, or check what they claim to reach and catch
   mutants  check that the oracles catch every mutant, one at a time
   chaos    run a plan on real processes
 
@@ -71,7 +72,7 @@ interrupted before a problem was found; 1 any other error.`,
 	flags.StringVar(&a.native, "native", "",
 		"run this native program instead of the guest: much faster, but not repeatable (make native builds it)")
 	flags.IntVar(&a.workers, "workers", runtime.NumCPU(), "how many runs to execute in parallel, each on one core")
-	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.seedsCommand(), a.runCommand(),
+	root.AddCommand(a.swarmCommand(), a.huntCommand(), a.runCommand(),
 		a.drawCommand(), a.shrinkCommand(), a.checkCommand(), a.plansCommand(),
 		a.mutantsCommand(), a.benchCommand(), a.kindsCommand(), a.marksCommand())
 	root.AddCommand(a.chaosCommands()...)

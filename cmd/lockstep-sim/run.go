@@ -24,12 +24,15 @@ type source struct {
 	recipe *recipeFlags
 	seed   uint64
 	plan   string
+	// schedule replaces the seed that the file names.
+	schedule uint64
 }
 
 func sourced(cmd *cobra.Command) *source {
 	s := &source{cmd: cmd, recipe: drawn(cmd)}
 	cmd.Flags().Uint64Var(&s.seed, "seed", 0, "generate the plan from this seed")
 	cmd.Flags().StringVar(&s.plan, "plan", "", "read the plan from this file")
+	cmd.Flags().Uint64Var(&s.schedule, "schedule", 0, "run the --plan with this schedule seed instead of its own")
 	return s
 }
 
@@ -46,7 +49,7 @@ type one struct {
 }
 
 func (s *source) one() (one, error) {
-	if err := chooseOne(s.cmd, "seed", "plan"); err != nil {
+	if err := cmp.Or(chooseOne(s.cmd, "seed", "plan"), chooseOne(s.cmd, "seed", "schedule")); err != nil {
 		return one{}, err
 	}
 	if !s.cmd.Flags().Changed("seed") && s.plan == "" {
@@ -66,8 +69,13 @@ func (s *source) one() (one, error) {
 	if err != nil {
 		return one{}, err
 	}
+	replay := recipe.CommandOf(s.plan)
+	if s.cmd.Flags().Changed("schedule") {
+		p.Seed = s.schedule
+		replay += fmt.Sprintf(" --schedule %d", s.schedule)
+	}
 	name := strings.TrimSuffix(filepath.Base(s.plan), filepath.Ext(s.plan))
-	return one{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: recipe.CommandOf(s.plan), fromFile: true}, nil
+	return one{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
 }
 
 // readPlan reads a valid plan from a file.

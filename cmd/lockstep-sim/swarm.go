@@ -44,7 +44,8 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 		from     uint64
 		named    []uint
 		of       string
-		listed   string
+		extra    int
+		plans    []string
 		noShrink bool
 		noGates  bool
 	}
@@ -53,7 +54,8 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 	flags.UintSliceVar(&seeds.named, "seed", nil, "run these seeds")
 	flags.Uint64Var(&seeds.from, "from", 0, "run consecutive seeds, starting with this one")
 	flags.StringVar(&seeds.of, "seeds-of", "", "derive the seeds from this text, such as a commit hash")
-	flags.StringVar(&seeds.listed, "seeds-in", "", "run the seeds listed in this file, which lockstep-sim seeds writes")
+	flags.IntVar(&seeds.extra, "extra-seeds", 0, "with --coverage, run up to this many more seeds while something is not covered")
+	flags.StringSliceVar(&seeds.plans, "except-marks-of", nil, "do not require the marks that the plans in these directories claim to reach")
 	flags.IntVar(&cfg.Again, "again", cfg.Again, "repeat one run in this many; 0: only failing runs")
 	flags.DurationVar(&cfg.Within, "within", 0, "start no new run after this much real time (default: no limit)")
 	flags.StringVar(&cfg.Histories, "histories", "", "store the history of every run in this directory")
@@ -63,8 +65,8 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 	flags.BoolVar(&seeds.noShrink, "no-shrink", false, "do not shrink failures")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of", "seeds-in"),
-			chooseOne(cmd, "seed", "seeds", "seeds-in"), chooseOne(cmd, "coverage", "no-gates"))
+		err := errors.Join(chooseOne(cmd, "seed", "from", "seeds-of"), chooseOne(cmd, "seed", "extra-seeds"),
+			chooseOne(cmd, "seed", "seeds"), chooseOne(cmd, "coverage", "no-gates"))
 		if err != nil {
 			return err
 		}
@@ -75,6 +77,14 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 		if seeds.count < 1 {
 			return usage("%s: --seeds %d: want at least 1", cmd.CommandPath(), seeds.count)
 		}
+		cfg.OptionalMarks, err = claimedMarks(cmd, seeds.plans)
+		if err != nil {
+			return err
+		}
+		if seeds.extra > 0 {
+			cfg.MinRuns = seeds.count
+			seeds.count += seeds.extra
+		}
 		switch {
 		case len(seeds.named) > 0:
 			for _, s := range seeds.named {
@@ -82,12 +92,6 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 			}
 		case cmd.Flags().Changed("from"):
 			cfg.Seeds = swarm.SeedsFrom(seeds.from, seeds.count)
-		case seeds.listed != "":
-			list, err := readSeeds(seeds.listed)
-			if err != nil {
-				return err
-			}
-			cfg.Seeds = list
 		case seeds.of != "":
 			cfg.Seeds = swarm.SeedsOf(seeds.of, seeds.count)
 		default:
@@ -103,6 +107,15 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 		})
 	}
 	return cmd
+}
+
+// claimedMarks returns the coverage marks that the plans in the directories claim to reach.
+func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error) {
+	plans, err := readPlans(cmd, dirs)
+	for _, p := range plans {
+		marks = append(marks, p.Marks...)
+	}
+	return marks, err
 }
 
 // failureFlags adds the flags that control how failures are shrunk and stored.

@@ -2,7 +2,7 @@ package mutants
 
 import (
 	"cmp"
-	_ "embed" // for the plans of replaced
+	"embed"
 	"fmt"
 	"time"
 
@@ -203,25 +203,19 @@ func usualLatency(p *plan.Plan) { p.Settings.Latency = plan.DefaultSettings().La
 // directed replaces the drawn plan by a directed plan, except for the seed.
 func directed(name string) func(*plan.Plan) { return replaced(plan.Directed(name)) }
 
-// These plans serve one mutant each. Random runs never draw them.
-var (
-	//go:embed plans/overtaking.plan
-	overtaking string
-	//go:embed plans/late-answers.plan
-	lateAnswers string
-	//go:embed plans/full-window.plan
-	fullWindow string
-	//go:embed plans/half-open.plan
-	halfOpen string
-	//go:embed plans/bursts.plan
-	bursts string
-	//go:embed plans/only-voter.plan
-	onlyVoter string
-	//go:embed plans/slow-followers.plan
-	slowFollowers string
-	//go:embed plans/overdue-leases.plan
-	overdueLeases string
-)
+// plans has a file NAME.plan for each mutant that random plans seldom reveal.
+//
+//go:embed plans/*.plan
+var plans embed.FS
+
+// writtenPlan returns the plan that was written for a mutant, if there is one.
+func writtenPlan(mutant string) (plan.Plan, bool) {
+	text, err := plans.ReadFile("plans/" + mutant + ".plan")
+	if err != nil {
+		return plan.Plan{}, false
+	}
+	return parsed(string(text)), true
+}
 
 // replaced replaces the drawn plan by another one, except for the seed.
 func replaced(by plan.Plan) func(*plan.Plan) {

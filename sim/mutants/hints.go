@@ -28,7 +28,7 @@ func few(names ...string) plan.Limits {
 	return plan.Limits{Kinds: names, Calm: len(names) == 0, MaxClients: 2, MaxRate: 20}
 }
 
-// hints lists the mutants that seldom take effect in unrestricted runs.
+// hints lists the mutants that seldom take effect in unrestricted runs, except those that have a written plan.
 var hints = map[string]hint{
 	"readers-pass-writer":         {limits: few(), adjust: readersAndWriters},
 	"retry-counts-again":          {limits: kinds("client-flap", "drop-connections", "reset-streams")},
@@ -123,7 +123,6 @@ var hints = map[string]hint{
 	"single-request-passes-several": {limits: habits("several", "worker"), adjust: overlapping(0)},
 
 	// Leases.
-	"ended-lease-extended":        {adjust: replaced(parsed(overdueLeases))},
 	"old-secret-accepted":         {adjust: directed("leased")},
 	"leases-early-after-election": {adjust: directed("leased")},
 	"receipts-ignored":            {adjust: directed("leased")},
@@ -181,20 +180,16 @@ var hints = map[string]hint{
 	"read-index-too-early":           {adjust: all(directed("arrivals"), usualLatency)},
 	"stamp-of-old-term":              {adjust: directed("belated")},
 	"lock-delay-not-inherited":       {adjust: directed("closed")},
-	"answers-acknowledged-unseen":    {adjust: replaced(parsed(overtaking))},
-	"half-open-connection":           {adjust: replaced(parsed(halfOpen))},
-	"fourth-frame-lost":              {adjust: replaced(parsed(bursts))},
-	"late-request-executed":          {adjust: replaced(parsed(fullWindow))},
-	"validity-from-answer":           {adjust: replaced(parsed(lateAnswers))},
 	"commit-before-leader-syncs":     {adjust: directed("unsynced")},
-	"only-voter-returns-early":       {adjust: replaced(parsed(onlyVoter))},
-	"follower-returns-early":         {adjust: replaced(parsed(slowFollowers))},
 }
 
 // RecipeOf returns a recipe whose runs often contain what a mutant needs to take effect. Their safety phase is cut off after
 // the virtual time until, unless that is 0. A seed gives the same plan over every transport; 0 means plan.Plain.
 func RecipeOf(bug string, until time.Duration, over plan.Transport) swarm.Recipe {
 	h := hints[bug]
+	if p, ok := writtenPlan(bug); ok {
+		h = hint{adjust: replaced(p)}
+	}
 	r := swarm.Recipe{Limits: h.limits, Mutants: []string{bug}, Flags: " --mutant " + bug}
 	r.Limits.NoDirected, r.Limits.Leases = true, plan.Off // mutants choose their own directed plans, also for leases
 	r.Limits.Transport = plan.Plain

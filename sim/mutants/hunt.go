@@ -20,24 +20,32 @@ type Config struct {
 	Bugs []catalog.Mutant
 	// Transport is that of all runs; 0 means plan.Plain.
 	Transport plan.Transport
-	// Known seeds are tried first.
-	Known Known
-	// Fresh seeds are tried afterwards, in this order.
-	Fresh []uint64
-	// Best is the number of fresh seeds that are first tried in short runs, and then in longer and longer ones. The hunt
-	// keeps the fastest run of the first length that catches the mutant. 0 keeps the first whole run that catches it.
-	Best int
+	// Seeds are tried in this order. Their number is the budget of attempts for each mutant.
+	Seeds []uint64
 	// Workers is the number of mutants that are hunted concurrently, each on its own core.
 	Workers int
-	// Within bounds the real time spent on one mutant.
-	Within time.Duration
 	// Patience bounds the real time of a run. 0 means no limit.
 	Patience time.Duration
 }
 
-// DefaultConfig hunts all mutants, for at most five minutes each.
-func DefaultConfig(cores int) Config {
-	return Config{Bugs: catalog.All(), Workers: max(cores, 1), Within: 5 * time.Minute, Patience: 5 * time.Minute}
+// Reproducer identifies a run with a mutant.
+type Reproducer struct {
+	Mutant string `json:"mutant"`
+	Seed   uint64 `json:"seed,omitzero"`
+	// Until is the virtual time after which the run's safety phase is cut off. 0 leaves it as it is drawn.
+	Until time.Duration `json:"until_ns,omitzero"`
+}
+
+func (w Reproducer) recipe(cfg Config) swarm.Recipe {
+	return RecipeOf(w.Mutant, w.Until, cfg.Transport)
+}
+
+// run formats the seed and the length of the run.
+func (w Reproducer) run() string {
+	if w.Until == 0 {
+		return fmt.Sprint(w.Seed)
+	}
+	return fmt.Sprint(w.Seed, " ", w.Until)
 }
 
 // Trial is what the seeds have shown about one mutant.
@@ -53,8 +61,6 @@ type Trial struct {
 	// They say nothing about the expected oracles.
 	Others  []string      `json:"others,omitempty"`
 	Verdict judge.Verdict `json:"verdict,omitzero"`
-	// Known is set if the seed was already known.
-	Known bool `json:"known,omitzero"`
 	// Seeds is the number of seeds tried, and Took the real time that they took. Faulty counts the
 	// seeds that fail in the same way without the mutant, which proves nothing.
 	Seeds  int           `json:"seeds"`
@@ -64,12 +70,10 @@ type Trial struct {
 	Says string `json:"says,omitempty"`
 	// Replay is the command that reproduces the finding.
 	Replay string `json:"replay,omitempty"`
-	// fastest is the real time of the run that caught the mutant.
-	fastest time.Duration
 }
 
 // Hunt activates one mutant after the other and plays seeds until the mutant is caught, or until
-// the time or the seeds are used up. It calls tell with each result, never concurrently. An error
+// the seeds are used up. It calls tell with each result, never concurrently. An error
 // means that a run could not be played at all, or that ctx ended; the results so far are returned
 // with it.
 func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([]Trial, error) {
@@ -79,52 +83,26 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([
 	})
 }
 
-// cuts are the lengths of the runs that Config.Best compares, in the order in which it tries them.
-var cuts = []time.Duration{2 * time.Second, 6 * time.Second, 14 * time.Second, 0}
+// shortRuns are the lengths of the first attempts, which catch most mutants cheaply. Later attempts have their full length.
+var shortRuns = []time.Duration{2 * time.Second, 6 * time.Second, 6 * time.Second, 14 * time.Second}
 
-// rounds returns the runs to try for a mutant. The runs of one round compete.
-func rounds(cfg Config, mutant string) (all [][]Reproducer) {
-	if w, known := cfg.Known.Seeds[mutant]; known {
-		all = append(all, []Reproducer{w})
-		// What a change of the code has moved out of a short run is often still in a longer one.
-		for _, until := range cuts {
-			if w.Until > 0 && (until > w.Until || until == 0) {
-				all = append(all, []Reproducer{{mutant, w.Seed, until}})
-			}
-		}
-	}
-	best := min(cfg.Best, len(cfg.Fresh))
-	for _, until := range cuts {
-		var round []Reproducer
-		for _, seed := range cfg.Fresh[:best] {
-			round = append(round, Reproducer{mutant, seed, until})
-		}
-		all = append(all, round)
-	}
-	for _, seed := range cfg.Fresh[best:] {
-		all = append(all, []Reproducer{{Mutant: mutant, Seed: seed}})
-	}
-	return all
-}
-
-// hunt plays rounds until one has caught the mutant, and keeps the fastest run of that round.
+// hunt tries seeds until one has caught the mutant.
 func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Trial, error) {
 	r := Trial{Reproducer: Reproducer{Mutant: d.Name}, Does: d.Does, Expected: d.Caught}
-	for _, round := range rounds(cfg, d.Name) {
-		if r.Caught || r.Took >= cfg.Within && cfg.Within > 0 {
-			break
+	_, written := writtenPlan(d.Name)
+	for i := 0; i < len(cfg.Seeds) && !r.Caught; i++ {
+		w := Reproducer{Mutant: d.Name, Seed: cfg.Seeds[i]}
+		if i < len(shortRuns) && !written {
+			w.Until = shortRuns[i]
 		}
-		for _, w := range round {
-			if err := r.try(ctx, cfg, w, without); err != nil {
-				return r, fmt.Errorf("mutants: %s, seed %s: %w", d.Name, w.run(), err)
-			}
+		if err := r.try(ctx, cfg, w, without); err != nil {
+			return r, fmt.Errorf("mutants: %s, seed %s: %w", d.Name, w.run(), err)
 		}
 	}
-	r.Known = r.Caught && r.Reproducer == cfg.Known.Seeds[d.Name]
 	return r, nil
 }
 
-// try plays a run, and keeps it if it is the fastest so far that catches the mutant.
+// try makes one attempt to catch the mutant.
 func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plain) error {
 	p := w.recipe(cfg).Draw(w.Seed)
 	opts := judge.Options{Mutants: []string{w.Mutant}, SmallIsFine: true, Patience: cfg.Patience}
@@ -134,7 +112,7 @@ func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plai
 	}
 	r.Seeds++
 	r.Took += j.Wall
-	if !Caught(j) || r.Caught && j.Wall >= r.fastest {
+	if !Caught(j) {
 		return nil
 	}
 	sound, err := without.findings(ctx, p, judge.Options{SmallIsFine: true, Patience: cfg.Patience})
@@ -149,12 +127,6 @@ func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plai
 	if by := swarm.Oracles(j.Findings); !r.isExpected(by) {
 		r.Others = append(r.Others, fmt.Sprintf("%s in seed %d", strings.Join(by, ", "), w.Seed))
 		return nil
-	}
-	if cfg.Best > 0 && j.Digest == (swarm.Digest{}) {
-		// A native run that caught the mutant by luck would miss it in the guest.
-		if again, err := without.play(ctx, p, opts); err != nil || !Caught(again) {
-			return err
-		}
 	}
 	r.caught(cfg, w, j)
 	return nil
@@ -173,7 +145,9 @@ func Caught(j *judge.Judged) bool {
 }
 
 func (r *Trial) caught(cfg Config, w Reproducer, j *judge.Judged) {
-	r.Caught, r.Reproducer, r.Verdict, r.fastest = true, w, j.Verdict, j.Wall
+	r.Caught = true
+	r.Reproducer = w
+	r.Verdict = j.Verdict
 	r.Replay = w.recipe(cfg).Command(w.Seed)
 	r.By = swarm.Oracles(j.Findings)
 	r.Says = j.Findings[0].String()

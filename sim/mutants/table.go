@@ -4,18 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 )
 
-// Report lists the results for all mutants, and the oracles without which some mutants survive.
+// Report lists the results for all mutants.
 type Report struct {
 	Mutants []Trial `json:"mutants"`
 	Canary  *Trial  `json:"canary,omitempty"`
-	Oracles []Need  `json:"oracles,omitempty"`
 }
 
 // Alive returns the mutants that were not caught.
@@ -29,41 +27,11 @@ func (r Report) Alive() []string {
 	return ids
 }
 
-// NotNeeded returns the oracles without which no mutant was found to survive.
-func (r Report) NotNeeded() []string {
-	var names []string
-	for _, n := range r.Oracles {
-		if !n.Lives {
-			names = append(names, n.Oracle)
-		}
-	}
-	return names
-}
-
 func (r Report) all() []Trial {
 	if r.Canary == nil {
 		return r.Mutants
 	}
 	return append(slices.Clone(r.Mutants), *r.Canary)
-}
-
-// Learned updates the known seeds. Seeds that still catch their mutant stay, and the others are
-// replaced.
-func (r Report) Learned(before Known) Known {
-	after := Known{Seeds: map[string]Reproducer{}, Needs: map[string]Reproducer{}}
-	maps.Copy(after.Seeds, before.Seeds)
-	maps.Copy(after.Needs, before.Needs)
-	for _, m := range r.all() {
-		if m.Caught {
-			after.Seeds[m.Mutant] = m.Reproducer
-		}
-	}
-	for _, n := range r.Oracles {
-		if n.Lives {
-			after.Needs[n.Oracle] = n.Reproducer
-		}
-	}
-	return after
 }
 
 // Line describes a result on one line.
@@ -80,14 +48,6 @@ func (r Trial) Line() string {
 	}
 	return fmt.Sprintf("%s  caught by %s%s in seed %s, after %d seeds, %v: %s",
 		r.Mutant, strings.Join(r.By, ", "), note, r.run(), r.Seeds, r.Took.Round(time.Millisecond), shortened(r.Says))
-}
-
-// Line describes a need on one line.
-func (n Need) Line() string {
-	if !n.Lives {
-		return fmt.Sprintf("%-6s  NOT NEEDED: without it no bug lived in %d runs", n.Oracle, n.Tried)
-	}
-	return fmt.Sprintf("%-6s  without it %s lives in seed %s: %s", n.Oracle, n.Mutant, n.run(), shortened(n.Says))
 }
 
 func shortened(text string) string {

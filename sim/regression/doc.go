@@ -1,4 +1,3 @@
-// Package regression checks that regression plans still have the expected result. The comments of
-// each plan name the active mutants and the expected findings. A plan without an expectation is
-// invalid.
+// Package regression checks written plans. Without mutants, every run of a plan must pass. The comments of a plan may also claim that it
+// reaches a coverage mark or catches a mutant. Such a claim depends on the schedule, so it gets a budget of attempts.
 package regression

@@ -2,11 +2,10 @@ package regression
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,12 +13,11 @@ import (
 	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
-	"lockstep/sim/swarm"
 )
 
 // Plan is a regression plan with its expected result.
 type Plan struct {
-	// Name is the file name without its extension.
+	// Name is the path of the plan's file.
 	Name string
 	Plan plan.Plan
 	// Mutants lists the mutants to activate.
@@ -28,6 +26,8 @@ type Plan struct {
 	Verdict judge.Verdict
 	// Oracles lists the oracles that must each have a finding.
 	Oracles []string
+	// Only is set if the run must pass when Oracles are disabled, which shows that they are needed.
+	Only bool
 	// Marks lists the coverage marks that must each be reached.
 	Marks []string
 }
@@ -36,22 +36,29 @@ type Plan struct {
 // unclear.
 var ErrExpectation = errors.New("regression: the plan must say what is expected")
 
-// Ending is the file name extension of plans.
-const Ending = ".plan"
+// Extension is the file name extension of plans.
+const Extension = ".plan"
 
-// Read reads all plans in a folder, sorted by name.
-func Read(folder fs.FS) ([]Plan, error) {
-	names, err := fs.Glob(folder, "*"+Ending) // sorted
+// Read reads the plan in a file, or all plans in a directory, sorted by name.
+func Read(path string) ([]Plan, error) {
+	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
+	names := []string{path}
+	if info.IsDir() {
+		names, err = filepath.Glob(filepath.Join(path, "*"+Extension)) // sorted
+		if err != nil {
+			return nil, err
+		}
+	}
 	plans := make([]Plan, 0, len(names))
 	for _, name := range names {
-		text, err := fs.ReadFile(folder, name)
+		text, err := os.ReadFile(name)
 		if err != nil {
 			return nil, fmt.Errorf("regression: %w", err)
 		}
-		p, err := Parse(strings.TrimSuffix(path.Base(name), Ending), string(text))
+		p, err := Parse(name, string(text))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -66,9 +73,11 @@ func Read(folder fs.FS) ([]Plan, error) {
 //	# mutant readers-pass-writer dead-waiters-stay
 //	# expect ok
 //	# mutant readers-pass-writer expect liveness LIVE
+//	# mutant watch-skips-event expect only WATCH
 //
 // "mutant" is followed by mutants, and "expect" by a verdict, by oracles that must have a finding,
-// or by both. A comment that begins with "reaches" names a coverage mark that must be reached.
+// or by both. "only" says that no other oracle notices the mutant.
+// A comment that begins with "reaches" names a coverage mark that must be reached.
 func Parse(name, text string) (Plan, error) {
 	parsed, err := plan.Parse(text)
 	if err := cmp.Or(err, parsed.Validate()); err != nil {
@@ -94,6 +103,9 @@ func Parse(name, text string) (Plan, error) {
 	if p.Verdict == 0 && len(p.Oracles) == 0 {
 		return Plan{}, fmt.Errorf("%w: write \"# expect ok\", or what must be found", ErrExpectation)
 	}
+	if fails := p.Verdict != judge.OK || len(p.Oracles) > 0; fails != (len(p.Mutants) > 0) {
+		return Plan{}, fmt.Errorf("%w: a plan must expect a failure if it names a mutant, and \"ok\" otherwise", ErrExpectation)
+	}
 	return p, nil
 }
 
@@ -111,6 +123,8 @@ func (p *Plan) read(words []string) error {
 				return fmt.Errorf("%w: %w", ErrExpectation, err)
 			}
 			p.Mutants = append(p.Mutants, w)
+		case w == "only":
+			p.Only = true
 		case i >= 0 && p.Verdict != 0:
 			return fmt.Errorf("%w: both %v and %v", ErrExpectation, p.Verdict, verdicts[i])
 		case i >= 0:
@@ -130,41 +144,4 @@ func (p *Plan) reaches(name string) error {
 	}
 	p.Marks = append(p.Marks, name)
 	return nil
-}
-
-// Expects describes the expected result.
-func (p Plan) Expects() string {
-	words := slices.Clone(p.Oracles)
-	if p.Verdict != 0 {
-		words = append([]string{p.Verdict.String()}, words...)
-	}
-	return strings.Join(words, " ")
-}
-
-// Wrong describes how a run differs from the expected result, or returns "".
-func (p Plan) Wrong(j *judge.Judged) string {
-	found := swarm.Oracles(j.Findings)
-	switch {
-	case p.Verdict != 0 && j.Verdict != p.Verdict:
-		return fmt.Sprintf("the verdict is %v instead of %v", j.Verdict, p.Verdict)
-	case p.Verdict == 0 && !j.Verdict.Proven():
-		return fmt.Sprintf("nothing was found: the verdict is %v", j.Verdict)
-	}
-	for _, o := range p.Oracles {
-		if !slices.Contains(found, o) {
-			return fmt.Sprintf("%s found nothing, but %s did", o, strings.Join(found, " "))
-		}
-	}
-	for _, m := range p.Marks {
-		if !slices.ContainsFunc(j.Result.Marks, func(c probe.Count) bool { return c.Mark == m && c.Times > 0 }) {
-			return fmt.Sprintf("%q was not reached", m)
-		}
-	}
-	return ""
-}
-
-// Play plays the plan with its mutants.
-func (p Plan) Play(ctx context.Context, play swarm.Play, opts judge.Options) (*judge.Judged, error) {
-	opts.Mutants, opts.SmallIsFine = p.Mutants, true
-	return play(ctx, p.Plan, opts)
 }

@@ -3,8 +3,9 @@ package regression
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"slices"
 	"testing"
-	"testing/fstest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,6 @@ import (
 	"lockstep/internal/probe"
 	"lockstep/sim/judge"
 	"lockstep/sim/mutants/catalog"
-	"lockstep/sim/program"
 )
 
 const body = "plan 2\nseed 7\n"
@@ -33,7 +33,7 @@ func TestPlansSayWhatIsExpected(t *testing.T) {
 		{"a mark", "# expect ok\n# reaches engine: an owner acquired a lock that it already held\n", Plan{
 			Verdict: judge.OK, Marks: []string{"engine: an owner acquired a lock that it already held"},
 		}},
-		{"among other comments", "# found by hand; plant it where you like\n# expect crash\n", Plan{Verdict: judge.Crash}},
+		{"among other comments", "# found by hand; plant it where you like\n# expect ok\n", Plan{Verdict: judge.OK}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p, err := Parse("x", c.comments+body)
@@ -51,7 +51,8 @@ func TestUnclearExpectationsAreRefused(t *testing.T) {
 		"none": "", "only mutants": "# mutant readers-pass-writer\n",
 		"unknown bug": "# mutant M99 expect LIVE\n", "unknown word": "# expect trouble\n",
 		"two verdicts": "# expect ok\n# expect safety\n", "in passing": "# this does not expect ok\n",
-		"unknown mark": "# expect ok\n# reaches the stars\n",
+		"unknown mark":             "# expect ok\n# reaches the stars\n",
+		"failure without a mutant": "# expect crash\n", "mutant without a failure": "# mutant canary expect ok\n",
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Parse("x", comments+body)
@@ -62,7 +63,7 @@ func TestUnclearExpectationsAreRefused(t *testing.T) {
 	require.ErrorIs(t, err, plan.ErrInvalid)
 }
 
-func TestWrongSaysInWhat(t *testing.T) {
+func TestMismatchDescribesTheDifference(t *testing.T) {
 	found := func(v judge.Verdict, oracles ...string) *judge.Judged {
 		j := &judge.Judged{Verdict: v}
 		for _, o := range oracles {
@@ -71,42 +72,98 @@ func TestWrongSaysInWhat(t *testing.T) {
 		return j
 	}
 	ok, live := Plan{Verdict: judge.OK}, Plan{Oracles: []string{catalog.LIVE}}
-	assert.Empty(t, ok.Wrong(found(judge.OK)))
-	assert.Contains(t, ok.Wrong(found(judge.Safety, catalog.WIT)), "safety instead of ok")
-	assert.Empty(t, live.Wrong(found(judge.Safety, catalog.WIT, catalog.LIVE)))
-	assert.Contains(t, live.Wrong(found(judge.Safety, catalog.WIT)), "LIVE found nothing, but WIT did")
-	assert.Contains(t, live.Wrong(found(judge.Undecided, catalog.LIVE)), "nothing was found: the verdict is undecided")
-	assert.Equal(t, "nothing was found: the verdict is ok", live.Wrong(found(judge.OK)))
-	marked := Plan{Verdict: judge.OK, Marks: []string{"a"}}
-	reached := func(times uint64) *judge.Judged { // a guest reports all marks, including unreached ones
-		return &judge.Judged{Verdict: judge.OK, Result: program.RunResult{Marks: []probe.Count{{Mark: "a", Times: times}, {Mark: "b", Times: 1}}}}
-	}
-	assert.Equal(t, `"a" was not reached`, marked.Wrong(reached(0)))
-	assert.Empty(t, marked.Wrong(reached(1)))
-	assert.Contains(t, Plan{Verdict: judge.Liveness, Oracles: live.Oracles}.Wrong(found(judge.Safety, catalog.LIVE)), "safety instead")
+	assert.Empty(t, ok.mismatch(found(judge.OK)))
+	assert.Contains(t, ok.mismatch(found(judge.Safety, catalog.WIT)), "safety instead of ok")
+	assert.Empty(t, live.mismatch(found(judge.Safety, catalog.WIT, catalog.LIVE)))
+	assert.Contains(t, live.mismatch(found(judge.Safety, catalog.WIT)), "LIVE found nothing, but WIT did")
+	assert.Contains(t, live.mismatch(found(judge.Undecided, catalog.LIVE)), "nothing was found: the verdict is undecided")
+	assert.Equal(t, "nothing was found: the verdict is ok", live.mismatch(found(judge.OK)))
+	assert.Contains(t, Plan{Verdict: judge.Liveness, Oracles: live.Oracles}.mismatch(found(judge.Safety, catalog.LIVE)), "safety instead")
 }
 
-func TestPlayPlants(t *testing.T) {
-	p, err := Parse("x", "# mutant readers-pass-writer expect LIVE\n"+body)
+// fakePlay runs a fake world. With a mutant, LIVE has a finding in every third schedule, and WIT in the first four.
+// The marks "a" and "b" are reached in the schedules 2 and 5, and schedule 6 has a real bug.
+func fakePlay(_ context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
+	j := &judge.Judged{Verdict: judge.OK}
+	mutated := len(opts.Mutants) > 0
+	for oracle, finds := range map[string]bool{
+		catalog.LIVE: mutated && p.Seed%3 == 0, catalog.WIT: mutated && p.Seed <= 4, catalog.HASH: !mutated && p.Seed == 6,
+	} {
+		if finds && !slices.Contains(opts.Silent, oracle) {
+			j.Verdict = judge.Safety
+			j.Findings = append(j.Findings, judge.Finding{Oracle: oracle})
+		}
+	}
+	// A guest reports all marks, including those that it has not reached.
+	j.Result.Marks = []probe.Count{{Mark: "never"}, {Mark: map[uint64]string{2: "a", 5: "b"}[p.Seed], Times: 1}}
+	return j, nil
+}
+
+func TestClaimsGetABudget(t *testing.T) {
+	catches := func(oracle string, only bool) Plan {
+		return Plan{Mutants: []string{"m"}, Oracles: []string{oracle}, Only: only}
+	}
+	reaches := func(marks ...string) Plan { return Plan{Verdict: judge.OK, Marks: marks} }
+	for name, c := range map[string]struct {
+		plan     Plan
+		budget   Budget
+		attempts int
+		problems []string
+	}{
+		"stops at the first catch":   {catches(catalog.LIVE, false), DefaultBudget(), 3, nil},
+		"no other oracle may notice": {catches(catalog.LIVE, true), DefaultBudget(), 6, nil},
+		"never caught":               {catches(catalog.WATCH, false), DefaultBudget(), 16, []string{"caught in 0 of 16"}},
+		"too rare to be admitted":    {catches(catalog.LIVE, false), AdmissionBudget(), 20, []string{"caught in 6 of 20 schedules, want 10"}},
+		"marks in different runs":    {reaches("a", "b"), DefaultBudget(), 5, nil},
+		"all misses are listed":      {reaches("a", "b", "never"), Budget{1, 4}, 4, []string{`"b" was reached in 0`, `"never" was reached in 0`}},
+		"a bug is not retried":       {reaches("never"), DefaultBudget(), 6, []string{"safety instead of ok with --schedule 6"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, err := c.plan.CheckClaims(t.Context(), fakePlay, judge.Options{}, c.budget)
+			require.NoError(t, err)
+			assert.Equal(t, c.attempts, r.Attempts)
+			require.Len(t, r.Problems, len(c.problems))
+			for i, want := range c.problems {
+				assert.Contains(t, r.Problems[i], want)
+			}
+		})
+	}
+}
+
+func TestCheckIgnoresClaims(t *testing.T) {
+	for seed, problems := range map[uint64]int{3: 0, 6: 1} {
+		p := Plan{Plan: plan.Plan{Seed: seed}, Mutants: []string{"m"}, Marks: []string{"never"}}
+		r, err := p.Check(t.Context(), fakePlay, judge.Options{})
+		require.NoError(t, err)
+		assert.Len(t, r.Problems, problems)
+	}
+}
+
+func TestEveryOracleHasAPlanThatNeedsIt(t *testing.T) {
+	plans, err := Read("../testdata/oracles")
 	require.NoError(t, err)
-	_, err = p.Play(t.Context(), func(_ context.Context, played plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		assert.Equal(t, p.Plan, played)
-		assert.Equal(t, []string{"readers-pass-writer"}, opts.Mutants)
-		assert.True(t, opts.SmallIsFine)
-		return &judge.Judged{}, nil
-	}, judge.Options{})
-	require.NoError(t, err)
+	var needed []string
+	for _, p := range plans {
+		assert.True(t, p.Only, p.Name)
+		require.Len(t, p.Oracles, 1, p.Name)
+		needed = append(needed, p.Oracles[0])
+	}
+	assert.ElementsMatch(t, catalog.Oracles(), needed)
 }
 
 func TestReadTakesPlansInOrder(t *testing.T) {
-	folder := fstest.MapFS{
-		"b.plan": {Data: []byte("# expect ok\n" + body)}, "a.plan": {Data: []byte("# expect ok\n" + body)}, "README.md": {Data: []byte("?")},
+	folder := t.TempDir()
+	write := func(name, text string) {
+		require.NoError(t, os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600))
 	}
+	write("b.plan", "# expect ok\n"+body)
+	write("a.plan", "# expect ok\n"+body)
+	write("README.md", "?")
 	plans, err := Read(folder)
 	require.NoError(t, err)
 	require.Len(t, plans, 2)
-	assert.Equal(t, "a", plans[0].Name)
-	folder["c.plan"] = &fstest.MapFile{Data: []byte(body)}
+	assert.Equal(t, filepath.Join(folder, "a.plan"), plans[0].Name)
+	write("c.plan", body)
 	_, err = Read(folder)
 	require.ErrorIs(t, err, ErrExpectation)
 	require.ErrorContains(t, err, "c.plan")
@@ -114,8 +171,8 @@ func TestReadTakesPlansInOrder(t *testing.T) {
 
 // Every regression plan can be parsed.
 func TestRegressionPlansAreSound(t *testing.T) {
-	for _, folder := range []string{"../testdata/plans", "../../chaos/plan/directed"} {
-		_, err := Read(os.DirFS(folder))
+	for _, folder := range []string{"../testdata/plans", "../testdata/chaos", "../../chaos/plan/directed"} {
+		_, err := Read(folder)
 		require.NoError(t, err)
 	}
 }

@@ -33,6 +33,10 @@ type Config struct {
 	// Coverage fails a swarm of any size unless every possible kind of fault was injected, every
 	// coverage mark was reached, and every oracle compared something.
 	Coverage bool
+	// MinRuns, if not 0, makes the seeds beyond the first MinRuns a budget: they run only while coverage is missing.
+	MinRuns int
+	// OptionalMarks are coverage marks that the swarm need not reach, because written plans do.
+	OptionalMarks []string
 	// Dir is the folder for failures, each of which gets a subfolder. If Dir is empty, no files are
 	// written.
 	Dir string

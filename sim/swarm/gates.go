@@ -32,7 +32,8 @@ func (r *Report) lacks(cfg Config) []string {
 	}
 	r.fewFaults(cfg, say)
 	mixed := cfg.mixed() && !cfg.Limits.Calm
-	if missing := r.Unreached(); len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForMarks) {
+	missing := slices.DeleteFunc(r.Unreached(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
+	if len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForMarks) {
 		say("%d marks were not reached in %d runs: %s", len(missing), len(r.Runs), strings.Join(missing, "; "))
 	}
 	if idle := r.idleOracles(cfg); len(idle) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForAll) {

@@ -44,18 +44,21 @@ func TestSeedIsOneExecution(t *testing.T) {
 // With all clocks at the limits of the allowed rates, no two clients hold incompatible valid grants
 // at the same time. At twice the limit some do, and every write at such a moment is refused.
 func TestClocksAtTheBoundAndBeyond(t *testing.T) {
-	count := func(scene plan.Scene) judge.Counts {
+	count := func(scene plan.Scene, seed uint64) judge.Counts {
 		recipe := Recipe{Limits: plan.Limits{Scene: scene, Duration: 22 * time.Second}}
-		j, _, err := PlayOne(t.Context(), simtest.Play(t), 1, recipe.Draw(1), judge.Options{}, false)
+		j, _, err := PlayOne(t.Context(), simtest.Play(t), seed, recipe.Draw(seed), judge.Options{}, false)
 		require.NoError(t, err)
 		require.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
 		require.Greater(t, j.Counts.Grants, 200)
 		return j.Counts
 	}
-	at := count(plan.SceneRatesAtBound)
+	at := count(plan.SceneRatesAtBound, 1)
 	assert.Zero(t, at.Overlaps)
 	assert.Zero(t, at.Stale)
-	beyond := count(plan.SceneRatesBeyond)
+	var beyond judge.Counts
+	for seed := uint64(1); seed <= 16 && (beyond.Overlaps == 0 || beyond.Stale == 0); seed++ {
+		beyond.Add(count(plan.SceneRatesBeyond, seed))
+	}
 	assert.Positive(t, beyond.Overlaps)
 	assert.Positive(t, beyond.Stale)
 }

@@ -15,7 +15,7 @@ import (
 // Report is the result of a swarm.
 type Report struct {
 	// Runs are in the order of their seeds. Planned is the number of runs requested; 0 means as
-	// many as the time allowed.
+	// many as the time allowed, or as coverage needed.
 	Runs    []Run `json:"runs"`
 	Planned int   `json:"planned"`
 	// Interrupted is set if the swarm was stopped before its end.
@@ -84,7 +84,7 @@ func newReport(cfg Config) *Report {
 	r := &Report{
 		kinds: map[string]*KindTally{}, marks: map[string]*MarkTally{}, checks: map[string]*OracleTally{},
 	}
-	if !cfg.Brief {
+	if !cfg.Brief && cfg.MinRuns == 0 {
 		r.Planned = len(cfg.Seeds)
 	}
 	for _, m := range probe.AllCoverage() {
@@ -159,9 +159,10 @@ func tallyOf[T any](of map[string]*T, name string, fresh T) *T {
 	return of[name]
 }
 
-// finish sorts the report and checks whether enough happened.
+// finish sorts the report and checks whether enough happened. It may be called again after further runs.
 func (r *Report) finish(cfg Config, interrupted bool) {
 	r.Interrupted = interrupted
+	r.Kinds, r.Marks, r.Oracles, r.Lacks = nil, nil, nil, nil
 	slices.SortFunc(r.Runs, func(a, b Run) int { return cmp.Compare(a.place, b.place) })
 	for _, k := range fault.Kinds() {
 		if t := r.kinds[k.Name]; t != nil {

@@ -46,7 +46,7 @@ func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	var taken atomic.Int64
 	for range min(s.cfg.Workers, len(s.cfg.Seeds)) {
 		workers.Go(func() error {
-			for i := int(taken.Add(1)) - 1; i < len(s.cfg.Seeds) && playing.Err() == nil && !s.over(); i = int(taken.Add(1)) - 1 {
+			for i := int(taken.Add(1)) - 1; i < len(s.cfg.Seeds) && playing.Err() == nil && !s.done(i); i = int(taken.Add(1)) - 1 {
 				if err := s.seed(playing, i); err != nil {
 					return err
 				}
@@ -66,8 +66,19 @@ func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	return s.report, nil
 }
 
-// over reports whether the time for new runs is over.
-func (s *swarm) over() bool { return s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within }
+// done reports whether the swarm ends before the seed at position i: its time is up, or further runs are not needed.
+func (s *swarm) done(i int) bool {
+	if s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within {
+		return true
+	}
+	if s.cfg.MinRuns == 0 || i < s.cfg.MinRuns {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.report.finish(s.cfg, false /* interrupted */)
+	return len(s.report.Lacks) == 0
+}
 
 // seed plays the seed at a position. It plays it a second time if the run failed or was selected
 // for a repetition.

@@ -20,7 +20,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"lockstep/chaos/fault"
 	"lockstep/chaos/nemesis"
 	"lockstep/chaos/plan"
 	"lockstep/internal/probe"
@@ -267,8 +266,7 @@ func TestGates(t *testing.T) {
 	idle := func(j *judge.Judged, _ int) { delete(j.Oracles, catalog.WATCH) }
 	first := probe.AllCoverage()[0].String()
 	chance, coverage := Config{Gates: true}, Config{Coverage: true}
-	// Only a quarter of the seeds have faults that begin at events, so all pairs take more seeds than all other kinds.
-	timed := Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Transport: plan.Auto, Can: fault.AllCapabilities &^ fault.CanReport}}}
+	budget := Config{Coverage: true, MinRuns: 20}
 	for _, c := range []struct {
 		name  string
 		cfg   Config
@@ -284,8 +282,9 @@ func TestGates(t *testing.T) {
 		{"a mark that is never reached", chance, 300, unmarked, "1 marks were not reached in 300 runs: " + first},
 		{"few seeds miss marks", chance, 20, unmarked, ""},
 		{"an oracle that compares nothing", chance, 10, idle, "WATCH compared nothing in 10 runs"},
-		{"all faults that begin at times are covered", timed, 60, nil, ""},
-		{"everything is covered", coverage, 200, nil, ""},
+		{"everything is covered", budget, 2000, nil, ""},
+		{"the budget is spent", budget, 30, unmarked, "1 marks were not reached in 30 runs"},
+		{"a written plan reaches the mark", Config{Coverage: true, MinRuns: 20, OptionalMarks: []string{first}}, 2000, unmarked, ""},
 		{"a fault is not covered", coverage, 60, never("pause-leader"), "the fault pause-leader never fired"},
 		{"a mark is not covered", coverage, 60, unmarked, "1 marks were not reached in 60 runs: " + first},
 		{
@@ -293,7 +292,7 @@ func TestGates(t *testing.T) {
 			fmt.Sprintf("%d marks were not reached", len(probe.AllCoverage())),
 		},
 		{"an oracle is not covered", coverage, 60, idle, "WATCH compared nothing in 60 runs"},
-		{"an oracle is switched off", Config{Coverage: true, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 200, idle, ""},
+		{"an oracle is switched off", Config{Coverage: true, MinRuns: 20, Recipe: Recipe{Silent: []string{catalog.WATCH}}}, 2000, idle, ""},
 		{
 			"no fault is possible", Config{Coverage: true, Recipe: Recipe{Limits: plan.Limits{Calm: true}}}, 2, nil, "no kind of fault was possible",
 		},
@@ -304,6 +303,8 @@ func TestGates(t *testing.T) {
 			worst, _ := r.Worst()
 			if c.want == "" {
 				assert.Empty(t, r.Lacks)
+				assert.GreaterOrEqual(t, len(r.Runs), c.cfg.MinRuns)
+				assert.Less(t, len(r.Runs), 2000, "the swarm stops once everything is covered")
 				assert.Equal(t, judge.OK, worst.Verdict)
 				return
 			}
