@@ -82,7 +82,8 @@ type route struct {
 
 // New starts a Server. The caller must call Close. clock must be the clock that connections use for their deadlines.
 func New(cfg Config, node Node, clock clockwork.Clock, logger *slog.Logger) *Server {
-	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes(), listener: listener{conns: make(chan net.Conn), closed: make(chan struct{})}}
+	s := &Server{cfg: cfg, node: node, clock: clock, routes: routes()}
+	s.listener = listener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	s.http = &http.Server{
 		Handler: recoverPanics(http.HandlerFunc(s.serve), logger), ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		Protocols: new(http.Protocols), DisableGeneralOptionsHandler: true,
@@ -194,7 +195,7 @@ func readBody(r *http.Request) (body []byte, err error) {
 	case is:
 		return nil, tooLarge(large.Limit)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, failure(connect.CodeInvalidArgument, "too_slow", "the request was not complete after %v: send it without pausing", readTimeout)
+		return nil, failure(connect.CodeInvalidArgument, "too_slow", "the request was incomplete after %v: send it without pausing", readTimeout)
 	case err != nil:
 		return nil, invalid("the body is incomplete: %v", err)
 	}

@@ -100,7 +100,7 @@ func (c *call) parseSessions(request proto.Message) error {
 			return errNoSession
 		case !found:
 			return problem(lockstepv1.Code_CODE_NOT_BOUND, fmt.Sprintf(
-				"the request has no header %s for session %d, or names the session twice: send the header that OpenSession returned", headerSession, id))
+				"the request has no header %s for session %d, or names it twice: send the header that OpenSession returned", headerSession, id))
 		}
 		delete(presented, id)
 		c.sessions = append(c.sessions, s)

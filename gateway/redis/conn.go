@@ -19,7 +19,8 @@ const (
 	maxBatch = 256
 	// pipelineGap is how soon further input must be read to count as the rest of the same pipeline.
 	pipelineGap = 100 * time.Millisecond
-	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can lose the last reply.
+	// drainTimeout is how long a closing connection discards input. Closing with unread input causes a TCP reset, which can
+	// lose the last reply.
 	drainTimeout = 250 * time.Millisecond
 )
 

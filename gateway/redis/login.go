@@ -68,7 +68,8 @@ func (c *conn) allowUnauthenticated(first call) bool {
 	return first.noAuth && !c.closing
 }
 
-// dropUnauthenticated closes a connection that has sent too much without authenticating. Reporting it limits how fast its host can reconnect.
+// dropUnauthenticated closes a connection that has sent too much without authenticating. Reporting it limits
+// how fast its host can reconnect.
 func (c *conn) dropUnauthenticated() {
 	c.socket.Report(errors.New("it sent too much to the Redis port without logging in"))
 	c.closeWith(c.authErr)
