@@ -40,7 +40,7 @@ func (n *Node) Admit(peer transport.Peer) (*serve.Caller, error) {
 // The error is that of send or the cause of ctx, wraps serve.ErrEnded, or says that this node is no member. Any number of
 // goroutines may call Watch for one caller.
 func (n *Node) Watch(ctx context.Context, caller *serve.Caller, start *lockstepv1.StartWatch, send watch.Send) error {
-	ctx, cancel := caller.Within(ctx)
+	ctx, cancel := caller.Context(ctx)
 	defer cancel()
 	deps, err := n.watcher(ctx, caller.Principal())
 	if err != nil {
@@ -67,6 +67,6 @@ func (n *Node) watcher(ctx context.Context, principal string) (watch.Deps, error
 		Source: n.replica, Clock: n.deps.Clocks.Mono, Node: n.cfg.Node, Principal: principal, ACL: n.server.ACL,
 		Recovered: func() bool { return n.server.Recovered(ctx) },
 		Operator:  func() bool { return n.preferred(principal) },
-		Bug:       func(bug any) { n.server.Survived(principal, bug) },
+		Bug:       func(bug any) { n.server.ReportPanic(principal, bug) },
 	}, nil
 }

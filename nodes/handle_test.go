@@ -432,7 +432,7 @@ func TestCallerThatHasEndedGetsNothing(t *testing.T) {
 
 		h.Close()
 		_, errs["Next"] = h.Next(t.Context())
-		ctx, cancel := h.Within(t.Context())
+		ctx, cancel := h.Context(t.Context())
 		defer cancel()
 		errs["Within"] = context.Cause(ctx)
 		_, errs["Handle"] = serve.Handle(t.Context(), h.Caller,

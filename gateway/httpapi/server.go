@@ -164,13 +164,13 @@ func (c *call) begin(w http.ResponseWriter, r *http.Request, to route) (err erro
 	if err != nil {
 		return err
 	}
-	c.charged.Decoding(c, len(c.body))
+	c.charged.WaitToDecode(c, len(c.body))
 	return c.reserve(len(c.body) + requestOverhead)
 }
 
 // reserve sets the number of bytes that the principal is charged for this request.
 func (c *call) reserve(bytes int) error {
-	err := c.charged.Hold(bytes - c.reserved)
+	err := c.charged.Reserve(bytes - c.reserved)
 	if err == nil {
 		c.reserved = bytes
 	}

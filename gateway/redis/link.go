@@ -112,7 +112,7 @@ func (r *requestSender) send(s *Server, f *lockstepv1.ClientFrame, deadline time
 		if err != nil {
 			return nil, err
 		}
-		r.ctx, r.cancel = caller.Within(context.Background())
+		r.ctx, r.cancel = caller.Context(context.Background())
 		r.caller, r.timer = caller, s.clocks.Mono.AfterFunc(left, r.cancel)
 	}
 	answer, err := serve.Handle(r.ctx, r.caller, f)

@@ -29,7 +29,7 @@ type login struct {
 }
 
 func (l *login) reserve(bytes int) error {
-	if err := l.account.Hold(bytes); err != nil {
+	if err := l.account.Reserve(bytes); err != nil {
 		return fmt.Errorf("TRYAGAIN %s", causeOf(err))
 	}
 	l.reserved += bytes
@@ -138,11 +138,11 @@ func (c *conn) logIn(peer transport.Peer) error {
 	if c.login != nil {
 		next.reserved = c.login.reserved
 	}
-	if err := own.Hold(next.reserved); err != nil {
+	if err := own.Reserve(next.reserved); err != nil {
 		own.Close()
 		return err
 	}
-	lasts, cancel := own.Within(context.Background())
+	lasts, cancel := own.Context(context.Background())
 	stop := context.AfterFunc(lasts, c.interrupt)
 	next.release = func() { stop(); cancel() }
 	next.sender.link = c.server.links.join(peer)
@@ -157,7 +157,7 @@ func (c *conn) logOut() {
 		l.release()
 		l.sender.close()
 		c.server.links.leave(l.sender.link)
-		_ = l.account.Hold(-l.reserved) // releasing never fails
+		_ = l.account.Reserve(-l.reserved) // releasing never fails
 		l.account.Close()
 	}
 }

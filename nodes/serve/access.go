@@ -16,7 +16,7 @@ import (
 type Operators interface {
 	// Operator reports whether a principal may change members, rights and quotas.
 	Operator(principal string) bool
-	// Understood returns an error that wraps an *OldMemberError if the program of a member may not know a command.
+	// Understood returns an error that wraps an *OldMemberError if a member's version may not support a command.
 	Understood(ctx context.Context, kind engine.CommandKind) error
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
@@ -25,7 +25,7 @@ type Operators interface {
 	CutsOff(ctx context.Context, list *rights.List) string
 }
 
-// noteACL remembers the access control list, so that nobody has to lock the replica for it.
+// noteACL caches the access control list, so that readers need not lock the replica.
 func (s *Server) noteACL(e *engine.Engine) {
 	list, version := e.ACL()
 	if known := s.acl.Load(); version != 0 && (known == nil || known.version != version) {
@@ -81,7 +81,7 @@ func (s *Server) Revoked(peer transport.Peer) string {
 	}
 }
 
-// knownRights holds the rights and the quota that a client has according to a list, and why its certificate is revoked, or "".
+// knownRights caches what one access control list says about a client. revoked is why its credentials are revoked, or "".
 type knownRights struct {
 	list    *rights.List
 	of      *rights.Of
@@ -89,7 +89,7 @@ type knownRights struct {
 	revoked string
 }
 
-// lookUp returns the present rights and the quota of the client's principal.
+// lookUp returns the current rights and the quota of the client's principal.
 func (c *conn) lookUp(s *Server) knownRights {
 	list := s.ACL()
 	if list == nil {
@@ -115,11 +115,11 @@ func quotaOf(list *rights.List, principal string) rights.Quota {
 	return quota
 }
 
-// rights returns the present rights of the client's principal.
+// rights returns the current rights of the client's principal.
 func (c *conn) rights(s *Server) *rights.Of { return c.lookUp(s).of }
 
-// endIfRevoked ends the caller if its certificate is revoked: the node that has its connection may not know that yet.
-// A refusal would be wrong for a request that took effect before, and for a client that has a new certificate.
+// endIfRevoked ends the caller if its credentials are revoked, which a relaying node may not know yet. It does not refuse the
+// request: an earlier attempt may have taken effect, and the client may have a new certificate.
 func (c *Caller) endIfRevoked() (ended bool) {
 	why := c.conn.lookUp(c.server).revoked
 	if _, shown := passwordOf(c.conn.client); shown { // it may expire while the list stays the same
@@ -131,14 +131,14 @@ func (c *Caller) endIfRevoked() (ended bool) {
 	return why != ""
 }
 
-// barred returns why the principal may not make a request, whatever its paths are, or nil.
-func (q *request) barred() *engine.Refused {
+// checkAccess returns a refusal if the principal may not make this kind of request on any path, and otherwise nil.
+func (q *request) checkAccess() *engine.Refused {
 	switch q.row.who {
 	case anybody, knowsSecret, ownSession, eachSession, readsBelow, readsLock, readsHistory:
-		// The engine alone refuses the requests of sessions, because it remembers its answers. hidden checks the paths of reads.
+		// Only the engine refuses a session's requests, because it remembers its answers. checkReadAccess checks the paths of reads.
 		return nil
 	case anyRight:
-		// Without a right, a client can fill no log with its attempts.
+		// This keeps a client without rights from filling the log with attempts.
 		if q.conn.rights(q.server).Some() {
 			return nil
 		}
@@ -152,12 +152,12 @@ func (q *request) barred() *engine.Refused {
 			return nil
 		}
 	}
-	return forbid("%q is no operator of this cluster: ask one, or use an operator's certificate", q.Principal())
+	return forbid("%q is not an operator of this cluster: ask one, or use an operator's certificate", q.Principal())
 }
 
-// hidden returns why the principal gets no answer about the path that a read asks for, or nil. The reason
-// does not depend on whether anything is there.
-func (q *request) hidden() *engine.Refused {
+// checkReadAccess returns a refusal if the principal may not read the requested path, and otherwise nil. The refusal does not reveal
+// whether anything exists there.
+func (q *request) checkReadAccess() *engine.Refused {
 	switch who := q.row.who; {
 	case who == readsBelow && q.path != "" && !q.view.Meets(q.path), who == readsLock && !q.view.Reads(q.path):
 		return forbid("%q may not read %s: ask an operator for the right", q.Principal(), q.path)
@@ -171,8 +171,8 @@ func forbid(format string, args ...any) *engine.Refused {
 	return &engine.Refused{Reason: engine.ReasonForbidden, Detail: fmt.Sprintf(format, args...)}
 }
 
-// shown removes from a refusal what the client's principal may not read.
-func (c *Caller) shown(r *engine.Refused) *engine.Refused {
+// redact removes from a refusal what the client's principal may not read.
+func (c *Caller) redact(r *engine.Refused) *engine.Refused {
 	if r.Holder == nil && len(r.Links) == 0 {
 		return r
 	}
@@ -180,16 +180,16 @@ func (c *Caller) shown(r *engine.Refused) *engine.Refused {
 	if of.May(rights.Read, "/") {
 		return r
 	}
-	less := *r
+	redacted := *r
 	if r.Holder != nil && !of.May(rights.Read, r.Holder.Path) {
-		less.Holder = nil
+		redacted.Holder = nil
 	}
 	for i := range r.Links {
 		if !of.May(rights.Read, r.Links[i].Path) {
-			less.Links = nil
-			less.Detail += ": others hold locks in it that you may not see"
+			redacted.Links = nil
+			redacted.Detail += ": others hold locks in it that you may not see"
 			break
 		}
 	}
-	return &less
+	return &redacted
 }

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// backupWithin bounds one backup. Meanwhile the node keeps the old version of everything that
-	// changes, so a client must not make it last.
-	backupWithin = 10 * time.Minute
+	// backupTimeout limits the duration of a backup. The node keeps the old version of everything that changes meanwhile, so a client
+	// must not be able to prolong it.
+	backupTimeout = 10 * time.Minute
 	// backupFrame is the maximum number of bytes of a backup in one frame.
 	backupFrame = 64 << 10
 )
@@ -28,11 +28,11 @@ const (
 // that of w, or a *ProblemError if the node cannot show that its state is current, or writes another backup.
 func (s *Server) Backup(w io.Writer) (backup.Header, error) { return s.backup(w, nil) }
 
-// Backup is like Server.Backup. It also refuses a caller that is no operator, and records the outcome in the audit log. The
+// Backup is like Server.Backup. It also refuses a caller that is not an operator, and records the outcome in the audit log. The
 // writes of w must fail when the client has stopped reading, and after abort. Another goroutine calls abort, once, after ten minutes
 // or when the caller ends, and Backup waits for it. If the caller has ended already, the error wraps ErrEnded.
 func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
-	ctx, cancel := c.Within(context.Background())
+	ctx, cancel := c.Context(context.Background())
 	defer cancel()
 	if ctx.Err() != nil {
 		return backup.Header{}, context.Cause(ctx)
@@ -47,7 +47,7 @@ func (c *Caller) Backup(w io.Writer, abort func()) (backup.Header, error) {
 			<-aborted
 		}
 	}()
-	defer c.server.clocks.Mono.AfterFunc(backupWithin, cancel).Stop()
+	defer c.server.clocks.Mono.AfterFunc(backupTimeout, cancel).Stop()
 	return c.server.backup(w, &c.inbox.peer)
 }
 
@@ -63,22 +63,22 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 	if client != nil {
 		refused := s.Revoked(*client) // the node may have learned of it just now, and ends the client only a moment later
 		if !s.operators.Operator(client.Principal) {
-			refused = fmt.Sprintf("%q is no operator of this cluster, and a backup contains everything: ask an operator for it", client.Principal)
+			refused = fmt.Sprintf("%q is not an operator of this cluster, and a backup contains everything: ask an operator", client.Principal)
 		}
 		if refused != "" {
 			s.note(audit.Record{Action: audit.Refused, Principal: client.Principal, Host: client.Address, Reason: refused})
 			return backup.Header{}, &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", refused)}
 		}
 	}
-	select { // after the check: others must not keep an operator from a backup
-	case s.saving <- struct{}{}:
+	select { // after the access check, so that others cannot block an operator's backup
+	case s.backupLock <- struct{}{}:
 	default:
 		return backup.Header{}, &ProblemError{&lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(time.Second),
 			Detail: "this node is writing another backup; try again when it is complete, or ask another node",
 		}}
 	}
-	defer func() { <-s.saving }()
+	defer func() { <-s.backupLock }()
 	if client != nil {
 		s.note(audit.Record{Action: audit.BackupSent, Principal: client.Principal, Host: client.Address})
 	}
@@ -96,13 +96,13 @@ func (s *Server) backup(w io.Writer, client *transport.Peer) (backup.Header, err
 
 // serveBackup sends a backup to a client.
 func (s *Server) serveBackup(_ context.Context, in *peers.Inbound) {
-	timer := s.clocks.Mono.AfterFunc(backupWithin, in.Stream.Reset)
+	timer := s.clocks.Mono.AfterFunc(backupTimeout, in.Stream.Reset)
 	defer timer.Stop()
 	if err := transport.ReadMessage(in.Frames, new(lockstepv1.BackupRequest)); err != nil {
 		in.Stream.Reset()
 		return
 	}
-	to := &backupStream{out: patient{in.Stream, s.clocks.Mono}}
+	to := &backupStream{out: deadlineWriter{in.Stream, s.clocks.Mono}}
 	h, err := s.backup(to, &in.Peer)
 	switch refused := new(ProblemError); {
 	case errors.As(err, &refused):

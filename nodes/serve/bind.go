@@ -31,7 +31,7 @@ func bindSession(q *request) {
 	if q.tryBind() == nil {
 		return
 	}
-	q.beside(func() {
+	q.runAsync(func() {
 		if err := q.confirmed(); err != nil {
 			q.Failed(err)
 			return
@@ -74,7 +74,7 @@ func (q *request) mayBind(s engine.SessionInfo, found bool, b *lockstepv1.BindSe
 			Detail: "the session does not exist: it has expired or ended and is gone; open a new one",
 		}
 	case s.Principal != q.Principal() || subtle.ConstantTimeCompare(hash[:], s.SecretHash[:]) != 1:
-		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "secret or principal do not fit the session"}
+		return &engine.Refused{Reason: engine.ReasonNotYours, Detail: "the secret or the principal does not match the session"}
 	case s.State == engine.SessionExpired:
 		return &engine.Refused{
 			Reason: engine.ReasonSessionExpired, Detail: "the session is over, and what it held is being freed; open a new one",
@@ -102,7 +102,7 @@ func (q *request) bindAndReply(id engine.SessionID, incarnation uint32, result e
 }
 
 // bind records that the connection may act for a session, and sends the answer, which the session's events then follow. No
-// entry must be applied meanwhile.
+// entry may be applied meanwhile.
 func (q *request) bind(e *engine.Engine, id engine.SessionID, incarnation uint32, answer *lockstepv1.NodeFrame) {
 	q.conn.bind(e, q.leadership, id, incarnation)
 	if info, _ := e.Session(id); info.Incarnation == incarnation { // otherwise it is gone, or was taken over since

@@ -13,25 +13,27 @@ import (
 	"lockstep/transport"
 )
 
-// Caller is a sequence of requests of one principal at one node, with their answers and the events of the sessions that
-// it has bound. Each stream of requests is one, and Server.Admit returns one for a client of another protocol.
+// Caller is one client's sequence of requests at this node. It receives their answers, and the events of the sessions that it
+// has bound. Each request stream of the native protocol has a Caller, and gateways get theirs from Server.Admit.
 type Caller struct {
 	server *Server
 	conn   *conn
-	out    outlet
-	// purpose is that of the caller's stream, and of its relay.
+	out    sink
+	// purpose is the kind of the caller's stream: ops or heartbeats. Its relay has the same kind.
 	purpose transport.Purpose
-	// inbox is the outlet of a caller from Admit. It is nil for a stream.
+	// inbox is the sink of a caller from Admit. It is nil for a stream.
 	inbox *inbox
-	// Only the goroutine in submit touches these. relay leads to the leader, and is nil until needed. pause is how long
-	// submit rests, because the caller has sent more than it may. ignored counts the refusals since the last request
-	// that was not refused for this reason. unlead is nil until this node has served the caller as leader; see lead.
-	relay   *relay
-	unlead  func() bool
-	pause   time.Duration
+	// Only the goroutine in submit uses the next four fields.
+	//
+	// relay is the stream to the leader. It is nil until needed.
+	relay *relay
+	// stopLeadershipWatch is nil until this node has served the caller as leader; see endWithLeadership.
+	stopLeadershipWatch func() bool
+	// pause is how long the next backOff sleeps, because the client has exceeded a limit.
+	pause time.Duration
+	// ignored counts the consecutive requests of a relayed client that exceeded a limit.
 	ignored int
-	// reads holds one element for each pending read or bundle of heartbeats. answering is held while a large reply is
-	// prepared.
+	// reads is a semaphore for pending reads and heartbeat batches. answering is held while a large reply is prepared.
 	reads     chan struct{}
 	answering sync.Mutex
 	// pushed holds the sessions whose events go to this caller. ended is set when the caller has
@@ -41,9 +43,8 @@ type Caller struct {
 	order  order
 }
 
-// outlet takes the answers and events of a caller, and keeps their order. No method blocks. All but end are those of
-// transport.FrameWriter, for NodeFrames.
-type outlet interface {
+// sink receives a caller's answers and events, in order. No method blocks. All methods except end behave as in transport.FrameWriter.
+type sink interface {
 	TryEnqueueMessage(frame proto.Message) error
 	TryEnqueue(payload []byte) error
 	Pending() int
@@ -52,19 +53,19 @@ type outlet interface {
 	end(why error)
 }
 
-// newCaller returns a caller on a connection that was entered for it. leave must follow.
-func (s *Server) newCaller(c *conn, out outlet) *Caller {
+// newCaller returns a caller on a connection from conns.enter. Caller.leave releases both.
+func (s *Server) newCaller(c *conn, out sink) *Caller {
 	return &Caller{
 		server: s, conn: c, out: out, purpose: transport.PurposeOps, reads: make(chan struct{}, maxReads),
-		pushed: map[engine.SessionID]struct{}{}, order: order{asked: map[requestKey]*request{}, turn: make(chan struct{}, 1)},
+		pushed: map[engine.SessionID]struct{}{}, order: order{inFlight: map[requestKey]*request{}, stateLock: make(chan struct{}, 1)},
 	}
 }
 
 // leave is called after the last submit.
 func (c *Caller) leave() {
 	c.server.pushes.remove(c)
-	if c.unlead != nil {
-		c.unlead()
+	if c.stopLeadershipWatch != nil {
+		c.stopLeadershipWatch()
 	}
 	if c.relay != nil {
 		c.relay.close()
@@ -72,17 +73,16 @@ func (c *Caller) leave() {
 	c.server.conns.leave(c.conn)
 }
 
-// Principal returns whose requests the caller makes.
+// Principal returns the authenticated identity of the caller.
 func (c *Caller) Principal() string { return c.conn.key.principal }
 
 // operator reports whether the caller's principal is an operator.
 func (c *Caller) operator() bool { return c.server.operators.Operator(c.Principal()) }
 
-// rest pauses if the client has sent more than it may. Refusals take time, too: without a pause, a client that ignores
-// them could keep the node busy. The more streams of a principal pause, the longer each of them does, so that more
-// streams do not mean more refusals. It never pauses for a relayed stream, because what the node does not read there
-// would block its connection with the other node. It ends such a stream after many refusals.
-func (c *Caller) rest(ctx context.Context) {
+// backOff pauses a client that has exceeded a limit. Otherwise a client that ignores refusals could keep the node busy. The pause
+// grows with the number of the principal's streams that are pausing, so more streams gain nothing. A relayed stream is never
+// paused, because its unread data would block the connection between the nodes. It is closed after maxIgnored refusals instead.
+func (c *Caller) backOff(ctx context.Context) {
 	pause := c.pause
 	c.pause = 0
 	switch {
@@ -92,31 +92,30 @@ func (c *Caller) rest(ctx context.Context) {
 	case c.conn.relay:
 		c.ignored++
 		if c.ignored == maxIgnored {
-			c.check(errIgnoresRefusals)
+			c.endOnError(errIgnoresRefusals)
 		}
 		return
 	}
 	pausing := c.conn.account.Pause(1)
 	defer c.conn.account.Pause(-1)
-	c.server.sleep(ctx, min(pause*time.Duration(pausing), longestPause))
+	c.server.sleep(ctx, min(pause*time.Duration(pausing), maxPause))
 }
 
 func (c *Caller) problem(id uint64, p *lockstepv1.Problem) {
 	c.send(&lockstepv1.NodeFrame{Id: id, Body: &lockstepv1.NodeFrame_Problem{Problem: p}})
 }
 
-// send passes on all answers and events that this node makes. It never blocks, because it is called from goroutines that
-// serve all clients.
+// send queues an answer or an event. It never blocks, because it is called from goroutines that serve all clients.
 func (c *Caller) send(f *lockstepv1.NodeFrame) {
-	if c.conn.greedy(c.out) {
-		c.check(transport.ErrFull)
+	if c.conn.slowReader(c.out) {
+		c.endOnError(transport.ErrFull)
 		return
 	}
-	c.check(c.out.TryEnqueueMessage(f))
+	c.endOnError(c.out.TryEnqueueMessage(f))
 }
 
-// check ends the caller if a frame could not be queued, because the client would miss it.
-func (c *Caller) check(err error) {
+// endOnError ends the caller if a frame could not be queued, because the client would miss it.
+func (c *Caller) endOnError(err error) {
 	if err == nil || c.out.Err() != nil {
 		return // nothing failed, or the caller has already ended
 	}

@@ -8,16 +8,16 @@ import (
 	"lockstep/engine"
 )
 
-// The checks return what is wrong with a part of a request, or "".
+// Each check returns why a field of a request is invalid, or "" if it is valid.
 
-func complaint(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
 	return strings.TrimPrefix(err.Error(), "engine: ")
 }
 
-func checkPath(path string) string { return complaint(engine.CheckPath(path)) }
+func checkPath(path string) string { return errorText(engine.CheckPath(path)) }
 
 // checkPrefix accepts a path, with or without a slash at its end, "/", and "" for everything.
 func checkPrefix(p string) string {
@@ -36,7 +36,7 @@ func checkCursor(after string) string {
 	return checkPath(after)
 }
 
-// checkRulesPath accepts what rules can be set for, or "" for the first page.
+// checkRulesPath accepts a path that can have rules, or "" for the first page.
 func checkRulesPath(after string) string {
 	if after == "/" {
 		return ""
@@ -53,14 +53,14 @@ func checkSession(id uint64) string {
 
 func checkSecret(secret []byte) string {
 	if len(secret) < minSecret || len(secret) > maxSecret {
-		return fmt.Sprintf("the session's secret has %d bytes: it takes %d to %d random ones", len(secret), minSecret, maxSecret)
+		return fmt.Sprintf("the session's secret has %d bytes: it needs %d to %d random bytes", len(secret), minSecret, maxSecret)
 	}
 	return ""
 }
 
-func checkText(name, text string, most int) string {
-	if len(text) > most || !utf8.ValidString(text) {
-		return fmt.Sprintf("the %s is no text of at most %d bytes", name, most)
+func checkText(name, text string, limit int) string {
+	if len(text) > limit || !utf8.ValidString(text) {
+		return fmt.Sprintf("the %s must be valid UTF-8 of at most %d bytes", name, limit)
 	}
 	return ""
 }

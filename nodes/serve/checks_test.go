@@ -107,9 +107,9 @@ func TestEveryTextAndPathIsChecked(t *testing.T) {
 
 // wrong returns what is wrong with a request in every state, or "".
 func wrong(f *lockstepv1.ClientFrame) string {
-	q, wrong := parsed(f, "someone")
-	if wrong != "" {
-		return wrong
+	q, violation := parsed(f, "someone")
+	if violation != "" {
+		return violation
 	}
 	if q.command != nil {
 		if refused := engine.Check(q.command, engine.DefaultLimits()); refused != nil {

@@ -37,8 +37,8 @@ func (q *request) translate() engine.Command {
 // session and sequence, and returns the first result again.
 func byEngine(q *request) {
 	if q.row.since != 0 && q.server.level() < q.row.since {
-		q.beside(func() {
-			if q.understood(q.command.Kind()) {
+		q.runAsync(func() {
+			if q.checkSupported(q.command.Kind()) {
 				_ = q.propose()
 			}
 		})
@@ -52,12 +52,12 @@ func (s *Server) level() (level engine.Level) {
 	return level
 }
 
-// propose submits the command to the leadership. It has reported the error to the caller.
+// propose submits the command to the leadership. If it returns an error, it has already reported it to the client.
 func (q *request) propose() error { return q.proposeFor(q) }
 
 func (q *request) proposeFor(done propose.Completion) error {
 	from := propose.Caller{Principal: q.Principal(), Relay: q.conn.key.node, Quota: q.conn.lookUp(q.server).quota.Requests}
-	from.Exhausted = from.Quota > 0 && q.server.meters.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
+	from.Exhausted = from.Quota > 0 && q.server.limiter.exhausted(from.Principal, from.Quota, q.server.clocks.Mono.Now())
 	q.expect()
 	err := q.leadership.Submit(q.ctx, from, q.command, done)
 	if err != nil {
@@ -70,7 +70,7 @@ var _ propose.Completion = (*request)(nil)
 
 // Decided implements propose.Completion.
 func (q *request) Decided(result engine.Result) {
-	if !q.owed() {
+	if !q.claimReply() {
 		return
 	}
 	switch r := result.(type) {
@@ -88,7 +88,7 @@ func (q *request) Decided(result engine.Result) {
 
 // Failed implements propose.Completion.
 func (q *request) Failed(err error) {
-	if q.owed() {
+	if q.claimReply() {
 		q.fail(q.server.problem(err))
 	}
 }
@@ -111,14 +111,14 @@ func (q *request) takenOver(r *engine.TakenOver) {
 
 // setACL proposes an access control list, if all members are known to understand it, and if none would be cut off.
 func setACL(q *request) {
-	q.beside(func() {
+	q.runAsync(func() {
 		c := q.command.(*engine.SetACL)
 		bounds := slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 })
 		// Programs that know the first level also know bounds on priorities.
-		if bounds && q.server.level() < engine.LevelShares && !q.understood(engine.KindRaiseLevel) {
+		if bounds && q.server.level() < engine.LevelShares && !q.checkSupported(engine.KindRaiseLevel) {
 			return
 		}
-		if len(c.List.Passwords) > 0 && q.server.level() < engine.LevelLeases && !q.understood(engine.KindAcquireLease) {
+		if len(c.List.Passwords) > 0 && q.server.level() < engine.LevelLeases && !q.checkSupported(engine.KindAcquireLease) {
 			return
 		}
 		if !c.Sure && len(c.List.Revoked) > 0 {
@@ -131,8 +131,8 @@ func setACL(q *request) {
 	})
 }
 
-// understood reports whether all members know a kind of command. Otherwise it tells the caller.
-func (q *request) understood(kind engine.CommandKind) bool {
+// checkSupported reports whether all members know a kind of command. Otherwise it tells the caller.
+func (q *request) checkSupported(kind engine.CommandKind) bool {
 	err := q.server.operators.Understood(q.ctx, kind)
 	if old := new(OldMemberError); errors.As(err, &old) {
 		q.fail(wire.Problem(lockstepv1.Code_CODE_VERSION, "not all members understand this yet: %v", old))

@@ -41,20 +41,20 @@ type conn struct {
 	// leadership is the leadership in which the sessions in bound were bound.
 	leadership *leadership.Leadership
 	bound      map[engine.SessionID]*binding
-	// crowded is the length of bound at which sessions that are gone are dropped from it.
-	crowded  int
+	// pruneAt is the size of bound at which ended sessions are next removed from it.
+	pruneAt  int
 	removed  bool
 	requests rate
 	uses     int // number of streams; guarded by conns.mu
 
-	// watched is done when the end of the connection will make conns forget it.
+	// watched registers, once, the callback that removes the conn when its connection closes.
 	watched sync.Once
 	// known holds the rights of the principal; see rights.
 	known atomic.Pointer[knownRights]
 }
 
-// manyBound is the least number of bound sessions at which a connection forgets those that are gone.
-const manyBound = 1024
+// minPruneSize is the minimum size at which a connection prunes its bound sessions.
+const minPruneSize = 1024
 
 // binding says that a client may act for a session.
 type binding struct {
@@ -76,14 +76,14 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 		c.account.Add(share.Bindings, -int64(len(c.bound)))
 		c.leadership, c.bound = t, map[engine.SessionID]*binding{}
 	}
-	if len(c.bound) >= max(c.crowded, manyBound) { // a connection may last for years
+	if len(c.bound) >= max(c.pruneAt, minPruneSize) { // a connection may last for years
 		before := len(c.bound)
 		maps.DeleteFunc(c.bound, func(id engine.SessionID, _ *binding) bool {
 			_, found := e.Session(id)
 			return !found
 		})
 		c.account.Add(share.Bindings, int64(len(c.bound)-before))
-		c.crowded = 2 * len(c.bound)
+		c.pruneAt = 2 * len(c.bound)
 	}
 	b, already := c.bound[id]
 	if !already {
@@ -94,24 +94,24 @@ func (c *conn) bind(e *engine.Engine, t *leadership.Leadership, id engine.Sessio
 	c.bound[id] = b
 }
 
-// maySpeak reports whether the client has bound the session in leadership t, in this incarnation or
+// isBound reports whether the client has bound the session in leadership t, in this incarnation or
 // a later one. A process that takes a session over binds the next incarnation, and earlier
 // processes can no longer act for the session.
-func (c *conn) maySpeak(t *leadership.Leadership, id engine.SessionID, incarnation uint32) bool {
+func (c *conn) isBound(t *leadership.Leadership, id engine.SessionID, incarnation uint32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	bound, ok := c.bound[id]
 	return ok && c.leadership == t && incarnation <= bound.incarnation
 }
 
-// count counts a request. id is 0 if it is for no session, or if the client may not speak for it.
+// count counts a request for a bound session, or for the connection as a whole if id is 0.
 func (c *conn) count(id engine.SessionID, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if b, bound := c.bound[id]; bound {
-		b.requests.add(once, now)
+		b.requests.add(singleEvent, now)
 	} else if id == 0 {
-		c.requests.add(once, now)
+		c.requests.add(singleEvent, now)
 	}
 }
 
@@ -130,8 +130,8 @@ type conns struct {
 	mu   sync.Mutex
 	open map[connKey]*conn
 	next uint64
-	// closed has the noise of the connections that each principal has closed.
-	closed map[string]noise
+	// closed holds the decaying request rate of each principal's closed connections.
+	closed map[string]load
 }
 
 // enter returns the conn that a stream belongs to, and creates it if necessary. The caller must
@@ -177,20 +177,20 @@ func (r *conns) remove(c *conn) {
 	c.account.Add(share.Bindings, -int64(len(c.bound)))
 	c.bound = nil
 	if !c.removed {
-		r.closes(c)
+		r.keepRate(c)
 	}
 	c.removed = true
 }
 
-// closes adds the rate of a connection to those that its principal has closed. It forgets principals that ask nothing more.
-func (r *conns) closes(c *conn) {
+// keepRate adds a closed connection's request rate to its principal's. It also drops principals that have become idle.
+func (r *conns) keepRate(c *conn) {
 	at := c.requests.at
 	if c.requests.perSecond == 0 {
 		return
 	}
-	maps.DeleteFunc(r.closed, func(_ string, of noise) bool { return of.all.now(at) < once/10 })
+	maps.DeleteFunc(r.closed, func(_ string, of load) bool { return of.all.now(at) < singleEvent/10 })
 	if r.closed == nil {
-		r.closed = map[string]noise{}
+		r.closed = map[string]load{}
 	}
 	sum := r.closed[c.key.principal]
 	sum.add(c.requests.perSecond, c.client.Address, at)
@@ -208,13 +208,13 @@ func (r *conns) count() (direct, relayed int) {
 	return len(r.open) - relayed, relayed
 }
 
-// requests returns how much each principal asks for.
-func (r *conns) requests(now time.Time) map[string]noise {
+// requests returns the request rate of each principal.
+func (r *conns) requests(now time.Time) map[string]load {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	sums := maps.Clone(r.closed)
 	if sums == nil {
-		sums = map[string]noise{}
+		sums = map[string]load{}
 	}
 	for _, c := range r.open {
 		c.mu.Lock()

@@ -8,12 +8,12 @@ import (
 	"lockstep/nodes/group/leadership"
 )
 
-// electionWait is how long requests wait for a leader before their clients are told that there is none. An
-// election usually takes less. Waiting here is faster than many attempts of each client.
+// electionWait is how long requests wait for a leader before they fail. An election usually takes less, and waiting here is
+// faster than letting each client retry.
 const electionWait = 750 * time.Millisecond
 
 // leading returns the current leadership of this node, or nil if another node leads. While there is no leader, it
-// waits for one, but no longer than electionWait after the first request that met none.
+// waits for one, but no longer than electionWait after the first request that found no leader.
 func (s *Server) leading(ctx context.Context) *leadership.Leadership {
 	for {
 		s.mu.Lock()
@@ -63,17 +63,17 @@ func (s *Server) awaitChange(ctx context.Context, changed <-chan struct{}) bool 
 	}
 }
 
-// farewell is how long streams stay open after their leadership has ended. In this time they carry
+// drainTimeout is how long streams stay open after their leadership has ended. In this time they carry
 // the last replies, which report unknown outcomes for commands that were in flight.
-const farewell = 50 * time.Millisecond
+const drainTimeout = 50 * time.Millisecond
 
-// lead lets the caller end with the first leadership that serves it, because its bindings and events belong to that one. Its client
-// then looks for the new leader.
-func (c *Caller) lead(t *leadership.Leadership) {
-	if c.unlead == nil {
-		c.unlead = t.AfterEnd(func() {
+// endWithLeadership ties the caller to the first leadership that serves it, because its bindings and events belong to that leadership. When
+// it ends, so does the caller, and the client looks for the new leader.
+func (c *Caller) endWithLeadership(t *leadership.Leadership) {
+	if c.stopLeadershipWatch == nil {
+		c.stopLeadershipWatch = t.AfterEnd(func() {
 			probe.Reached(probe.ServeStreamsOfALeadershipEnded)
-			c.server.clocks.Mono.AfterFunc(farewell, func() { c.out.end(errLeadershipOver) })
+			c.server.clocks.Mono.AfterFunc(drainTimeout, func() { c.out.end(errLeadershipOver) })
 		})
 	}
 }
@@ -106,7 +106,7 @@ func (s *Server) track(r *relay) {
 	s.mu.Lock()
 	s.relays[r] = struct{}{}
 	s.mu.Unlock()
-	if s.misled(r) { // LeadershipChanged may have run before
+	if s.leaderMoved(r) { // LeadershipChanged may have run before
 		r.close()
 	}
 }

@@ -15,9 +15,9 @@ const (
 )
 
 func explain(q *request) {
-	v, most := q.view, int(q.frame.GetExplain().GetLimit())
-	if most == 0 {
-		most = defaultExplained
+	v, limit := q.view, int(q.frame.GetExplain().GetLimit())
+	if limit == 0 {
+		limit = defaultExplained
 	}
 	lock, found := v.Lock(q.path)
 	if !found {
@@ -25,30 +25,30 @@ func explain(q *request) {
 	}
 	r, at := v.RulesOf(q.path)
 	out := &lockstepv1.Explanation{Info: v.info, Rules: wire.Rules(at, r), Lock: wire.Lock(&lock, v.now, v.IsLease)}
-	var told []engine.SessionID
-	tell := func(id engine.SessionID) {
-		if id != 0 && !slices.Contains(told, id) {
-			told = append(told, id)
+	var mentioned []engine.SessionID
+	mention := func(id engine.SessionID) {
+		if id != 0 && !slices.Contains(mentioned, id) {
+			mentioned = append(mentioned, id)
 		}
 	}
 	for _, h := range lock.Holders[:min(len(lock.Holders), maxExplained)] {
-		tell(h.Session)
+		mention(h.Session)
 	}
-	explained := v.Explain(q.path, min(most, maxExplained))
+	explained := v.Explain(q.path, min(limit, maxExplained))
 	for i := range explained {
 		x := &explained[i]
 		out.Waiters = append(out.Waiters, wire.Explained(x))
-		tell(x.Waiter.Session)
+		mention(x.Waiter.Session)
 		for _, by := range x.By {
 			switch {
 			case by.Holder != nil:
-				tell(by.Holder.Session)
+				mention(by.Holder.Session)
 			case by.Ahead != nil:
-				tell(by.Ahead.Session)
+				mention(by.Ahead.Session)
 			}
 		}
 	}
-	sessions, describe := v.SessionsAt(told), q.describe()
+	sessions, describe := v.SessionsAt(mentioned), q.describe()
 	for i := range sessions {
 		out.Sessions = append(out.Sessions, describe(&sessions[i]))
 	}

@@ -84,8 +84,8 @@ func (s *Server) Recovered(ctx context.Context) bool {
 	}
 }
 
-// CaughtUp reports whether this node has had, at some instant since its start, everything that the cluster had acknowledged.
-// Until then, it asks the leader, for less than two seconds.
+// CaughtUp reports whether this node has been up to date at some point since it started. If not, it first asks the leader, which
+// takes less than two seconds.
 func (s *Server) CaughtUp() bool {
 	if since, _ := s.fresh.last(); since.mono.IsZero() {
 		s.prove()
@@ -94,9 +94,9 @@ func (s *Server) CaughtUp() bool {
 	return !since.mono.IsZero()
 }
 
-// atMost returns how old this node's state is at most, or -1, if it is no older than bound. If that is not yet proved, it
-// asks the leader first. A negative bound allows any age.
-func (s *Server) atMost(ctx context.Context, bound time.Duration) (time.Duration, *lockstepv1.Problem) {
+// ageWithin checks that this node's state is no older than bound, and asks the leader if it has no such proof yet. It returns the
+// maximum age of the state, or -1 if that is unknown. A negative bound allows any age.
+func (s *Server) ageWithin(ctx context.Context, bound time.Duration) (time.Duration, *lockstepv1.Problem) {
 	if bound < 0 && !s.Recovered(ctx) {
 		return 0, s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+
 			" does not know yet which locks are held, because it has found no leader since it was started; start a majority of the nodes")

@@ -8,33 +8,33 @@ import (
 	"lockstep/transport"
 )
 
-// A gateway holds requests before Handle and answers after it. These methods charge that to a caller from Admit.
+// A gateway uses memory and CPU time before and after Handle. These methods charge that to a Caller from Admit.
 
-// encodingByte is about how long a byte of JSON takes to write.
-const encodingByte = 20 * time.Nanosecond
+// encodeCostPerByte estimates the CPU time to encode one byte of JSON.
+const encodeCostPerByte = 20 * time.Nanosecond
 
 // Charge counts a request that never reaches Handle, such as a malformed one, towards the principal's request quota. If the quota is
 // used up, Charge pauses as Handle would, and returns a *ProblemError. It may do nothing once the caller has ended.
 func (c *Caller) Charge() error {
 	ctx := c.inbox.ctx
-	if !c.inbox.awaitTurn(ctx) {
+	if !c.inbox.lockSubmit(ctx) {
 		return nil
 	}
-	defer func() { <-c.inbox.turn }()
+	defer func() { <-c.inbox.submitLock }()
 	c.countRequest(c.server.clocks.Mono.Now())
 	q := &request{Caller: c, ctx: ctx, row: unknown}
-	problem := q.hasty()
+	problem := q.checkQuota()
 	if problem == nil {
 		return nil
 	}
 	c.pause = pauseAfterRefusal
-	c.rest(ctx)
+	c.backOff(ctx)
 	return &ProblemError{problem}
 }
 
-// Hold charges for more bytes of unfinished requests, or returns a *ProblemError. A negative number gives bytes back, also if the
-// caller has ended.
-func (c *Caller) Hold(bytes int) error {
+// Reserve charges the principal for the memory of unfinished requests. It returns a *ProblemError if that exceeds the principal's
+// share. A negative number releases memory, and never fails, even after the caller has ended.
+func (c *Caller) Reserve(bytes int) error {
 	if bytes <= 0 {
 		c.conn.account.Add(share.Frames, int64(bytes))
 	} else if err := c.conn.account.Take(share.Frames, int64(bytes)); err != nil {
@@ -43,18 +43,18 @@ func (c *Caller) Hold(bytes int) error {
 	return nil
 }
 
-// Decoding delays a large request before it is decoded, as a stream would.
-func (c *Caller) Decoding(ctx context.Context, bytes int) {
+// WaitToDecode blocks until the principal's rate limit for large requests admits this many bytes, or until ctx ends.
+func (c *Caller) WaitToDecode(ctx context.Context, bytes int) {
 	if bytes > transport.OrdinaryFrame {
 		c.server.sleep(ctx, c.conn.account.Arrive(bytes, c.server.clocks.Mono.Now()))
 	}
 }
 
-// Sending counts an encoded answer while send runs. It returns a *ProblemError without calling send if the principal leaves too
-// much unread.
+// Sending charges the principal for an encoded answer while send runs. If the principal has too many unread answers, it returns
+// a *ProblemError and does not call send.
 func (c *Caller) Sending(bytes int, send func()) error {
 	if account := c.conn.account; bytes > transport.OrdinaryFrame {
-		account.Worked(time.Duration(bytes)*encodingByte, 0, c.server.clocks.Mono.Now())
+		account.Worked(time.Duration(bytes)*encodeCostPerByte, 0, c.server.clocks.Mono.Now())
 		if err := account.Take(share.Answers, int64(bytes)); err != nil {
 			return &ProblemError{exhausted(err)}
 		}
@@ -64,10 +64,10 @@ func (c *Caller) Sending(bytes int, send func()) error {
 	return nil
 }
 
-// Work calls work, which leads to no request and returns what it has cost. Before that, it waits for earlier calls of the principal,
-// and while the principal has had more than its share. Operators have a share, too. Work returns false if ctx or the caller ends first.
+// Work runs a task that no request accounts for, and charges the CPU time that the task returns. A principal runs one task at a
+// time, and waits while it is over its share, even if it is an operator. Work returns false if ctx or the caller ends first.
 func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
-	ctx, cancel := c.Within(ctx)
+	ctx, cancel := c.Context(ctx)
 	defer cancel()
 	account, clock := c.conn.account, c.server.clocks.Mono
 	select {
@@ -85,8 +85,8 @@ func (c *Caller) Work(ctx context.Context, work func() time.Duration) bool {
 	return true
 }
 
-// IgnoreEvents says that nobody will call Next. It must be called before the first request.
-func (c *Caller) IgnoreEvents() { c.inbox.deaf = true }
+// IgnoreEvents discards the caller's events, for gateways that never call Next. It must be called before the first request.
+func (c *Caller) IgnoreEvents() { c.inbox.dropEvents = true }
 
 // Ended reports whether the caller has ended.
 func (c *Caller) Ended() bool { return c.inbox.ctx.Err() != nil }

@@ -12,13 +12,13 @@ import (
 	"lockstep/transport"
 )
 
-// Admit returns a Caller for a client that has proved by another protocol that it is peer. The Caller counts as one
-// connection of its principal until it ends, and Close must follow. Admit returns a *ProblemError if the principal has too many
-// connections, if its certificate is revoked, and if the node stops.
+// Admit returns a Caller for a client that a gateway has authenticated as peer. The Caller counts as one connection of its
+// principal, and must be closed. Admit returns a *ProblemError if the principal has too many connections, if its credentials are
+// revoked, or if the node is stopping.
 //
-// A Caller ends where a stream would: when the leader changes, when its certificate is revoked, when it leaves 8 MiB of events
-// unread, and when the node stops. Its sessions go on. The client needs a new Caller then, binds them again, and repeats the
-// requests that have no answer.
+// Like a stream, a Caller ends when the leader changes, when its credentials are revoked, when it leaves 8 MiB of events unread,
+// or when the node stops. Its sessions survive. The client then needs a new Caller, binds them again, and repeats its unanswered
+// requests.
 func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	in := newInbox(peer)
 	account, leave, refused := s.peers.Admit(in)
@@ -27,9 +27,9 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 	}
 	c := s.newCaller(s.conns.enter(connKey{number: s.admitted.Add(1), principal: peer.Principal}, peer, account), in)
 	c.inbox = in
-	in.held = unread(account)
+	in.onResize = unread(account)
 	context.AfterFunc(in.ctx, func() {
-		in.turn <- struct{}{} // forever
+		in.submitLock <- struct{}{} // never released: nothing may be submitted after leave
 		c.leave()
 		in.drop()
 		leave()
@@ -51,15 +51,15 @@ func (s *Server) Admit(peer transport.Peer) (*Caller, error) {
 // may have taken effect. It takes effect only once if a caller that has bound its session repeats it with the same header; see Retry.
 func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame) (*lockstepv1.NodeFrame, error) {
 	in := caller.inbox
-	if ctx.Done() == nil { // the same, but cheaper
+	if ctx.Done() == nil { // ctx is never canceled, so no derived context is needed
 		ctx = in.ctx
-	} else if ctx.Value(withinKey{}) != caller {
+	} else if ctx.Value(callerKey{}) != caller {
 		var cancel context.CancelFunc
-		ctx, cancel = caller.Within(ctx)
+		ctx, cancel = caller.Context(ctx)
 		defer cancel()
 	}
 	a := in.expect(request)
-	if err := caller.hand(ctx, a.request); err != nil {
+	if err := caller.submitFromGateway(ctx, a.request); err != nil {
 		in.collect(a)
 		return nil, err
 	}
@@ -70,18 +70,19 @@ func Handle(ctx context.Context, caller *Caller, request *lockstepv1.ClientFrame
 	switch answer := in.collect(a); {
 	case answer != nil && answer.GetProblem() == nil:
 		return answer, nil
-	case ctx.Err() != nil: // a problem may only be its consequence
+	case ctx.Err() != nil: // any problem may just be a consequence of the cancellation
 		return nil, context.Cause(ctx)
 	default:
 		return nil, &ProblemError{answer.GetProblem()}
 	}
 }
 
-type withinKey struct{}
+type callerKey struct{}
 
-// Within returns a context that also ends with a caller from Admit. Its cause then wraps ErrEnded. Handle is faster with such a context.
-func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, withinKey{}, c))
+// Context derives a context that is also canceled when the caller ends, with a cause that wraps ErrEnded. The caller must be from
+// Admit. Passing the context to Handle saves deriving one for each request.
+func (c *Caller) Context(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(context.WithValue(ctx, callerKey{}, c))
 	if err := c.inbox.Err(); err != nil { // AfterFunc would let a request begin first
 		cancel(err)
 	}
@@ -92,9 +93,9 @@ func (c *Caller) Within(ctx context.Context) (context.Context, context.CancelFun
 	}
 }
 
-// hand limits and charges a request like a frame from a stream, and submits it. It encodes the request once: the encoding validates
-// the strings and gives the size, and a follower relays it.
-func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
+// submitFromGateway limits and charges a request like a frame from a stream, and submits it. It encodes the request once:
+// the encoding validates the strings and gives the size, and a follower relays it.
+func (c *Caller) submitFromGateway(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	payload, err := transport.AppendMessage(nil, f)
 	if err != nil {
 		return &ProblemError{invalid("invalid request: %v", err)}
@@ -108,9 +109,9 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 		return &ProblemError{exhausted(err)}
 	}
 	defer account.Add(share.Frames, -int64(len(payload)))
-	c.Decoding(ctx, len(payload))
-	if c.inbox.awaitTurn(ctx) {
-		defer func() { <-c.inbox.turn }()
+	c.WaitToDecode(ctx, len(payload))
+	if c.inbox.lockSubmit(ctx) {
+		defer func() { <-c.inbox.submitLock }()
 	}
 	if err := cmp.Or(context.Cause(ctx), c.inbox.Err()); err != nil {
 		return err
@@ -122,10 +123,11 @@ func (c *Caller) hand(ctx context.Context, f *lockstepv1.ClientFrame) error {
 	return nil
 }
 
-// Next waits for the next events of a session that the caller has opened, bound or taken over last. They come in the order of the
-// log, and those before an answer's position are there when Handle returns it. One goroutine at a time may call Next. The error
-// is the cause of ctx, or wraps ErrEnded. Events may be lost then: GetSession tells a new Caller the state. The same applies after
-// events that are Interrupted, because another caller has bound their session.
+// Next waits for the next events of a session that this caller was the last to open, bind or take over. Events arrive in log
+// order, and those before an answer's position are available when Handle returns it. Only one goroutine at a time may call Next.
+//
+// The error is the cause of ctx, or wraps ErrEnded. Events may then be lost, and a new Caller must read the state with
+// GetSession. The same applies after events marked Interrupted, which means that another caller has bound the session.
 func (c *Caller) Next(ctx context.Context) (*lockstepv1.SessionEvents, error) {
 	for {
 		if events := c.inbox.take(); events != nil {
@@ -141,5 +143,5 @@ func (c *Caller) Next(ctx context.Context) (*lockstepv1.SessionEvents, error) {
 	}
 }
 
-// Close ends the caller without waiting. Its sessions go on. It may be called more than once, from any goroutine.
+// Close ends the caller without waiting. Its sessions survive. It may be called more than once, from any goroutine.
 func (c *Caller) Close() { c.inbox.Close("it was closed") }

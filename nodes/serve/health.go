@@ -8,36 +8,34 @@ import (
 )
 
 const (
-	// lossMatters is how long a status mentions records that the audit log lacks.
-	lossMatters = 24 * time.Hour
-	// measureTimeout bounds how long a status waits for the answers of the other nodes if there is no leader. Healthy
-	// nodes answer before.
+	// auditLossWindow is how long the status reports lost audit records.
+	auditLossWindow = 24 * time.Hour
+	// measureTimeout limits how long the status waits for the other nodes while there is no leader. Healthy nodes answer sooner.
 	measureTimeout = 3 * time.Second
 )
 
-// measureEvery is the shortest time between two measurements.
-const measureEvery = time.Second
+// measureInterval is the shortest time between two measurements.
+const measureInterval = time.Second
 
-// health is what a node has found out about its surroundings.
+// health holds a node's measurements for its status.
 type health struct {
 	mu sync.Mutex
 	// measured is when the last measurement began, and done is closed when it has ended.
 	measured time.Time
 	done     chan struct{}
-	// distances has the latest round trip to each voter that answers.
-	distances map[string]time.Duration
-	// lost is how many records the audit log lacked at the last look, and lostAt when the number had changed.
+	// roundTrips holds the latest round-trip time to each voter that answers.
+	roundTrips map[string]time.Duration
+	// lost is the number of lost audit records at the last check, and lostAt is when that number last changed.
 	lost   uint64
 	lostAt time.Time
 }
 
-// measure asks the other voters, and notes how long their answers take. The returned channel is closed when all have
-// answered, or cannot.
+// measure measures the round-trip time to the other voters. The returned channel is closed when all have answered or failed.
 func (s *Server) measure() <-chan struct{} {
 	h, now := &s.health, s.clocks.Mono.Now()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.done != nil && now.Sub(h.measured) < measureEvery {
+	if h.done != nil && now.Sub(h.measured) < measureInterval {
 		return h.done
 	}
 	done := make(chan struct{})
@@ -69,7 +67,7 @@ func (s *Server) measure() <-chan struct{} {
 	return done
 }
 
-// await waits for the channel, but not for long.
+// await waits until done is closed, for at most measureTimeout.
 func (s *Server) await(done <-chan struct{}) {
 	timer := s.clocks.Mono.NewTimer(measureTimeout)
 	defer timer.Stop()
@@ -92,13 +90,13 @@ func (s *Server) ask(node string, answered func(took time.Duration, ok bool)) {
 func (h *health) note(node string, took time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.distances == nil {
-		h.distances = map[string]time.Duration{}
+	if h.roundTrips == nil {
+		h.roundTrips = map[string]time.Duration{}
 	}
-	h.distances[node] = took
+	h.roundTrips[node] = took
 }
 
-// describeHealth adds to a status what the node knows about its disk, its audit log, and the distances to other nodes.
+// describeHealth adds the free disk space, lost audit records and round-trip times to a status.
 func (s *Server) describeHealth(st *lockstepv1.Status) {
 	if s.diskFree != nil {
 		st.DiskFree = s.diskFree()
@@ -111,11 +109,11 @@ func (s *Server) describeHealth(st *lockstepv1.Status) {
 	if lost > h.lost {
 		h.lost, h.lostAt = lost, now
 	}
-	if lost > 0 && now.Sub(h.lostAt) < lossMatters {
+	if lost > 0 && now.Sub(h.lostAt) < auditLossWindow {
 		st.AuditLost = lost
 	}
 	for _, m := range st.GetMembers() { // in their order
-		if d := h.distances[m.GetNode()]; d > 0 {
+		if d := h.roundTrips[m.GetNode()]; d > 0 {
 			st.Distances = append(st.Distances, &lockstepv1.Distance{Node: m.GetNode(), RoundTripNs: int64(d)})
 		}
 	}

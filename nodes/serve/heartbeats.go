@@ -18,11 +18,11 @@ import (
 // heartbeat.
 const maxHeartbeats = 1024
 
-// maxBundles is how many requests of a heartbeat stream may be pending before the node stops reading from
+// maxHeartbeatBatches is how many requests of a heartbeat stream may be pending before the node stops reading from
 // it.
-const maxBundles = 64
+const maxHeartbeatBatches = 64
 
-// bytesPerHeartbeat is more than a heartbeat takes in a frame. A longer frame counts for more heartbeats than it has.
+// bytesPerHeartbeat exceeds the encoded size of a heartbeat. A padded frame is therefore charged by its length.
 const bytesPerHeartbeat = 20
 
 // heartbeatBytes bounds the unsent data for a heartbeat stream.
@@ -37,7 +37,7 @@ func checkHeartbeats(f *lockstepv1.ClientFrame) string {
 
 // pings reports whether the request only asks whether this node still runs.
 func (q *request) pings() bool {
-	return q.row.cost == beats && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
+	return q.row.cost == heartbeatQuota && len(q.frame.GetSendHeartbeats().GetHeartbeats()) == 0
 }
 
 // heartbeats replies when all heartbeats in the request are decided.
@@ -46,26 +46,27 @@ func heartbeats(q *request) {
 		q.reply(heartbeatReply(&lockstepv1.HeartbeatReply{}))
 		return
 	}
-	if !q.awaitRead() {
+	if !q.acquireReadSlot() {
 		q.Failed(quorum.ErrFull)
 		return
 	}
 	all := q.frame.GetSendHeartbeats().GetHeartbeats()
-	q.frame = nil // nobody is charged for it
-	b := &bundle{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), open: len(all)}
+	q.frame = nil // free the frame: its memory is no longer charged
+	b := &heartbeatBatch{request: q, results: make([]*lockstepv1.HeartbeatResult, len(all)), undecided: len(all)}
 	ids := make([]engine.SessionID, 0, len(all))
 	done := make([]leadership.HeartbeatDone, 0, len(all))
 	for i, h := range all {
-		id, incarnation, result := engine.SessionID(h.GetSession()), h.GetIncarnation(), &lockstepv1.HeartbeatResult{Session: h.GetSession()}
+		id, incarnation := engine.SessionID(h.GetSession()), h.GetIncarnation()
+		result := &lockstepv1.HeartbeatResult{Session: h.GetSession()}
 		b.results[i] = result
 		switch {
-		case !q.conn.maySpeak(q.leadership, id, incarnation):
+		case !q.conn.isBound(q.leadership, id, incarnation):
 			result.State = lockstepv1.HeartbeatResult_STATE_NOT_BOUND
-			b.settle(nil)
+			b.finishOne(nil)
 		case q.server.superseded(id, incarnation):
 			probe.Reached(probe.ServeHeardAnOldProcess)
 			result.State = lockstepv1.HeartbeatResult_STATE_SUPERSEDED
-			b.settle(nil)
+			b.finishOne(nil)
 		default:
 			ids = append(ids, id)
 			done = append(done, func(state expiry.State, err error) { b.decided(result, incarnation, state, err) })
@@ -88,20 +89,20 @@ func (s *Server) superseded(id engine.SessionID, incarnation uint32) (yes bool) 
 	return yes
 }
 
-// bundle collects the results of the heartbeats in one request.
-type bundle struct {
+// heartbeatBatch collects the results of the heartbeats in one request.
+type heartbeatBatch struct {
 	*request
 	results []*lockstepv1.HeartbeatResult
 
 	mu sync.Mutex
-	// open counts the undecided heartbeats. err is why the first one failed.
-	open int
-	err  error
+	// undecided counts the undecided heartbeats. err is why the first one failed.
+	undecided int
+	err       error
 }
 
 // decided fills in the result for one session. It reads the session's state now, after the
 // heartbeat took effect.
-func (b *bundle) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state expiry.State, err error) {
+func (b *heartbeatBatch) decided(result *lockstepv1.HeartbeatResult, incarnation uint32, state expiry.State, err error) {
 	switch {
 	case err == nil && state == expiry.Fine:
 		b.describe(result, incarnation)
@@ -110,10 +111,10 @@ func (b *bundle) decided(result *lockstepv1.HeartbeatResult, incarnation uint32,
 	default:
 		result.State = lockstepv1.HeartbeatResult_STATE_UNDECIDED
 	}
-	b.settle(err)
+	b.finishOne(err)
 }
 
-func (b *bundle) describe(result *lockstepv1.HeartbeatResult, incarnation uint32) {
+func (b *heartbeatBatch) describe(result *lockstepv1.HeartbeatResult, incarnation uint32) {
 	b.server.replica.Read(func(e *engine.Engine) {
 		s, ok := e.Session(engine.SessionID(result.GetSession()))
 		switch {
@@ -135,12 +136,12 @@ func (b *bundle) describe(result *lockstepv1.HeartbeatResult, incarnation uint32
 	})
 }
 
-func (b *bundle) settle(err error) {
+func (b *heartbeatBatch) finishOne(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = cmp.Or(b.err, err)
-	b.open--
-	if b.open > 0 {
+	b.undecided--
+	if b.undecided > 0 {
 		return
 	}
 	if b.err != nil {

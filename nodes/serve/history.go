@@ -19,7 +19,7 @@ import (
 // answer earlier.
 const historyTimeout = 4 * time.Second
 
-// note adds to the audit log what is not in the replicated log.
+// note writes an audit record for something that is not in the replicated log.
 func (s *Server) note(r audit.Record) {
 	if s.audit != nil {
 		s.audit.Note(r)
@@ -72,9 +72,9 @@ func listHistory(q *request) {
 	})
 }
 
-// lacksRights returns nil if this node can say who has which rights. After a start, a node may lack the access
+// checkACLKnown returns nil if this node can say who has which rights. After a start, a node may lack the access
 // control list until a leader tells it which entries are committed.
-func (s *Server) lacksRights() *lockstepv1.Problem {
+func (s *Server) checkACLKnown() *lockstepv1.Problem {
 	if s.CaughtUp() || s.ACL() != nil {
 		return nil
 	}
@@ -82,19 +82,18 @@ func (s *Server) lacksRights() *lockstepv1.Problem {
 		"because it has not found a leader since it started; ask another node, or read the files of its audit log")
 }
 
-// searched is one node's answer.
-type searched struct {
+// searchResult is one node's answer.
+type searchResult struct {
 	node    string
 	found   audit.Found
 	problem string
 }
 
-// searchAll searches the audit logs of all nodes. It calls answer once, at the latest when the client wants an answer. It
-// returns when all nodes have finished, also if the client has gone: otherwise clients that do not wait could keep the other
-// nodes busy, and operators would find no room there.
+// searchAll searches the audit logs of all nodes. It calls answer once, by the client's deadline. It returns only when all nodes
+// have finished or timed out, even if the client is gone. Otherwise clients that do not wait could overload the other nodes.
 func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q audit.Query, answer func(*lockstepv1.History)) {
 	nodes := s.nodes()
-	answers := make(chan searched, len(nodes)+1)
+	answers := make(chan searchResult, len(nodes)+1)
 	asked := map[string]bool{s.id.Node: true}
 	for _, member := range nodes {
 		node := member.GetNode()
@@ -103,7 +102,7 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 		}
 		asked[node] = true
 		s.asker.Ask(node, &lockstepv1.PeerRequest{Body: &lockstepv1.PeerRequest_History{History: m}}, func(r *lockstepv1.PeerReply) {
-			answer := searched{node: node, problem: r.GetProblem().GetDetail()}
+			answer := searchResult{node: node, problem: r.GetProblem().GetDetail()}
 			answer.found = audit.FromAnswer(r.GetHistory())
 			if r.GetHistory() == nil && answer.problem == "" {
 				answer.problem = "it did not answer"
@@ -111,7 +110,7 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 			answers <- answer
 		})
 	}
-	own := searched{node: s.id.Node}
+	own := searchResult{node: s.id.Node}
 	own.found, own.problem = s.search(ctx, q)
 	answers <- own
 
@@ -122,7 +121,7 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 	early, last := s.clocks.Mono.NewTimer(wait), s.clocks.Mono.NewTimer(historyTimeout)
 	defer early.Stop()
 	defer last.Stop()
-	got := map[string]searched{}
+	got := map[string]searchResult{}
 	tell := sync.OnceFunc(func() { answer(merged(nodes, got, own.node, q.Limit)) })
 	defer tell()
 	for len(got) < len(asked) {
@@ -138,7 +137,7 @@ func (s *Server) searchAll(ctx context.Context, m *lockstepv1.ListHistory, q aud
 }
 
 // merged combines the answers in the order of the members, so that equal answers give equal results.
-func merged(members []*lockstepv1.Member, got map[string]searched, own string, limit int) *lockstepv1.History {
+func merged(members []*lockstepv1.Member, got map[string]searchResult, own string, limit int) *lockstepv1.History {
 	var found []audit.Found
 	var sources []*lockstepv1.HistorySource
 	add := func(node string) {
@@ -188,8 +187,8 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 	go func() {
 		defer func() {
 			if bug := recover(); bug != nil {
-				s.Survived("", bug)
-				done(nil, invalid("it met a bug, which it has logged"))
+				s.ReportPanic("", bug)
+				done(nil, invalid("it hit a bug, which it has logged"))
 			}
 		}()
 		found, problem := s.search(ctx, q)
@@ -201,8 +200,8 @@ func (s *Server) History(ctx context.Context, m *lockstepv1.ListHistory, done fu
 	}()
 }
 
-// described formats a membership change for the audit log.
-func described(c *lockstepv1.ChangeMember) string {
+// formatChange formats a membership change for the audit log.
+func formatChange(c *lockstepv1.ChangeMember) string {
 	change := strings.ToLower(strings.TrimPrefix(c.GetChange().String(), "CHANGE_"))
 	if c.GetOld() != "" {
 		change += " " + c.GetOld() + " ->"

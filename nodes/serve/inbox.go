@@ -13,50 +13,50 @@ import (
 	"lockstep/transport"
 )
 
-// inbox is the outlet of a caller without a stream. It passes each answer to the call of Handle that waits for it, and keeps
-// events for Next.
+// inbox is the sink of a Caller from Admit. It passes each answer to the Handle call that waits for it, and queues events for Next.
 type inbox struct {
 	peer transport.Peer
 	// ctx ends with the caller.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	// turn holds an element while a goroutine submits a request. It is not a mutex because callers may give up.
-	turn chan struct{}
+	// submitLock is held while a goroutine submits a request. It is a channel, not a mutex, so that waiting for it can be canceled.
+	submitLock chan struct{}
 	// arrived holds one signal: there may be events.
 	arrived chan struct{}
-	// held is told by how many bytes the events grow or shrink.
-	held func(change int)
-	// deaf is set if events are dropped.
-	deaf bool
+	// onResize is called with each change in the size of events, in bytes.
+	onResize func(change int)
+	// dropEvents is set if events are dropped.
+	dropEvents bool
 
+	// mu guards the fields below. last is the last request ID, and bytes is the encoded size of events.
 	mu      sync.Mutex
 	last    uint64
-	waiting map[uint64]*awaited
+	waiting map[uint64]*pendingCall
 	events  []*lockstepv1.SessionEvents
 	bytes   int
 }
 
-// awaited is a request whose answer Handle waits for. answered holds a signal when that is there.
-type awaited struct {
+// pendingCall is a request for which Handle is waiting. answered is signaled once answer is set.
+type pendingCall struct {
 	request  *lockstepv1.ClientFrame
 	answer   *lockstepv1.NodeFrame
 	answered chan struct{}
 }
 
 var (
-	_ outlet       = (*inbox)(nil)
+	_ sink         = (*inbox)(nil)
 	_ peers.Client = (*inbox)(nil)
 )
 
 func newInbox(peer transport.Peer) *inbox {
-	in := &inbox{peer: peer, turn: make(chan struct{}, 1), arrived: make(chan struct{}, 1), waiting: map[uint64]*awaited{}}
+	in := &inbox{peer: peer, submitLock: make(chan struct{}, 1), arrived: make(chan struct{}, 1), waiting: map[uint64]*pendingCall{}}
 	in.ctx, in.cancel = context.WithCancelCause(context.Background())
 	return in
 }
 
-// expect gives a request its ID. collect must follow.
-func (in *inbox) expect(request *lockstepv1.ClientFrame) *awaited {
-	a := &awaited{answered: make(chan struct{}, 1)}
+// expect assigns an ID to a request, and registers it. The caller must call collect.
+func (in *inbox) expect(request *lockstepv1.ClientFrame) *pendingCall {
+	a := &pendingCall{answered: make(chan struct{}, 1)}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.last++
@@ -66,29 +66,29 @@ func (in *inbox) expect(request *lockstepv1.ClientFrame) *awaited {
 }
 
 // collect returns the answer to a request, or nil. An answer that comes later is dropped.
-func (in *inbox) collect(a *awaited) *lockstepv1.NodeFrame {
+func (in *inbox) collect(a *pendingCall) *lockstepv1.NodeFrame {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	delete(in.waiting, a.request.GetId())
 	return a.answer
 }
 
-// awaitTurn reports whether the caller has got the turn before ctx has ended.
-func (in *inbox) awaitTurn(ctx context.Context) bool {
+// lockSubmit acquires submitLock. It returns false if ctx ends first.
+func (in *inbox) lockSubmit(ctx context.Context) bool {
 	select {
-	case in.turn <- struct{}{}: // cheaper without a second case
+	case in.submitLock <- struct{}{}: // cheaper without a second case
 		return true
 	default:
 	}
 	select {
-	case in.turn <- struct{}{}:
+	case in.submitLock <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-// TryEnqueueMessage implements outlet.
+// TryEnqueueMessage implements sink.
 func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 	f := frame.(*lockstepv1.NodeFrame)
 	in.mu.Lock()
@@ -101,10 +101,10 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 		a.answered <- struct{}{}
 	}
 	events := f.GetSessionEvents()
-	if events == nil || in.deaf {
+	if events == nil || in.dropEvents {
 		return nil
 	}
-	if in.bytes >= answerBytes {
+	if in.bytes >= maxUnsentBytes {
 		return transport.ErrFull
 	}
 	in.events = append(in.events, events)
@@ -116,7 +116,7 @@ func (in *inbox) TryEnqueueMessage(frame proto.Message) error {
 	return nil
 }
 
-// TryEnqueue implements outlet.
+// TryEnqueue implements sink.
 func (in *inbox) TryEnqueue(payload []byte) error {
 	f := new(lockstepv1.NodeFrame)
 	if err := transport.DecodeMessage(payload, f); err != nil {
@@ -148,17 +148,17 @@ func (in *inbox) drop() {
 
 func (in *inbox) grow(bytes int) {
 	in.bytes += bytes
-	in.held(bytes)
+	in.onResize(bytes)
 }
 
-// Pending implements outlet.
+// Pending implements sink.
 func (in *inbox) Pending() int {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.bytes
 }
 
-// Err implements outlet.
+// Err implements sink.
 func (in *inbox) Err() error { return context.Cause(in.ctx) }
 
 func (in *inbox) end(why error) { in.cancel(fmt.Errorf("%w: %w", ErrEnded, why)) }

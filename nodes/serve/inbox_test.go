@@ -16,16 +16,16 @@ import (
 func TestCallerThatReadsNoEventsIsCutOff(t *testing.T) {
 	shares, in := share.New(share.DefaultLimits(), nobody), newInbox(transport.Peer{Principal: "p"})
 	account := shares.Enter("p")
-	in.held = unread(account)
+	in.onResize = unread(account)
 	c := (&Server{logger: slog.New(slog.DiscardHandler)}).newCaller(&conn{account: account}, in)
-	events := &lockstepv1.SessionEvents{Events: []*lockstepv1.Event{{Path: strings.Repeat("x", answerBytes/8)}}}
+	events := &lockstepv1.SessionEvents{Events: []*lockstepv1.Event{{Path: strings.Repeat("x", maxUnsentBytes/8)}}}
 	for range 9 {
 		require.NoError(t, in.Err())
 		c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionEvents{SessionEvents: events}})
 	}
 	require.ErrorIs(t, in.Err(), ErrEnded)
 	require.ErrorIs(t, in.Err(), errSlowReader)
-	assert.Greater(t, shares.Usage(share.Answers).Used, int64(answerBytes))
+	assert.Greater(t, shares.Usage(share.Answers).Used, int64(maxUnsentBytes))
 	in.drop()
 	assert.Zero(t, shares.Usage(share.Answers).Used)
 }

@@ -13,17 +13,17 @@ import (
 // one key only the first. It answers the others from a linearizable read. Safety does not depend on this choice: the engine
 // checks each condition again.
 
-// keysHash returns the hash by which the engine knows a ChangeKeys. No lease and no request of another principal has
-// the same: see leaseHash.
+// keysHash returns the hash that identifies a ChangeKeys in the engine. It cannot collide with a lease's, or with that of
+// another principal's request; see leaseHash.
 func (q *request) keysHash() [32]byte {
-	var room [128]byte
-	own := append(append(append(room[:0], OwnSecret+"\x00"...), q.Principal()...), 0)
+	var buf [128]byte
+	own := append(append(append(buf[:0], OwnSecret+"\x00"...), q.Principal()...), 0)
 	return hashSecret(append(own, q.frame.GetChangeKeys().GetSecret()...))
 }
 
 func checkKeys(f *lockstepv1.ClientFrame) string {
 	if n := len(f.GetChangeKeys().GetSecret()); n < minSecret || n > maxLeaseSecret {
-		return fmt.Sprintf("the request's secret has %d bytes: it takes %d to %d", n, minSecret, maxLeaseSecret)
+		return fmt.Sprintf("the request's secret has %d bytes: it needs %d to %d", n, minSecret, maxLeaseSecret)
 	}
 	return ""
 }
@@ -32,13 +32,13 @@ func checkKeys(f *lockstepv1.ClientFrame) string {
 type keyChange struct {
 	*request
 	keys *engine.ChangeKeys
-	// done is closed at the outcome. It is nil while nobody waits for that. keyLines.mu guards it.
+	// done is closed when the change has an outcome. It is nil until someone waits for it. keyQueues.mu guards it.
 	done chan struct{}
-	// mayStand is set for the attempt of a poller that fails only because the key is taken.
-	mayStand bool
-	// called ends its stand in a line, and says whether it is proposed.
-	called chan bool
-	// checked is set if it has had its quorum check meanwhile.
+	// mayQueue is set for the attempt of a poller that fails only because the key is taken.
+	mayQueue bool
+	// dequeued receives a value when the attempt leaves its queue: true if it was proposed.
+	dequeued chan bool
+	// checked is set if a quorum check completed while the attempt was queued.
 	checked atomic.Bool
 }
 
@@ -50,31 +50,32 @@ func changeKeys(q *request) {
 			return
 		}
 	}
-	q.beside(func() {
-		defer q.survive()
-		if c.mayStand && c.stand() {
+	q.runAsync(func() {
+		defer q.recoverPanic()
+		if c.mayQueue && c.waitInQueue() {
 			return
 		}
-		if known || q.understood(engine.KindChangeKeys) {
+		if known || q.checkSupported(engine.KindChangeKeys) {
 			c.afterQuorumCheck()
 		}
 	})
 }
 
-// stand lets an attempt stand in the line of its key, if that has one. It reports whether somebody else has proposed the attempt.
-func (c *keyChange) stand() (proposed bool) {
-	l := c.server.lines.join(c)
+// waitInQueue waits in the key's queue, if it has one. It reports whether another goroutine has proposed the attempt.
+func (c *keyChange) waitInQueue() (proposed bool) {
+	l := c.server.keyQueues.join(c)
 	if l == nil {
 		return false
 	}
-	c.leadership.Confirm(false /* urgent */, func(readIndex uint64, err error) { // the next commit does it for nothing
+	c.leadership.Confirm(false /* urgent */, func(readIndex uint64, err error) { // the next commit confirms the leadership at no extra cost
 		if err == nil {
 			c.server.replica.WhenReached(readIndex, func() { c.checked.Store(true) })
 		}
 	})
-	return c.server.lines.await(c, l)
+	return c.server.keyQueues.await(c, l)
 }
 
+// afterQuorumCheck answers from a linearizable read, or proposes the change if it can succeed by then.
 func (c *keyChange) afterQuorumCheck() {
 	if !c.checked.Load() || !c.leadership.Valid() {
 		if problem := c.linearizable(); problem != nil {
@@ -106,9 +107,9 @@ func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 		var needsLog bool
 		answer, needsLog = e.Foresee(c.keys)
 		if needsLog {
-			successors, busy = c.server.lines.begin(c)
+			successors, busy = c.server.keyQueues.begin(c)
 		}
-		c.mayStand = c.polls && (answer != nil || busy != nil) && e.Admits(c.keys)
+		c.mayQueue = c.polls && (answer != nil || busy != nil) && e.Admits(c.keys)
 	})
 	if answer == nil && busy == nil {
 		proposeAll(c)
@@ -119,19 +120,19 @@ func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 
 func proposeAll(changes ...*keyChange) {
 	for _, c := range changes {
-		_ = c.proposeFor(c) // its caller has got the error
+		_ = c.proposeFor(c) // the error was already sent to the client
 	}
 }
 
 // Decided implements propose.Completion.
 func (c *keyChange) Decided(result engine.Result) {
-	proposeAll(c.server.lines.end(c, result)...)
+	proposeAll(c.server.keyQueues.end(c, result)...)
 	c.answerKeys(result)
 }
 
 // Failed implements propose.Completion.
 func (c *keyChange) Failed(err error) {
-	c.server.lines.end(c, nil)
+	c.server.keyQueues.end(c, nil)
 	c.request.Failed(err)
 }
 

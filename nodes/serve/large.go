@@ -14,22 +14,21 @@ import (
 // Listings, explanations and session states can be large, and cost a client nothing to request. The
 // node has to buffer what the client does not read.
 const (
-	// answerBytes bounds the unsent data for one stream. A client that exceeds it is disconnected.
-	answerBytes = 8 << 20
-	// smallBytes is what a stream may leave unread while its principal leaves too much unread on all its
+	// maxUnsentBytes bounds the unsent data for one stream. A client that exceeds it is disconnected.
+	maxUnsentBytes = 8 << 20
+	// slowReaderBytes is what a stream may leave unread while its principal leaves too much unread on all its
 	// streams. Beyond it, the client is disconnected.
-	smallBytes = 64 << 10
-	// pauseAfterRefusal is how long the node does not read from a stream after it has refused a request because
-	// there were too many, and pauseWithoutRoom the same for a request that found no room in memory. Both are for
-	// one stream of a principal. They are longer if several pause at once, up to longestPause.
-	pauseAfterRefusal = 10 * time.Millisecond
-	pauseWithoutRoom  = time.Second
-	longestPause      = 10 * time.Second
+	slowReaderBytes = 64 << 10
+	// pauseAfterRefusal is how long the node stops reading a stream after a request exceeded a rate limit, and pauseWithoutMemory
+	// after one exceeded the memory limit. Both grow with the number of the principal's paused streams, up to maxPause.
+	pauseAfterRefusal  = 10 * time.Millisecond
+	pauseWithoutMemory = time.Second
+	maxPause           = 10 * time.Second
 	// maxIgnored is how many such refusals in a row a relayed stream may get.
 	maxIgnored = 1000
-	// patience is how long a client may take to read the next patientBytes.
-	patience     = 15 * time.Second
-	patientBytes = 256 << 10
+	// writeTimeout is how long a client may take to read the next writeChunk.
+	writeTimeout = 15 * time.Second
+	writeChunk   = 256 << 10
 	// maxReads is how many reads of one stream may be pending before the node stops reading from
 	// it.
 	maxReads = 256
@@ -38,11 +37,11 @@ const (
 	largeSession = 1000
 )
 
-// largeAtOnce returns how many large replies the node prepares at once. They use at most half of
+// maxConcurrentLarge returns how many large replies the node prepares at once. They use at most half of
 // the processors, so that the node's other work can continue.
-func largeAtOnce() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+func maxConcurrentLarge() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
-// sleep returns false if ctx ends before.
+// sleep waits for d. It returns false if ctx ends first.
 func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return true
@@ -57,10 +56,10 @@ func (s *Server) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// afford waits until the node may work on another large answer for the principal, and returns what that counts for now. It
-// is called before the node finds out how fresh its state is: otherwise hundreds of reads would go on at the same moment, and
-// others wait for all of them. It returns false if the request ends before.
-func (q *request) afford() (counted time.Duration, goesOn bool) {
+// waitForShare waits until the principal's share of CPU time allows another large answer, and returns the estimate that it has
+// charged. It runs before the freshness check, which would otherwise release hundreds of reads at once. It returns false if the
+// request ends first.
+func (q *request) waitForShare() (counted time.Duration, ok bool) {
 	if q.operator() {
 		return 0, true
 	}
@@ -72,15 +71,15 @@ func (q *request) afford() (counted time.Duration, goesOn bool) {
 	return counted, true
 }
 
-// inTurn sends a reply that may be large. It prepares one such reply at a time per
-// caller, and largeAtOnce on the whole node, where the principals take turns. counted is from afford.
-func (q *request) inTurn(counted time.Duration) {
+// answerLarge sends a reply that may be large. The node prepares one such reply at a time per caller, and maxConcurrentLarge in total,
+// round-robin among principals. counted is the estimate from waitForShare.
+func (q *request) answerLarge(counted time.Duration) {
 	s := q.server
 	q.answering.Lock()
 	defer q.answering.Unlock()
 	operator := q.operator()
-	q.takeTurn(operator)
-	defer s.making.Release()
+	q.acquireLargeSlot(operator)
+	defer s.largeSlots.Release()
 	if !operator {
 		defer func(began time.Time) {
 			now := s.clocks.Mono.Now()
@@ -90,20 +89,20 @@ func (q *request) inTurn(counted time.Duration) {
 	switch {
 	case q.out.Err() != nil: // the client is gone
 	default:
-		if err := q.conn.account.Take(share.Answers, answerBytes); err != nil {
+		if err := q.conn.account.Take(share.Answers, maxUnsentBytes); err != nil {
 			q.fail(exhausted(err))
 			return
 		}
-		q.conn.account.Add(share.Answers, -answerBytes) // the writer counts what the answer really takes
+		q.conn.account.Add(share.Answers, -maxUnsentBytes) // the writer counts what the answer really takes
 		q.answerRead()
 	}
 }
 
-// takeTurn waits until the node may begin with a large reply. The caller must end the turn.
-func (q *request) takeTurn(operator bool) {
+// acquireLargeSlot waits until the node may prepare a large reply. The caller must release the slot.
+func (q *request) acquireLargeSlot(operator bool) {
 	s := q.server
 	for {
-		s.making.Acquire(q.Principal())
+		s.largeSlots.Acquire(q.Principal())
 		if operator {
 			return
 		}
@@ -111,7 +110,7 @@ func (q *request) takeTurn(operator bool) {
 		if behind <= 0 || q.ctx.Err() != nil {
 			return
 		}
-		s.making.Release()
+		s.largeSlots.Release()
 		s.sleep(q.ctx, behind)
 	}
 }
@@ -121,25 +120,25 @@ func unread(a *share.Account) func(change int) {
 	return func(change int) { a.Add(share.Answers, int64(change)) }
 }
 
-// greedy reports whether a client leaves much data unread on a stream while its principal leaves too much unread.
-func (c *conn) greedy(out outlet) bool {
-	return c.account.Full(share.Answers) && out.Pending() > smallBytes
+// slowReader reports whether a stream has a backlog while its principal is over its limit of unread answers.
+func (c *conn) slowReader(out sink) bool {
+	return c.account.Full(share.Answers) && out.Pending() > slowReaderBytes
 }
 
-// patient is a stream whose writes continue as long as the client keeps reading.
-type patient struct {
+// deadlineWriter is a stream whose writes continue as long as the client keeps reading.
+type deadlineWriter struct {
 	transport.Stream
 	clock clockwork.Clock
 }
 
-func (p patient) Write(data []byte) (written int, err error) {
+func (p deadlineWriter) Write(data []byte) (written int, err error) {
 	if eager, is := p.Stream.(transport.EagerWriter); is && eager.TryWrite(data) {
 		return len(data), nil
 	}
 	for err == nil && written < len(data) {
-		next := data[written:min(len(data), written+patientBytes)]
+		next := data[written:min(len(data), written+writeChunk)]
 		n := 0
-		err = p.SetWriteDeadline(p.clock.Now().Add(patience))
+		err = p.SetWriteDeadline(p.clock.Now().Add(writeTimeout))
 		if err == nil {
 			n, err = p.Stream.Write(next)
 		}

@@ -62,7 +62,7 @@ func (everybody) Operator(string) bool { return true }
 // nobody is an operator.
 func nobody(string) bool { return false }
 
-// piped is the outlet of a writer without a stream.
+// piped is the sink of a writer without a stream.
 type piped struct{ *transport.FrameWriter }
 
 func (p piped) end(why error) { p.Fail(why) }
@@ -70,8 +70,8 @@ func (p piped) end(why error) { p.Fail(why) }
 // requestOf returns a valid request of a caller.
 func requestOf(t *testing.T, c *Caller, f *lockstepv1.ClientFrame) *request {
 	t.Helper()
-	q, wrong := parsed(f, "")
-	require.Empty(t, wrong)
+	q, violation := parsed(f, "")
+	require.Empty(t, violation)
 	q.Caller = c
 	return q
 }
@@ -80,7 +80,7 @@ func TestFullLockIsToldWhole(t *testing.T) {
 	r, path, holders := fullLock(t)
 	in, out := io.Pipe()
 	s, account := &Server{replica: r, clocks: clocks.Steady()}, share.New(share.DefaultLimits(), nobody).Enter("p")
-	c := s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, answerBytes)})
+	c := s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
 	defer in.Close()
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
@@ -93,7 +93,7 @@ func TestFullLockIsToldWhole(t *testing.T) {
 		answer := new(lockstepv1.NodeFrame)
 		require.NoError(t, transport.ReadMessage(frames, answer))
 		assert.Equal(t, f.GetId(), answer.GetId())
-		assert.Less(t, proto.Size(answer), answerBytes)
+		assert.Less(t, proto.Size(answer), maxUnsentBytes)
 		locks := append(answer.GetLockList().GetLocks(), answer.GetExplanation().GetLock())
 		assert.Len(t, locks[0].GetHolders(), holders)
 	}
@@ -103,13 +103,13 @@ func TestFullLockIsToldWhole(t *testing.T) {
 // a principal until its clients have read the earlier ones. Others still get theirs.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	r, path, _ := fullLock(t)
-	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, making: share.NewFairSemaphore(largeAtOnce())}
+	s := &Server{replica: r, clocks: clocks.Steady(), operators: everybody{}, largeSlots: share.NewFairSemaphore(maxConcurrentLarge())}
 	shares := share.New(share.DefaultLimits(), nobody)
 	ask := func(principal string) *lockstepv1.Problem {
 		account := shares.Enter(principal)
 		in, out := io.Pipe()
 		t.Cleanup(func() { in.Close() })
-		c := s.newCaller(&conn{account: account}, piped{transport.NewCountedWriter(out, answerBytes, unread(account))})
+		c := s.newCaller(&conn{account: account}, piped{transport.NewCountedWriter(out, maxUnsentBytes, unread(account))})
 		q := requestOf(t, c, &lockstepv1.ClientFrame{Id: 1, Body: &lockstepv1.ClientFrame_Explain{Explain: &lockstepv1.Explain{Path: path}}})
 		answered, r := make(chan struct{}), *q.row
 		r.answer = func(q *request) {
@@ -117,7 +117,7 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 			close(answered)
 		}
 		q.row = &r
-		go q.inTurn(0)
+		go q.answerLarge(0)
 		select {
 		case <-answered:
 			return nil
@@ -125,8 +125,8 @@ func TestUnreadAnswersAreBounded(t *testing.T) {
 			return problem
 		}
 	}
-	most := share.DefaultLimits()[share.Answers]
-	shares.Enter("p").Add(share.Answers, most-2*answerBytes) // left unread on other streams
+	limit := share.DefaultLimits()[share.Answers]
+	shares.Enter("p").Add(share.Answers, limit-2*maxUnsentBytes) // left unread on other streams
 	asked := 1
 	for ; ask("p") == nil; asked++ {
 		require.Less(t, asked, 5)

@@ -18,8 +18,8 @@ import (
 const (
 	// maxLeaseSecret is more than maxSecret, because the secrets of leases are often text.
 	maxLeaseSecret = 256
-	// awaitFor is how long AwaitLease waits at most. It leaves most of engine.ClaimWithin to a caller that has to find another node.
-	awaitFor = 4 * time.Second
+	// awaitTimeout is how long AwaitLease waits at most. It leaves most of engine.ClaimWithin to a caller that has to find another node.
+	awaitTimeout = 4 * time.Second
 	// maxAwaits bounds the requests that wait for one lease. A caller needs one, and leaves one behind with each connection.
 	maxAwaits = 4
 )
@@ -38,11 +38,11 @@ func leaseSecret(f *lockstepv1.ClientFrame) []byte {
 	}
 }
 
-// OwnSecret begins the secrets of leases that count only for the principal that uses them. Others may know such a secret.
+// OwnSecret is the prefix of lease secrets that are valid only for the principal that uses them. They need not be kept from others.
 const OwnSecret = "own:"
 
-// leaseHash returns the hash by which the engine knows the request's lease. No other secret has the hash of an own one: it would begin
-// with OwnSecret, too.
+// leaseHash returns the hash that identifies the request's lease in the engine. An ordinary secret cannot imitate one with
+// OwnSecret, because it would need that prefix, too.
 func (q *request) leaseHash() [32]byte {
 	secret := leaseSecret(q.frame)
 	if bytes.HasPrefix(secret, []byte(OwnSecret)) {
@@ -57,12 +57,13 @@ func checkLease(f *lockstepv1.ClientFrame) string {
 		return "no secret is given: send the one with which the lease was acquired"
 	}
 	if n < minSecret || n > maxLeaseSecret {
-		return fmt.Sprintf("the lease's secret has %d bytes: it takes %d to %d random ones", n, minSecret, maxLeaseSecret)
+		return fmt.Sprintf("the lease's secret has %d bytes: it needs %d to %d random bytes", n, minSecret, maxLeaseSecret)
 	}
 	return ""
 }
 
-// awaits holds the requests that wait for the end of a lease's wait. Their answers are only hints, so nothing is lost with them.
+// awaits holds the AwaitLease requests, which long-poll for the end of a lease's wait. Their answers are only hints, so losing
+// one is safe.
 type awaits struct {
 	mu sync.Mutex
 	of map[engine.SessionID][]await
@@ -73,10 +74,10 @@ type await struct {
 	timer clockwork.Timer
 }
 
-// awaitLease answers when the lease waits no longer, or after awaitFor.
+// awaitLease answers when the lease stops waiting, or after awaitTimeout.
 func awaitLease(q *request) {
 	hash := q.leaseHash()
-	q.frame = nil // nobody is charged for it
+	q.frame = nil // free the frame: its memory is no longer charged
 	q.server.replica.Read(func(e *engine.Engine) {
 		if id, waits := e.WaitingLease(hash); !waits {
 			q.reply(wire.Answer(&engine.Done{}))
@@ -86,7 +87,7 @@ func awaitLease(q *request) {
 	})
 }
 
-// add lets a request wait. No entry must be applied meanwhile.
+// add registers a waiting request. No entry may be applied meanwhile.
 func (a *awaits) add(id engine.SessionID, q *request) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -99,7 +100,7 @@ func (a *awaits) add(id engine.SessionID, q *request) error {
 	if a.of == nil {
 		a.of = map[engine.SessionID][]await{}
 	}
-	a.of[id] = append(a.of[id], await{q, q.server.clocks.Mono.AfterFunc(awaitFor, func() {
+	a.of[id] = append(a.of[id], await{q, q.server.clocks.Mono.AfterFunc(awaitTimeout, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.answer(id, q)

@@ -23,17 +23,16 @@ const (
 	recordBytes = 96
 )
 
-// view is the state as a principal may see it. All answers about locks and sessions of others come from one, so that they
-// block nothing else.
+// view is a snapshot of the state, restricted to what a principal may read. Listings use one, so that they do not block the engine.
 type view struct {
 	*engine.Sight
 	now  engine.LogTime
 	info *lockstepv1.ReadInfo
 }
 
-// look returns the view for a listing. The time of the state does not advance while nothing is written, so without the
+// newView returns the view for a listing. The time of the state does not advance while nothing is written, so without the
 // leadership's clock recent grants would appear to have been held for no time.
-func (q *request) look() *view {
+func (q *request) newView() *view {
 	sight, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
 	v := &view{Sight: sight, now: sight.Time(), info: &lockstepv1.ReadInfo{
 		Node: q.server.id.Node, Position: wire.Position(after(sight.Index())),
@@ -61,9 +60,9 @@ func newPage(limit uint32) page {
 	return page{items: int(min(limit, MaxPage)), bytes: pageBytes}
 }
 
-// takes reports whether the page has space for an item with the given number of records and
+// reserve reports whether the page has space for an item with the given number of records and
 // additional bytes, and reserves that space. The first item always fits.
-func (p *page) takes(records, bytes int) bool {
+func (p *page) reserve(records, bytes int) bool {
 	if p.items <= 0 || p.bytes <= 0 {
 		return false
 	}
@@ -81,7 +80,7 @@ func listLocks(q *request) {
 		if l.Value != nil {
 			bytes += len(l.Value.Data)
 		}
-		if !page.takes(records, bytes) {
+		if !page.reserve(records, bytes) {
 			out.More = true
 			break
 		}
@@ -145,7 +144,7 @@ func listSessions(q *request) {
 		if s.Lease && m.GetWithoutLeases() {
 			continue
 		}
-		if !page.takes(1, len(s.Principal)+len(s.Label)) {
+		if !page.reserve(1, len(s.Principal)+len(s.Label)) {
 			out.More = true
 			break
 		}
@@ -163,7 +162,7 @@ func listWaiters(q *request) {
 		for i := range w.And {
 			bytes += len(w.And[i].Path)
 		}
-		if !page.takes(1+len(w.And), bytes) {
+		if !page.reserve(1+len(w.And), bytes) {
 			out.More = true
 			break
 		}
@@ -179,7 +178,7 @@ func listLeft(q *request) {
 		if m.GetPrincipal() != "" && principal != m.GetPrincipal() {
 			continue
 		}
-		if !page.takes(1, len(l.Path)+len(principal)) {
+		if !page.reserve(1, len(l.Path)+len(principal)) {
 			out.More = true
 			break
 		}

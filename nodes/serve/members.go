@@ -11,11 +11,11 @@ import (
 
 // changeMember changes the members of the cluster, and then lists them.
 func changeMember(q *request) {
-	q.beside(func() {
+	q.runAsync(func() {
 		change := q.frame.GetChangeMember()
 		made, err := q.server.members.ChangeMember(change)
 		if made { // otherwise the request was repeated, or refused
-			what := described(change)
+			what := formatChange(change)
 			if errors.Is(err, raftwire.ErrUnknownOutcome) {
 				what += ", which may not have taken effect"
 			}
@@ -24,7 +24,7 @@ func changeMember(q *request) {
 			})
 		}
 		if err != nil {
-			q.fail(q.server.unchanged(err))
+			q.fail(q.server.membershipProblem(err))
 			return
 		}
 		q.server.logger.Info("an operator changed the members",
@@ -49,12 +49,11 @@ func listMembers(q *request) {
 	q.reply(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_MemberList{MemberList: list}})
 }
 
-// hiddenDisk takes the place of a disk's ID in answers to clients that are no operators. By the ID, nodes recognise each
-// other.
+// hiddenDisk replaces a disk's ID in answers to clients that are not operators, because nodes recognize each other by that ID.
 const hiddenDisk = "hidden"
 
-// unchanged translates the error of a failed membership change.
-func (s *Server) unchanged(err error) *lockstepv1.Problem {
+// membershipProblem translates the error of a failed membership change.
+func (s *Server) membershipProblem(err error) *lockstepv1.Problem {
 	switch {
 	case errors.Is(err, raftwire.ErrNotLeader), errors.Is(err, raftwire.ErrStopped):
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, err.Error())

@@ -12,24 +12,24 @@ import (
 	"lockstep/transport"
 )
 
-// streamOutlet is the outlet of a stream.
-type streamOutlet struct {
+// streamSink is the sink of a stream.
+type streamSink struct {
 	*transport.FrameWriter
 	stream transport.Stream
 }
 
-func (o streamOutlet) end(why error) {
+func (o streamSink) end(why error) {
 	o.Fail(why)
 	o.stream.Reset()
 }
 
 // serveStream makes the caller of an ops stream or a heartbeat stream, and lets it handle the requests.
 func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
-	bytes, reads := answerBytes, maxReads
+	bytes, reads := maxUnsentBytes, maxReads
 	if in.Stream.Purpose() == transport.PurposeHeartbeat {
-		bytes, reads = heartbeatBytes, maxBundles
+		bytes, reads = heartbeatBytes, maxHeartbeatBatches
 	}
-	out := streamOutlet{in.Writers.NewWriter(patient{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
+	out := streamSink{in.Writers.NewWriter(deadlineWriter{in.Stream, s.clocks.Mono}, bytes, unread(in.Account)), in.Stream}
 	c := s.newCaller(s.enter(ctx, in), out)
 	c.purpose, c.reads = in.Stream.Purpose(), make(chan struct{}, reads)
 	ctx, gone := context.WithCancel(ctx)
@@ -45,7 +45,7 @@ func (s *Server) serveStream(ctx context.Context, in *peers.Inbound) {
 }
 
 // finish ends a stream after the error of its reader.
-func (o streamOutlet) finish(ctx context.Context, err error) {
+func (o streamSink) finish(ctx context.Context, err error) {
 	if errors.Is(err, io.EOF) || errors.Is(err, transport.ErrMalformed) || errors.Is(err, transport.ErrFrameTooLarge) ||
 		errors.As(err, new(*share.FullError)) {
 		// The client has finished, or has sent a malformed frame. Deliver the remaining replies
@@ -78,8 +78,8 @@ func (c *Caller) handleNext(ctx context.Context, frames *transport.FrameReader) 
 	}
 	if full, is := errors.AsType[*share.FullError](err); is {
 		c.problem(0, exhausted(full))
-		c.pause = pauseWithoutRoom
-		c.rest(ctx)
+		c.pause = pauseWithoutMemory
+		c.backOff(ctx)
 	}
 	if err != nil {
 		return err

@@ -14,13 +14,13 @@ import (
 // order keeps the frames for the sessions of one caller in log order.
 type order struct {
 	mu sync.Mutex
-	// asked holds the caller's commands that are on their way to the log.
-	asked map[requestKey]*request
-	// holding is set from the instant of a session's state until that is sent. held has the frames that follow it.
-	holding bool
-	held    []*lockstepv1.NodeFrame
-	// turn has an element while a state is prepared, so that at most one of them takes memory for which nobody is charged.
-	turn chan struct{}
+	// inFlight holds the caller's commands that are on their way to the log.
+	inFlight map[requestKey]*request
+	// buffering is set from the moment a session's state is captured until it is sent. buffered holds the frames that must follow it.
+	buffering bool
+	buffered  []*lockstepv1.NodeFrame
+	// stateLock is held while a state is prepared. That memory is not charged, so a caller prepares only one at a time.
+	stateLock chan struct{}
 }
 
 // requestKey identifies a request with a header, however often it is sent.
@@ -36,41 +36,41 @@ func keyOf(h *engine.Request) requestKey { return requestKey{h.Session, h.Incarn
 func (c *Caller) sendInOrder(f *lockstepv1.NodeFrame) {
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	if c.order.holding {
-		c.order.held = append(c.order.held, f)
+	if c.order.buffering {
+		c.order.buffered = append(c.order.buffered, f)
 		return
 	}
 	c.send(f)
 }
 
-// hold keeps later frames back while the caller of hold prepares and sends a state. It must have the turn, and call resume
-// without waiting for anything else.
-func (c *Caller) hold() {
+// startBuffering buffers later frames while a session's state is prepared and sent. The goroutine must hold stateLock, and must call
+// flushBuffered without blocking on anything else.
+func (c *Caller) startBuffering() {
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	c.order.holding = true
+	c.order.buffering = true
 }
 
-// roomWithin is how long frames wait for the outlet to begin with a state that fills it.
-const roomWithin = 100 * time.Millisecond
+// flushTimeout is how long buffered frames wait for space behind a state that fills the sink.
+const flushTimeout = 100 * time.Millisecond
 
-// resume sends the frames that were held. If they met a full outlet, the client would count as a slow reader, and get the same
-// state with the same result on its next connection.
-func (c *Caller) resume(ctx context.Context) {
-	for range roomWithin / time.Millisecond {
-		if c.out.Pending() < answerBytes || !c.server.sleep(ctx, time.Millisecond) {
+// flushBuffered sends the buffered frames. It first waits for space: otherwise the client would be cut off as a slow reader, and the
+// same would happen on its next connection.
+func (c *Caller) flushBuffered(ctx context.Context) {
+	for range flushTimeout / time.Millisecond {
+		if c.out.Pending() < maxUnsentBytes || !c.server.sleep(ctx, time.Millisecond) {
 			break
 		}
 	}
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	for _, f := range c.order.held {
+	for _, f := range c.order.buffered {
 		c.send(f)
 	}
-	c.order.holding, c.order.held = false, nil
+	c.order.buffering, c.order.buffered = false, nil
 }
 
-// expect lets the answer in the session's order have the request's ID.
+// expect registers the request, so that the answer that is pushed in log order carries its ID.
 func (q *request) expect() {
 	header := engine.RequestOf(q.command)
 	if header == nil {
@@ -78,14 +78,13 @@ func (q *request) expect() {
 	}
 	q.order.mu.Lock()
 	defer q.order.mu.Unlock()
-	if key := keyOf(header); q.order.asked[key] == nil {
-		q.order.asked[key], q.expected = q, true
+	if key := keyOf(header); q.order.inFlight[key] == nil {
+		q.order.inFlight[key], q.expected = q, true
 	}
 }
 
-// owed reports whether the request still needs a reply, which the caller of owed must then send. It needs none if it was
-// answered in its session's order.
-func (q *request) owed() bool {
+// claimReply reports whether the request still needs a reply, which must then be sent. It needs none if its answer was pushed in log order.
+func (q *request) claimReply() bool {
 	if !q.expected {
 		return true
 	}
@@ -96,11 +95,11 @@ func (q *request) owed() bool {
 func (c *Caller) take(key requestKey, only *request) *request {
 	c.order.mu.Lock()
 	defer c.order.mu.Unlock()
-	q := c.order.asked[key]
+	q := c.order.inFlight[key]
 	if q == nil || only != nil && q != only {
 		return nil
 	}
-	delete(c.order.asked, key)
+	delete(c.order.inFlight, key)
 	return q
 }
 
@@ -122,7 +121,7 @@ func (c *Caller) answer(header *engine.Request, result engine.Result) {
 // answerFrame returns the frame for a result, without an ID, and without what the principal may not read.
 func (c *Caller) answerFrame(session engine.SessionID, sequence uint64, result engine.Result) *lockstepv1.NodeFrame {
 	if refused, is := result.(*engine.Refused); is {
-		result = c.shown(refused)
+		result = c.redact(refused)
 	}
 	f := wire.Answer(result)
 	f.Session, f.Sequence = uint64(session), sequence

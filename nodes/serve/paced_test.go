@@ -31,10 +31,10 @@ func (noOperator) Operator(string) bool { return false }
 // paced returns a function that makes requests of one principal, each on a stream of its own.
 func paced(t *testing.T) (stream func(ctx context.Context) *request) {
 	t.Helper()
-	s := &Server{operators: noOperator{}, making: share.NewFairSemaphore(1), clocks: clocks.Steady()}
+	s := &Server{operators: noOperator{}, largeSlots: share.NewFairSemaphore(1), clocks: clocks.Steady()}
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
 	return func(ctx context.Context) *request {
-		o := &request{ctx: ctx, Caller: s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(io.Discard, answerBytes)})}
+		o := &request{ctx: ctx, Caller: s.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(io.Discard, maxUnsentBytes)})}
 		t.Cleanup(func() { o.out.end(io.ErrClosedPipe) })
 		return o
 	}
@@ -49,9 +49,9 @@ func TestLargeAnswersAreNotMadeInARow(t *testing.T) {
 			all.Go(func() {
 				o := stream(t.Context())
 				defer o.out.end(io.ErrClosedPipe)
-				counted, _ := o.afford()
+				counted, _ := o.waitForShare()
 				o.row = &row{answer: func(*request) { <-mono.After(50 * time.Millisecond) }}
-				o.inTurn(counted)
+				o.answerLarge(counted)
 			})
 		}
 		all.Wait()
@@ -71,13 +71,13 @@ func TestAnswersThatNobodyAwaitsCostNothing(t *testing.T) {
 		for range 100 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			gone := stream(ctx)
-			gone.afford()
+			gone.waitForShare()
 			gone.out.end(io.ErrClosedPipe)
 			cancel()
 		}
 		began := mono.Now()
-		_, goesOn := o.afford()
-		assert.True(t, goesOn)
+		_, ok := o.waitForShare()
+		assert.True(t, ok)
 		assert.Less(t, mono.Since(began), 10*time.Second)
 	})
 }
@@ -92,11 +92,11 @@ func TestConnectionForgetsSessionsThatAreGone(t *testing.T) {
 	shares := share.New(share.DefaultLimits(), nobody)
 	c, now := &conn{account: shares.Enter("p")}, new(leadership.Leadership)
 	r.Locked(func(e *engine.Engine) {
-		for id := range engine.SessionID(10 * manyBound) {
+		for id := range engine.SessionID(10 * minPruneSize) {
 			c.bind(e, now, id+1, 1)
 		}
 	})
-	assert.LessOrEqual(t, len(c.bound), manyBound)
+	assert.LessOrEqual(t, len(c.bound), minPruneSize)
 	assert.EqualValues(t, len(c.bound), shares.Usage(share.Bindings).Used)
-	assert.True(t, c.maySpeak(now, 1, 1), "session 1 lives")
+	assert.True(t, c.isBound(now, 1, 1), "session 1 lives")
 }

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	// byPassword stands before the password's ID in the Serial of a peer that has shown one. No certificate has such a serial number.
+	// byPassword prefixes the password's ID in the Serial of a peer that used a password. No certificate has such a serial number.
 	byPassword = "password:"
-	// proofPause is how long after a proof of freshness a refused password may cause the next one.
+	// proofPause is the minimum time between two freshness proofs that wrong passwords can cause.
 	proofPause = 50 * time.Millisecond
-	// expiryGlance is how late a caller ends at most if the time of day jumps past the expiry of its password.
-	expiryGlance = time.Minute
+	// expiryCheckInterval limits how late a caller ends if the wall clock jumps past its password's expiry.
+	expiryCheckInterval = time.Minute
 
-	wrongPassword = "the password is wrong, revoked, or not that of this user: ask an operator for one (`lockstep passwords issue`)"
+	wrongPassword = "the password is wrong, revoked, or belongs to another user: ask an operator for one (`lockstep passwords issue`)"
 )
 
-// Authenticate returns the peer that a password stands for. nodes.Node.Authenticate has the contract.
+// Authenticate returns the peer that a password identifies. See nodes.Node.Authenticate for the contract.
 func (s *Server) Authenticate(ctx context.Context, user, text, address string) (transport.Peer, error) {
 	id, ok := password.ID(text)
 	if !ok {
@@ -34,28 +34,28 @@ func (s *Server) Authenticate(ctx context.Context, user, text, address string) (
 	shown := credentials{user: user, id: id, address: address, hash: password.Hash(text)}
 	// Before its first proof, a node may have the list of an old snapshot, with passwords that were revoked long ago.
 	if since, _ := s.fresh.last(); !since.mono.IsZero() {
-		if peer, err := s.recognize(shown); err == nil {
+		if peer, err := s.verifyPassword(shown); err == nil {
 			return peer, nil
 		}
 	}
-	if err := s.learnPasswords(ctx); err != nil {
+	if err := s.refreshPasswords(ctx); err != nil {
 		return transport.Peer{}, err
 	}
-	return s.recognize(shown)
+	return s.verifyPassword(shown)
 }
 
-// credentials is what a caller has shown, and from where.
+// credentials is what a client has presented, and its address.
 type credentials struct {
 	user, id, address string
 	hash              [32]byte
 }
 
-// recognize compares credentials with the list that this node has. Only a caller that knows the password learns of its limits.
-func (s *Server) recognize(shown credentials) (transport.Peer, error) {
+// verifyPassword checks credentials against this node's list. Only a client that knows the password is told about its restrictions.
+func (s *Server) verifyPassword(shown credentials) (transport.Peer, error) {
 	list := s.ACL()
 	p := list.Password(shown.id)
 	if p == nil {
-		p = new(rights.Password) // no text has this hash
+		p = new(rights.Password) // no password has this hash
 	}
 	if subtle.ConstantTimeCompare(p.Hash[:], shown.hash[:]) != 1 || shown.user != "" && shown.user != p.Principal {
 		return transport.Peer{}, notPermitted(wrongPassword)
@@ -73,9 +73,9 @@ func notPermitted(why string) error {
 	return &ProblemError{wire.Problem(lockstepv1.Code_CODE_NOT_PERMITTED, "%s", why)}
 }
 
-// learnPasswords returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
-// so the leader's work does not grow with the number of strangers.
-func (s *Server) learnPasswords(ctx context.Context) error {
+// refreshPasswords returns nil when this node has every change that was acknowledged before the call. Callers share their proofs,
+// so the leader's work does not grow with the number of unauthenticated peers.
+func (s *Server) refreshPasswords(ctx context.Context) error {
 	began := s.clocks.Mono.Now()
 	if since, _ := s.fresh.last(); began.Sub(since.mono) < proofPause {
 		s.sleep(ctx, proofPause-began.Sub(since.mono))
@@ -88,7 +88,7 @@ func (s *Server) learnPasswords(ctx context.Context) error {
 	}
 	s.prove()
 	if since, _ := s.fresh.last(); since.mono.Before(began) {
-		// The caller may be a stranger, so the problem names no node.
+		// The caller is not authenticated, so the problem names no node.
 		return &ProblemError{&lockstepv1.Problem{
 			Code: lockstepv1.Code_CODE_NO_LEADER, RetryAfterNs: int64(proofPause),
 			Detail: "this node cannot check the password, because it reaches no leader: try again, or use another node",
@@ -97,12 +97,12 @@ func (s *Server) learnPasswords(ctx context.Context) error {
 	return nil
 }
 
-// passwordOf returns the ID of the password that a peer has shown, if it has shown one.
+// passwordOf returns the ID of the password that a peer authenticated with, if any.
 func passwordOf(peer transport.Peer) (id string, shown bool) {
 	return strings.CutPrefix(peer.Serial, byPassword)
 }
 
-// unusable returns why a peer may not use the password that it has shown, or "".
+// unusable returns why a peer may not use its password, or "".
 func (s *Server) unusable(list *rights.List, id string, peer transport.Peer) string {
 	var why string
 	switch p := list.Password(id); {
@@ -129,7 +129,7 @@ func (s *Server) endWithPassword(in *inbox, id string) {
 			in.Close(why)
 			return
 		}
-		wait := expiryGlance
+		wait := expiryCheckInterval
 		if expires := known.Password(id).Expires; expires != 0 {
 			wait = min(wait, time.Unix(expires, 0).Sub(s.clocks.Wall()))
 		}

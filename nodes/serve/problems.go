@@ -38,7 +38,7 @@ func (s *Server) problem(err error) *lockstepv1.Problem {
 	}
 }
 
-// exhausted says that the client's principal uses as much of something as it may.
+// exhausted returns the problem for a principal that has reached a limit.
 func exhausted(err error) *lockstepv1.Problem {
 	return &lockstepv1.Problem{Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(retryWhenFull), Detail: err.Error()}
 }

@@ -16,7 +16,7 @@ import (
 type pushes struct {
 	mu        sync.Mutex
 	receivers map[engine.SessionID]*receiver
-	// pending lists the receivers that have had events in the present entry.
+	// pending lists the receivers that have had events in the current entry.
 	pending []*receiver
 }
 
@@ -24,11 +24,11 @@ type pushes struct {
 type receiver struct {
 	*Caller
 	incarnation uint32
-	// events holds events of the present entry that are not sent yet, or nil.
+	// events holds events of the current entry that are not sent yet, or nil.
 	events *lockstepv1.SessionEvents
 }
 
-// add makes c the receiver of a session. No entry must be applied meanwhile.
+// add makes c the receiver of a session. No entry may be applied meanwhile.
 func (p *pushes) add(id engine.SessionID, incarnation uint32, c *Caller) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +120,7 @@ func (p *pushes) applied(a *replica.Applied) {
 
 // collect adds an event to the next frame of its session.
 func (p *pushes) collect(ev *engine.Event) {
-	if !untold(ev) {
+	if !needsPush(ev) {
 		return
 	}
 	r := p.receivers[ev.Session]
@@ -150,10 +150,10 @@ func (r *receiver) interrupt(id engine.SessionID) {
 	r.flush()
 }
 
-// untold reports whether an event tells its session more than the reply to the request that caused
+// needsPush reports whether an event tells its session more than the reply to the request that caused
 // it. Replies already contain the effects of a session's own requests, and sending them twice would
 // double the traffic of every acquire.
-func untold(ev *engine.Event) bool {
+func needsPush(ev *engine.Event) bool {
 	switch ev.Kind { //nolint:exhaustive // TestEveryEventIsSentOrToldOtherwise lists the others
 	case engine.EventGranted, engine.EventConverted:
 		return ev.Waiter != 0

@@ -19,9 +19,9 @@ import (
 	"lockstep/transport"
 )
 
-// tape is an outlet that describes its frames.
+// tape is an sink that describes its frames.
 type tape struct {
-	outlet
+	sink
 	frames []string
 }
 
@@ -99,7 +99,7 @@ func TestAnswersAndEventsLeaveInLogOrder(t *testing.T) {
 	first.Decided(&engine.Done{})
 	second.Failed(errLeadershipOver)
 	assert.Equal(t, []string{"events 1 2", "answer to 1 with ID 11", "events 3", "answer to 2 with ID 12", "events 5"}, out.frames)
-	assert.Empty(t, c.order.asked)
+	assert.Empty(t, c.order.inFlight)
 }
 
 func TestAnswerFollowsItsSession(t *testing.T) {
@@ -111,7 +111,7 @@ func TestAnswerFollowsItsSession(t *testing.T) {
 	late.Decided(&engine.Done{})
 	assert.Equal(t, []string{"answer to 1 with ID 0"}, out.frames)
 	assert.Equal(t, "answer to 0 with ID 11", oldOut.frames[len(oldOut.frames)-1], "it is no part of a sequence there")
-	assert.Empty(t, old.order.asked)
+	assert.Empty(t, old.order.inFlight)
 }
 
 func TestStreamIsToldOfAGap(t *testing.T) {
@@ -132,12 +132,12 @@ func TestStreamIsToldOfAGap(t *testing.T) {
 func TestStateKeepsItsPlace(t *testing.T) {
 	p := newPushing()
 	c, out := p.bind()
-	c.hold()
+	c.startBuffering()
 	p.entry(nil, brokenBy(0))
 	p.entry([]engine.Command{numbered(1, 1, 1)})
 	assert.Empty(t, out.frames)
 	c.send(&lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_SessionState{SessionState: &lockstepv1.SessionState{}}})
-	c.resume(t.Context())
+	c.flushBuffered(t.Context())
 	p.entry(nil, brokenBy(0))
 	assert.Equal(t, []string{"state", "events 1", "answer to 1 with ID 0", "events 1"}, out.frames)
 }
@@ -148,17 +148,17 @@ func TestEventsFollowAStateThatFillsTheOutlet(t *testing.T) {
 		p := newPushing()
 		p.clocks.Mono, p.logger = clockwork.NewRealClock(), slog.New(slog.DiscardHandler)
 		in, out := io.Pipe()
-		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, answerBytes)})
+		c := p.newCaller(&conn{account: p.shares.Enter("p")}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 		defer c.out.end(io.ErrClosedPipe)
 		defer in.Close()
 		p.pushes.add(1, 1, c)
 		p.entry(nil, brokenBy(0))
 		synctest.Wait() // the writer is busy with this event
-		c.hold()
+		c.startBuffering()
 		p.entry(nil, brokenBy(0))
-		require.NoError(t, c.out.TryEnqueue(make([]byte, answerBytes)))
-		p.clocks.Mono.AfterFunc(roomWithin/2, func() { _, _ = io.Copy(io.Discard, in) })
-		c.resume(t.Context())
+		require.NoError(t, c.out.TryEnqueue(make([]byte, maxUnsentBytes)))
+		p.clocks.Mono.AfterFunc(flushTimeout/2, func() { _, _ = io.Copy(io.Discard, in) })
+		c.flushBuffered(t.Context())
 		require.NoError(t, c.out.Err())
 	})
 }

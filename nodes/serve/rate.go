@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// rateWindow is over how long rates are averaged, about: what happened before counts less and less.
+// rateWindow is the time constant of the moving average.
 const rateWindow = 10 * time.Second
 
-// rate is how often something happens. Rates can be added: that of a closed connection remains in the sum of its principal.
-// It is not safe for concurrent use.
+// rate is an exponentially weighted moving average of events per second. Rates can be added. It is not safe for concurrent use.
 type rate struct {
 	perSecond float64
 	at        time.Time
 }
 
-// now returns how often it happens in a second.
+// now returns the current rate per second.
 func (r *rate) now(now time.Time) float64 {
 	if r.perSecond == 0 {
 		return 0
@@ -24,13 +23,13 @@ func (r *rate) now(now time.Time) float64 {
 	return r.perSecond * math.Exp(-float64(now.Sub(r.at))/float64(rateWindow))
 }
 
-// add adds the rate of something else. One event has the rate of once.
+// add adds another rate. To record one event, pass singleEvent.
 func (r *rate) add(perSecond float64, now time.Time) {
 	r.perSecond, r.at = r.now(now)+perSecond, now
 }
 
-// noise is how often a principal asks for something, and from where. Its zero value is silence.
-type noise struct {
+// load is a principal's request rate, and its busiest host. The zero value means no requests.
+type load struct {
 	all rate
 	// host is the candidate for the machine from which most requests come, and lead by how much it leads (Boyer and Moore,
 	// MJRTY: A Fast Majority Vote Algorithm).
@@ -38,8 +37,8 @@ type noise struct {
 	lead rate
 }
 
-func (n *noise) add(perSecond float64, address string, now time.Time) {
-	host := address[:max(0, strings.LastIndexByte(address, ':'))] // the port is another one for each connection
+func (n *load) add(perSecond float64, address string, now time.Time) {
+	host := address[:max(0, strings.LastIndexByte(address, ':'))] // the port differs between connections
 	n.all.add(perSecond, now)
 	if host != n.host {
 		if lead := n.lead.now(now); lead < perSecond {
@@ -51,13 +50,13 @@ func (n *noise) add(perSecond float64, address string, now time.Time) {
 	n.lead.add(perSecond, now)
 }
 
-// busiest returns a machine that makes a good part of the noise, or "" if there may be none.
-func (n *noise) busiest(now time.Time) string {
+// busiest returns a host that sends at least a fifth of the requests, or "" if none is known.
+func (n *load) busiest(now time.Time) string {
 	if n.lead.now(now) < n.all.now(now)/5 {
 		return ""
 	}
 	return n.host
 }
 
-// once is the rate of a single event.
-const once = float64(time.Second) / float64(rateWindow)
+// singleEvent is the rate of a single event.
+const singleEvent = float64(time.Second) / float64(rateWindow)

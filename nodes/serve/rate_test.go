@@ -14,7 +14,7 @@ func TestRateFollowsWhatHappens(t *testing.T) {
 	assert.Zero(t, r.now(now))
 	for range 6000 { // 50 a second for two minutes
 		now = now.Add(20 * time.Millisecond)
-		r.add(once, now)
+		r.add(singleEvent, now)
 	}
 	assert.InDelta(t, 50, r.now(now), 1)
 	assert.Less(t, r.now(now.Add(time.Minute)), 0.2)
@@ -24,12 +24,12 @@ func TestRateFollowsWhatHappens(t *testing.T) {
 func TestBusiestMachine(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for busy, want := range map[int]string{3: "10.0.0.9", 0: ""} {
-		var n noise
+		var n load
 		for i := range 900 {
 			now = now.Add(10 * time.Millisecond)
-			n.add(once, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
+			n.add(singleEvent, fmt.Sprintf("10.0.0.%d:%d", i%30+10, 40000+i), now)
 			for range busy {
-				n.add(once, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
+				n.add(singleEvent, fmt.Sprintf("10.0.0.9:%d", 50000+i), now)
 			}
 		}
 		assert.Equal(t, want, n.busiest(now))

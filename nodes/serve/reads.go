@@ -11,10 +11,10 @@ import (
 	"lockstep/nodes/wire"
 )
 
-// beside runs work concurrently with later requests of the caller. The principal is charged for the request and all its bytes
-// meanwhile: a frame may be padded with fields that this node does not know. beside refuses the request if that is too much.
-func (q *request) beside(work func()) {
-	if !q.awaitRead() {
+// runAsync runs work concurrently with the caller's later requests. Meanwhile, the principal is charged for the whole frame, which
+// may be padded with unknown fields. The request fails if that exceeds the principal's share.
+func (q *request) runAsync(work func()) {
+	if !q.acquireReadSlot() {
 		q.Failed(propose.ErrFull)
 		return
 	}
@@ -40,9 +40,9 @@ func (q *request) beside(work func()) {
 	}()
 }
 
-// awaitRead waits until the caller may have another read in progress, and returns false if the request ends before. It never
-// waits for a relayed stream: what the node does not read there would block its connection with the other node.
-func (q *request) awaitRead() bool {
+// acquireReadSlot waits until the caller may start another read. It returns false if the request ends first. It never waits on a
+// relayed stream, because its unread data would block the connection between the nodes.
+func (q *request) acquireReadSlot() bool {
 	select {
 	case q.reads <- struct{}{}:
 		return true
@@ -78,13 +78,14 @@ func (q *request) confirmed() error {
 	}
 }
 
-// read answers a read when the principal can afford it, and when this node's state is fresh enough.
+// read answers a read once the principal's share allows it, and this node's state is fresh enough.
 func (q *request) read() {
-	price, counted := q.price(), time.Duration(0)
-	if price == large || price == search {
-		var goesOn bool
-		counted, goesOn = q.afford()
-		if !goesOn {
+	class := q.cost()
+	var counted time.Duration
+	if class == large || class == search {
+		var ok bool
+		counted, ok = q.waitForShare()
+		if !ok {
 			return
 		}
 	}
@@ -92,9 +93,9 @@ func (q *request) read() {
 	case problem != nil:
 		q.conn.account.Worked(0, counted, q.server.clocks.Mono.Now())
 		q.fail(problem)
-	case price == large:
-		q.inTurn(counted)
-	case price == search:
+	case class == large:
+		q.answerLarge(counted)
+	case class == search:
 		began := q.server.clocks.Mono.Now()
 		q.answerRead()
 		now := q.server.clocks.Mono.Now()
@@ -104,8 +105,8 @@ func (q *request) read() {
 	}
 }
 
-// price returns the cost of this read.
-func (q *request) price() cost {
+// cost returns the cost of this read.
+func (q *request) cost() cost {
 	if q.row.cost == bySession && rowsOf(q.server.replica.View(), q.session) > largeSession {
 		return large
 	}
@@ -132,13 +133,13 @@ func (q *request) awaitFresh() (problem *lockstepv1.Problem) {
 	s := q.server
 	switch {
 	case q.stale != nil:
-		q.age, problem = s.atMost(q.ctx, time.Duration(*q.stale))
+		q.age, problem = s.ageWithin(q.ctx, time.Duration(*q.stale))
 		return problem
 	case q.row.fresh == quorumProbed:
 		s.probeQuorum()
 		return nil
 	case q.row.fresh == rightsKnown:
-		return s.lacksRights()
+		return s.checkACLKnown()
 	}
 	return q.linearizable()
 }
@@ -157,14 +158,14 @@ func (q *request) linearizable() *lockstepv1.Problem {
 
 // answerRead answers from the state that this node has now, if the principal may read the request's path in it.
 func (q *request) answerRead() {
-	defer q.survive()
+	defer q.recoverPanic()
 	if q.row.fresh == asRequested {
-		q.view = q.look()
+		q.view = q.newView()
 	}
 	if q.endIfRevoked() { // the node may have caught up for this read
 		return
 	}
-	if refused := q.hidden(); refused != nil {
+	if refused := q.checkReadAccess(); refused != nil {
 		q.refuse(refused)
 		return
 	}
@@ -183,14 +184,14 @@ func remaining(until, now engine.LogTime) int64 {
 // sessionState answers from a view, because a session may hold 100,000 locks. The answer takes the place of that view among the
 // session's events. The node applies further entries while it is prepared and encoded.
 func sessionState(q *request) {
-	q.order.turn <- struct{}{}
-	defer func() { <-q.order.turn }()
+	q.order.stateLock <- struct{}{}
+	defer func() { <-q.order.stateLock }()
 	var view *engine.View
 	q.server.replica.Locked(func(e *engine.Engine) {
 		view = e.View()
-		q.hold()
+		q.startBuffering()
 	})
-	defer q.resume(q.ctx)
+	defer q.flushBuffered(q.ctx)
 	q.reply(q.stateIn(view))
 }
 

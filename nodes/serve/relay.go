@@ -62,9 +62,9 @@ func (s *Server) openRelay(ctx context.Context, c *conn, purpose transport.Purpo
 	return &relay{node: node, out: out, writer: transport.NewCountedWriter(out.Stream, relayBytes, unsent(c.account))}, nil
 }
 
-// misled reports whether another node leads now. The relay's target may never have led, so it need
+// leaderMoved reports whether another node leads now. The relay's target may never have led, so it need
 // not end the stream itself.
-func (s *Server) misled(r *relay) bool {
+func (s *Server) leaderMoved(r *relay) bool {
 	node, _ := s.raft.Leader()
 	return r != nil && node != "" && node != r.node
 }
@@ -75,13 +75,13 @@ func (r *relay) close() {
 }
 
 // forward relays a frame to the leader, because only the leader knows the bound sessions. If the caller has no relay yet,
-// forward opens one and runs backward for it.
+// forward opens one and starts copyResponses.
 func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Problem {
 	s := c.server
 	if c.conn.relay {
 		return s.noLeader(lockstepv1.Code_CODE_NO_LEADER, s.id.Node+" does not lead")
 	}
-	if s.misled(c.relay) {
+	if s.leaderMoved(c.relay) {
 		c.relay.close() // also ends the client's stream; the client reconnects
 		return nil
 	}
@@ -93,12 +93,12 @@ func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Proble
 		c.relay = opened
 		s.track(opened)
 		go func() {
-			c.backward(opened)
+			c.copyResponses(opened)
 			s.untrack(opened)
 			c.conn.account.Add(share.Relays, -1)
 		}()
 	}
-	if c.conn.account.Full(share.Frames) && c.relay.writer.Pending() > smallBytes {
+	if c.conn.account.Full(share.Frames) && c.relay.writer.Pending() > slowReaderBytes {
 		c.relay.close() // the client sends faster than the leader reads
 		return nil
 	}
@@ -108,11 +108,11 @@ func (c *Caller) forward(ctx context.Context, payload []byte) *lockstepv1.Proble
 	return nil
 }
 
-// backward returns the leader's frames to the client. A stream gets them without decoding.
-func (c *Caller) backward(r *relay) {
+// copyResponses returns the leader's frames to the client. A stream gets them without decoding.
+func (c *Caller) copyResponses(r *relay) {
 	defer func() {
 		// The next leader does not know the bindings of this one. The client has to present its
-		// secrets again, and so learns from which position on it receives events.
+		// secrets again, and so learns where its events resume.
 		probe.Reached(probe.ServeRelayEnded)
 		c.out.end(errRelayEnded)
 	}()
@@ -121,12 +121,12 @@ func (c *Caller) backward(r *relay) {
 		if err != nil {
 			return
 		}
-		if c.conn.greedy(c.out) {
-			c.check(transport.ErrFull)
+		if c.conn.slowReader(c.out) {
+			c.endOnError(transport.ErrFull)
 			return
 		}
 		if err := c.out.TryEnqueue(payload); err != nil {
-			c.check(err)
+			c.endOnError(err)
 			return
 		}
 	}

@@ -20,7 +20,7 @@ type request struct {
 	ctx context.Context
 	id  uint64
 	row *row
-	// frame has length bytes on the wire. It is nil once a command is admitted, because nobody is charged for it then.
+	// frame is the request, and length its encoded size. frame is nil once a command is authorized, because its memory is no longer charged.
 	frame  *lockstepv1.ClientFrame
 	length int
 	// command is nil if the request changes nothing in the log.
@@ -41,23 +41,23 @@ type request struct {
 	view *view
 	// expected is set if the answer may be sent in the order of the request's session; see expect.
 	expected bool
-	// polls is that of a ChangeKeys, which the log does not have.
+	// polls is ChangeKeys.Polls. It is not written to the log.
 	polls bool
 }
 
 // submit is the common entry for streams and for Handle: it processes f as its row prescribes. It returns once the request is
-// answered or has its place among the caller's requests, and the answer goes to the caller's outlet. payload is the encoding of f.
+// answered or has its place among the caller's requests, and the answer goes to the caller's sink. payload is the encoding of f.
 // submit retains f unless it is a command, and never retains payload. Only one goroutine at a time may call submit.
 func (c *Caller) submit(ctx context.Context, f *lockstepv1.ClientFrame, payload []byte) {
 	q := &request{Caller: c, ctx: ctx, id: f.GetId(), row: rowOf(f), frame: f, length: len(payload)}
 	now := c.server.clocks.Mono.Now()
-	if q.row.cost != beats {
+	if q.row.cost != heartbeatQuota {
 		c.countRequest(now)
 	}
-	if q.examine() && q.route(payload) && !q.endIfRevoked() && q.admit(now) {
+	if q.precheck() && q.route(payload) && !q.endIfRevoked() && q.authorize(now) {
 		q.start()
 	}
-	c.rest(ctx)
+	c.backOff(ctx)
 }
 
 // countRequest adds a request to the statistics.
@@ -68,27 +68,28 @@ func (c *Caller) countRequest(now time.Time) {
 	}
 }
 
-// examine refuses a request that exceeds the quota or is malformed. The node that gets it does this, and the leader again.
-func (q *request) examine() (fine bool) {
-	defer q.survive()
-	wrong := q.parse()
-	if refused := q.hasty(); refused != nil { // invalid requests count, too
+// precheck rejects a request that exceeds the quota or is malformed. It runs on the node that receives the request, and again on
+// the leader.
+func (q *request) precheck() (ok bool) {
+	defer q.recoverPanic()
+	violation := q.parse()
+	if refused := q.checkQuota(); refused != nil { // invalid requests count, too
 		q.fail(refused)
 		q.pause = pauseAfterRefusal
 		return false
 	}
-	if wrong != "" {
-		q.fail(invalid("%s", wrong))
+	if violation != "" {
+		q.fail(invalid("%s", violation))
 	}
-	return wrong == ""
+	return violation == ""
 }
 
-// parse takes from the frame what the columns of its row refer to. It returns what is wrong with the request, or "".
-func (q *request) parse() (wrong string) {
+// parse extracts the fields that the request's row refers to. It returns why the request is invalid, or "".
+func (q *request) parse() (violation string) {
 	switch {
 	case q.id == 0:
-		return "a request has id 0, which is for pushes"
-	case q.purpose == transport.PurposeHeartbeat && q.row.cost != beats:
+		return "a request has id 0, which is reserved for pushes"
+	case q.purpose == transport.PurposeHeartbeat && q.row.cost != heartbeatQuota:
 		return "a heartbeat stream takes only heartbeats: send other requests on an ops stream"
 	}
 	if q.row.fresh == inLog {
@@ -98,21 +99,21 @@ func (q *request) parse() (wrong string) {
 		}
 	} else if q.row.who == ownSession {
 		id := bodyOf(q.frame).Interface().(interface{ GetSession() uint64 }).GetSession()
-		q.session, wrong = engine.SessionID(id), checkSession(id)
+		q.session, violation = engine.SessionID(id), checkSession(id)
 	}
 	if q.row.path != "" {
-		wrong = cmp.Or(wrong, q.parsePath())
+		violation = cmp.Or(violation, q.parsePath())
 	}
 	if q.row.check != nil {
-		wrong = cmp.Or(wrong, q.row.check(q.frame))
+		violation = cmp.Or(violation, q.row.check(q.frame))
 	}
 	if q.row.fresh == asRequested {
-		wrong = cmp.Or(wrong, q.parseConsistency())
+		violation = cmp.Or(violation, q.parseConsistency())
 	}
-	return wrong
+	return violation
 }
 
-func (q *request) parsePath() (wrong string) {
+func (q *request) parsePath() (violation string) {
 	body := bodyOf(q.frame)
 	q.path = body.Get(body.Descriptor().Fields().ByName(q.row.path)).String()
 	if q.row.path == "prefix" {
@@ -129,10 +130,10 @@ type listing interface {
 	GetConsistency() *lockstepv1.Consistency
 }
 
-func (q *request) parseConsistency() (wrong string) {
+func (q *request) parseConsistency() (violation string) {
 	c := bodyOf(q.frame).Interface().(listing).GetConsistency()
 	if c.GetStaleNs() < -1 {
-		return "the staleness is negative: write -1 for any"
+		return "the staleness is negative: use -1 for any"
 	}
 	if c != nil {
 		q.stale = c.StaleNs
@@ -150,7 +151,7 @@ func (q *request) route(payload []byte) (here bool) {
 		q.leadership = q.server.leading(q.ctx)
 	}
 	switch {
-	case q.leadership == nil && q.unlead != nil:
+	case q.leadership == nil && q.stopLeadershipWatch != nil:
 		// Its sessions get their events from this node. Those of another leader must not mix with them.
 		q.Failed(leadership.ErrOver)
 		return false
@@ -163,19 +164,19 @@ func (q *request) route(payload []byte) (here bool) {
 		q.relay.close() // also ends this caller: sessions bound at another leader receive no events here
 		return false
 	}
-	q.lead(q.leadership)
+	q.endWithLeadership(q.leadership)
 	return true
 }
 
-// admit refuses a request that its caller may not make, or whose command is invalid in every state.
-func (q *request) admit(arrived time.Time) (fine bool) {
-	defer q.survive()
-	if refused := q.barred(); refused != nil {
+// authorize refuses a request that its caller may not make, or whose command is invalid in every state.
+func (q *request) authorize(arrived time.Time) (ok bool) {
+	defer q.recoverPanic()
+	if refused := q.checkAccess(); refused != nil {
 		q.refuse(refused)
 		return false
 	}
 	if q.row.who == ownSession || q.command != nil && engine.RequestOf(q.command) != nil {
-		if !q.conn.maySpeak(q.leadership, q.session, q.incarnation) {
+		if !q.conn.isBound(q.leadership, q.session, q.incarnation) {
 			probe.Reached(probe.ServeNotBound)
 			q.fail(notBound(uint64(q.session)))
 			return false
@@ -192,13 +193,13 @@ func (q *request) admit(arrived time.Time) (fine bool) {
 	return true
 }
 
-// start begins with the answer. Commands need no goroutine, and keep their order.
+// start starts to answer the request. Commands need no goroutine, so they keep their order.
 func (q *request) start() {
 	if q.row.fresh == inLog || q.row.fresh == byLeader || q.row.fresh == byLeaderAtOnce {
 		q.row.answer(q)
 		return
 	}
-	q.beside(q.read)
+	q.runAsync(q.read)
 }
 
 // reply sends the answer.
@@ -207,10 +208,10 @@ func (q *request) reply(answer *lockstepv1.NodeFrame) {
 	q.send(answer)
 }
 
-// refuse sends a refusal, without what the principal may not read. It records attempts at what is not allowed.
+// refuse sends a refusal, without the details that the principal may not read. It audits forbidden attempts.
 func (q *request) refuse(refused *engine.Refused) {
 	q.noteIfForbidden(refused)
-	q.reply(wire.Answer(q.shown(refused)))
+	q.reply(wire.Answer(q.redact(refused)))
 }
 
 // fail says that the request was not executed, or that its outcome is unknown.

@@ -15,8 +15,8 @@ type row struct {
 	path  protoreflect.Name
 	fresh recency
 	cost  cost
-	// check returns what is wrong with the other fields of a request in every state, or "". It is nil if there are none,
-	// or if engine.Check sees them all.
+	// check validates the remaining fields, independently of any state. It returns why they are invalid, or "". It is nil if there
+	// are no such fields, or if engine.Check covers them.
 	check func(*lockstepv1.ClientFrame) string
 	// since is the level from which on all members know the request's command, or 0 if all versions do. Below that level,
 	// byEngine asks the members first.
@@ -58,7 +58,7 @@ const (
 	// inLog is a command of the engine, which is decided at its place in the log. The leader calls answer in the order of
 	// arrival, so answer must not block.
 	inLog recency = iota + 1
-	// byLeader is like inLog for a request that is no command. Its answer asks for a quorum check if it needs one.
+	// byLeader is like inLog for a request that is not a command. Its answer asks for a quorum check if it needs one.
 	byLeader
 	// byLeaderAtOnce is like byLeader, but waits for no election. Any node answers a request that only pings it.
 	byLeaderAtOnce
@@ -73,23 +73,22 @@ const (
 	rightsKnown
 )
 
-// cost says what a request takes of its principal's quota and shares.
+// cost says how a request is charged to its principal's quota and share.
 type cost uint8
 
 const (
-	// ordinary counts as one request, or as many as its command weighs. So do large, bySession and search.
+	// ordinary counts as one request, or as its command's weight. So do large, bySession and search.
 	ordinary cost = iota + 1
-	// givesBack counts as one request. It gets through for another second when the quota is used up, because others may
-	// wait for it.
-	givesBack
-	// byKeys is ordinary, but gets through like givesBack if it extends or deletes keys and makes none.
+	// releasing counts as one request. It may overdraw the quota by one second's worth, because others may be waiting for the release.
+	releasing
+	// byKeys is ordinary, but may overdraw like releasing if it only extends or deletes keys.
 	byKeys
-	// binds counts towards a larger quota of its own.
-	binds
-	// beats counts its heartbeats towards a larger quota of their own, at the node that the client is connected to. It waits
+	// bindingQuota counts towards a larger quota of its own.
+	bindingQuota
+	// heartbeatQuota counts its heartbeats towards a larger quota of their own, at the node that the client is connected to. It waits
 	// when that is used up. No statistic counts it as a request.
-	beats
-	// large waits for the principal's turn, and is charged the time that its answer takes.
+	heartbeatQuota
+	// large waits for a slot for large replies, and is charged the time that its answer takes.
 	large
 	// bySession is large if its session has many grants and waiters.
 	bySession

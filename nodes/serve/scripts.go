@@ -9,12 +9,12 @@ import (
 	"lockstep/nodes/share"
 )
 
-// A Redis client may load a script through one node and run it through another. So the leader keeps the texts, and never reads them.
+// A Redis client may load a script through one node and run it through another. So the leader caches the sources. It never parses them.
 
 // MaxScript bounds the bytes of a script.
 const MaxScript = 32 << 10
 
-// NewScripts returns a cache for scripts by their ScriptName. The bytes of an item are those of its text.
+// NewScripts returns a cache of scripts by ScriptName. An item's size is the length of its source.
 func NewScripts[V any]() *share.Cache[V] { return share.NewCache[V](8*MaxScript, 64*MaxScript) }
 
 // ScriptName returns the name under which Redis clients know a script. Each principal has names of its own, so a

@@ -59,7 +59,7 @@ type Cluster interface {
 type Members interface {
 	ListMembers() *lockstepv1.MemberList
 	// ChangeMember reports whether it has made the change. A repeated request makes none. If a transfer names no node,
-	// ChangeMember enters the one that it selects.
+	// ChangeMember fills in the node that it selects.
 	ChangeMember(change *lockstepv1.ChangeMember) (made bool, err error)
 }
 
@@ -87,8 +87,7 @@ type Deps struct {
 	RelayBase uint64
 	// Certificates, if not nil, returns the certificates that this node uses.
 	Certificates func() *lockstepv1.Certificates
-	// DiskFree, if not nil, returns how many bytes the disk still takes. HeartbeatTimeout is that of Raft. The status
-	// reports both.
+	// DiskFree, if not nil, returns the free disk space in bytes. HeartbeatTimeout is Raft's heartbeat timeout. The status reports both.
 	DiskFree         func() uint64
 	HeartbeatTimeout time.Duration
 	// Audit is this node's audit log, or nil if it keeps none.
@@ -112,14 +111,14 @@ type Server struct {
 	// list was ever set.
 	operators Operators
 	acl       atomic.Pointer[knownACL]
-	meters    meters
+	limiter   quotaLimiter
 	clocks    clocks.Clocks
 	logger    *slog.Logger
 	audit     audit.Log
 	conns     conns
 	pushes    pushes
 	awaits    awaits
-	lines     keyLines
+	keyQueues keyQueues
 	scripts   *share.Cache[[]byte]
 	fresh     freshness
 	started   int64
@@ -140,11 +139,11 @@ type Server struct {
 	bug  func(what string)
 	// failedValidations counts the grants that a client wanted to validate and that had ended.
 	failedValidations atomic.Uint64
-	// making lets principals take turns with large replies.
-	making *share.FairSemaphore
-	proofs proofs
-	// saving holds an element while the node writes a backup.
-	saving chan struct{}
+	// largeSlots limits how many large replies are prepared at once, and is fair among principals.
+	largeSlots *share.FairSemaphore
+	proofs     proofs
+	// backupLock is held while the node writes a backup.
+	backupLock chan struct{}
 	// backups is the state of the node's scheduled backups. nil means that there are none.
 	backups atomic.Pointer[lockstepv1.ScheduledBackups]
 
@@ -169,11 +168,11 @@ func New(deps Deps) *Server {
 		started: int64(deps.Clocks.Boot()), certificates: deps.Certificates, counted: deps.Counted,
 		diskFree: deps.DiskFree, heartbeatTimeout: deps.HeartbeatTimeout,
 		relays: map[*relay]struct{}{}, changed: make(chan struct{}),
-		making: share.NewFairSemaphore(largeAtOnce()), saving: make(chan struct{}, 1), bug: deps.Bug,
+		largeSlots: share.NewFairSemaphore(maxConcurrentLarge()), backupLock: make(chan struct{}, 1), bug: deps.Bug,
 	}
 	s.conns = conns{open: map[connKey]*conn{}, next: deps.RelayBase}
 	s.pushes = pushes{receivers: map[engine.SessionID]*receiver{}}
-	s.lines, s.scripts = keyLines{clock: s.clocks.Mono, of: map[string]*keyLine{}}, NewScripts[[]byte]()
+	s.keyQueues, s.scripts = keyQueues{clock: s.clocks.Mono, byPath: map[string]*keyQueue{}}, NewScripts[[]byte]()
 	s.replica.Subscribe(s)
 	p := deps.Peers
 	p.Handle(lockstepv1.Hello_KIND_CLIENT, transport.PurposeOps, s.serveStream)

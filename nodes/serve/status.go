@@ -15,7 +15,7 @@ func (s *Server) probeQuorum() {
 	measured := s.measure()
 	s.prove()
 	if leader, _ := s.raft.Leader(); leader == "" {
-		s.await(measured) // perhaps the distances are why
+		s.await(measured) // long round trips may be the cause
 	}
 }
 

@@ -15,30 +15,30 @@ var table = map[protoreflect.Name]*row{
 	// Sessions.
 	"open_session":      {who: anyRight, fresh: inLog, cost: ordinary, answer: byEngine, check: checkOpening},
 	"take_over_session": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: byEngine, check: checkTakeOver},
-	"bind_session":      {who: knowsSecret, fresh: byLeader, cost: binds, answer: bindSession, check: checkBinding},
-	"leave_session":     {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
-	"end_session":       {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
+	"bind_session":      {who: knowsSecret, fresh: byLeader, cost: bindingQuota, answer: bindSession, check: checkBinding},
+	"leave_session":     {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
+	"end_session":       {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
 	"shorten_ttl":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"send_heartbeats":   {who: eachSession, fresh: byLeaderAtOnce, cost: beats, answer: heartbeats, check: checkHeartbeats},
+	"send_heartbeats":   {who: eachSession, fresh: byLeaderAtOnce, cost: heartbeatQuota, answer: heartbeats, check: checkHeartbeats},
 	"get_session":       {who: ownSession, fresh: linearizable, cost: bySession, answer: sessionState},
 
 	// Locks.
 	"acquire":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"convert":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, since: engine.LevelExtend, answer: byEngine},
-	"release":         {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
-	"cancel":          {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
+	"release":         {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
+	"cancel":          {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
 	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"revocation_seen": {who: ownSession, fresh: inLog, cost: givesBack, answer: byEngine},
+	"revocation_seen": {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
 	"validate":        {who: ownSession, path: "path", fresh: linearizable, cost: ordinary, answer: validate},
 	"revoke":          {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 
-	// Leases. An extension gets through like a release: a busy principal must not lose its locks.
+	// Leases. An extension may overdraw the quota like a release: a busy principal must not lose its locks.
 	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, since: engine.LevelLeases, answer: byEngine, check: checkLease},
-	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: givesBack, since: engine.LevelLeases, answer: byEngine, check: checkLease},
-	"release_lease": {who: knowsSecret, fresh: inLog, cost: givesBack, since: engine.LevelLeases, answer: byEngine, check: checkLease},
-	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: binds, answer: awaitLease, check: checkLease},
+	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: releasing, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"release_lease": {who: knowsSecret, fresh: inLog, cost: releasing, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: bindingQuota, answer: awaitLease, check: checkLease},
 
 	// The Redis port.
 	"change_keys":  {who: anyRight, fresh: inLog, cost: byKeys, since: engine.LevelKeys, answer: changeKeys, check: checkKeys},
@@ -94,14 +94,14 @@ func checkHistory(f *lockstepv1.ClientFrame) string {
 	_, err := audit.FromRequest(m)
 	return cmp.Or(
 		checkText("principal", m.GetPrincipal(), engine.MaxPrincipalBytes),
-		checkText("node of the position", m.GetBefore().GetNode(), engine.MaxNodeBytes), complaint(err),
+		checkText("node of the position", m.GetBefore().GetNode(), engine.MaxNodeBytes), errorText(err),
 	)
 }
 
-// maxAddressBytes is more than the longest name of a host has, with its port.
+// maxAddressBytes exceeds the longest host name plus a port.
 const maxAddressBytes = 300
 
-// checkChange bounds the texts of a membership change. Package nodes decides whether it is possible.
+// checkChange limits the strings of a membership change. Package nodes decides whether it is possible.
 func checkChange(f *lockstepv1.ClientFrame) string {
 	m := f.GetChangeMember()
 	return cmp.Or(

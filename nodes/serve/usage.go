@@ -9,10 +9,10 @@ import (
 	"lockstep/nodes/wire"
 )
 
-// maxUsages is the number of principals of which an answer says what they use.
+// maxUsages is the maximum number of principals whose usage an answer reports.
 const maxUsages = 1000
 
-// usages returns what the principals use that a client may see: all for an operator, and otherwise its own.
+// usages returns the resource usage of all principals for an operator, and otherwise only the client's own.
 func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usage) {
 	var used []engine.Usage
 	s.replica.Read(func(e *engine.Engine) {
@@ -23,9 +23,9 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 		}
 	})
 	now := s.clocks.Mono.Now()
-	noises := s.conns.requests(now)
+	loads := s.conns.requests(now)
 	if operator { // clients that only read have no sessions, and can be busy nevertheless
-		for principal, n := range noises {
+		for principal, n := range loads {
 			if n.all.now(now) >= 1 && !slices.ContainsFunc(used, func(u engine.Usage) bool { return u.Principal == principal }) {
 				used = append(used, engine.Usage{Principal: principal})
 			}
@@ -37,7 +37,7 @@ func (s *Server) usages(principal string, operator bool) (all []*lockstepv1.Usag
 	})
 	for _, u := range used[:min(len(used), maxUsages)] {
 		usage := wire.Usage(u)
-		n := noises[u.Principal]
+		n := loads[u.Principal]
 		usage.RequestsPerSecond, usage.Busiest = n.all.now(now), n.busiest(now)
 		all = append(all, usage)
 	}

@@ -17,10 +17,10 @@ import (
 func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 	in, out := io.Pipe()
 	server := &Server{
-		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), making: share.NewFairSemaphore(1), operators: everybody{},
+		id: Identity{Node: "n1"}, logger: slog.New(slog.DiscardHandler), largeSlots: share.NewFairSemaphore(1), operators: everybody{},
 	}
 	account := share.New(share.DefaultLimits(), nobody).Enter("p")
-	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, answerBytes)})
+	c := server.newCaller(&conn{account: account}, piped{transport.NewFrameWriter(out, maxUnsentBytes)})
 	defer c.out.end(io.ErrClosedPipe)
 	frames := transport.NewFrameReader(in, transport.MaxFrame)
 	refused := func(id uint64) {
@@ -33,10 +33,10 @@ func TestNodeSurvivesRequestsThatPanic(t *testing.T) {
 		assert.Equal(t, id, server.Bugs())
 	}
 	buggy := &row{check: func(*lockstepv1.ClientFrame) string { panic("a bug") }, answer: func(*request) { panic("a bug") }}
-	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).examine())
+	assert.False(t, (&request{Caller: c, id: 1, row: buggy}).precheck())
 	refused(1)
 	for id := uint64(2); id < 4; id++ {
-		(&request{Caller: c, id: id, row: buggy}).inTurn(0)
+		(&request{Caller: c, id: id, row: buggy}).answerLarge(0)
 		refused(id)
 	}
 }

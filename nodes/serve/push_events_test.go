@@ -21,6 +21,6 @@ func TestEveryEventIsSentOrToldOtherwise(t *testing.T) {
 	)
 	for number, name := range lockstepv1.EventKind_name {
 		kind := engine.EventKind(number)
-		assert.NotEqual(t, slices.Contains(unsent, kind), untold(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
+		assert.NotEqual(t, slices.Contains(unsent, kind), needsPush(&engine.Event{Kind: kind, Waiter: 1}), "decide whether sessions get %s", name)
 	}
 }

@@ -1,0 +1,149 @@
+package serve
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/jonboulle/clockwork"
+
+	"lockstep/engine"
+	"lockstep/internal/probe"
+)
+
+// The leader queues a poller's failed SET NX for up to 50 ms, and proposes a release together with the first queued SET.
+// Otherwise a contended key would cost two log entries for each holder, and a quorum check for each failed attempt. See
+// gateway/redis/DESIGN.md.
+
+const (
+	// queueIdleTimeout is how long a queue outlives the last change of its key. maxQueueWait is how long an attempt may stay queued.
+	queueIdleTimeout = 5 * time.Millisecond
+	maxQueueWait     = 50 * time.Millisecond
+)
+
+// keyQueues holds a queue for each key that is being changed. mu guards all queues.
+type keyQueues struct {
+	clock  clockwork.Clock
+	mu     sync.Mutex
+	byPath map[string]*keyQueue
+}
+
+// keyQueue holds the attempts that wait for one key.
+type keyQueue struct {
+	// inFlight is the latest proposed change of the key, or nil once its outcome is known. Other changes wait on its done channel.
+	inFlight *keyChange
+	// attempts is in order of arrival. Whoever removes an attempt sends exactly one value on its dequeued channel.
+	attempts []*keyChange
+	// idle drops the queue when the key stops changing. It is nil until the first attempt joins.
+	idle clockwork.Timer
+}
+
+// begin registers a change, and returns the queued attempts to propose right behind it. If another change of one of its keys is
+// in flight, begin registers nothing, and returns a channel that is closed when that change has an outcome.
+func (qs *keyQueues) begin(c *keyChange) (successors []*keyChange, busy <-chan struct{}) {
+	if c.keys.Again { // the rights of a retry are not checked yet, so it must not hold up others
+		return nil, nil
+	}
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	for i := range c.keys.Keys {
+		if queue := qs.byPath[c.keys.Keys[i].Path]; queue != nil && queue.inFlight != nil {
+			if queue.inFlight.done == nil {
+				queue.inFlight.done = make(chan struct{})
+			}
+			return nil, queue.inFlight.done
+		}
+	}
+	for i := range c.keys.Keys {
+		switch k := &c.keys.Keys[i]; {
+		case k.Action == 0:
+		case qs.byPath[k.Path] == nil:
+			qs.byPath[k.Path] = &keyQueue{inFlight: c}
+		default:
+			qs.byPath[k.Path].inFlight = c
+			successors = qs.byPath[k.Path].handOff(k, successors)
+		}
+	}
+	return successors, nil
+}
+
+// end notes the outcome of a change, and returns the attempts to propose now.
+func (qs *keyQueues) end(c *keyChange, result engine.Result) (successors []*keyChange) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	answer, _ := result.(*engine.Keys)
+	for i := range c.keys.Keys {
+		k := &c.keys.Keys[i]
+		switch queue := qs.byPath[k.Path]; {
+		case queue == nil || queue.inFlight != c:
+		case queue.idle == nil || answer == nil || !answer.Changed || answer.Keys[i].Blocked:
+			qs.drop(k.Path, queue)
+		default:
+			queue.inFlight = nil
+			queue.idle.Reset(queueIdleTimeout)
+			successors = queue.handOff(k, successors)
+		}
+	}
+	if c.done != nil {
+		close(c.done)
+	}
+	return successors
+}
+
+// handOff dequeues the first attempt and appends it to successors, if the change frees the key.
+func (queue *keyQueue) handOff(k *engine.KeyChange, successors []*keyChange) []*keyChange {
+	if k.Action != engine.KeyDelete || len(queue.attempts) == 0 {
+		return successors
+	}
+	probe.Reached(probe.ServeHandedOffAKey)
+	queue.inFlight = queue.attempts[0]
+	queue.attempts[0] = nil
+	queue.attempts = queue.attempts[1:]
+	queue.inFlight.dequeued <- true
+	return append(successors, queue.inFlight)
+}
+
+// drop removes a queue. Its attempts continue on their own.
+func (qs *keyQueues) drop(path string, queue *keyQueue) {
+	for _, c := range queue.attempts {
+		c.dequeued <- false
+	}
+	queue.attempts = nil
+	delete(qs.byPath, path)
+}
+
+// await blocks until an attempt leaves its queue, and reports whether it was proposed.
+func (qs *keyQueues) await(c *keyChange, queue *keyQueue) (proposed bool) {
+	defer qs.clock.AfterFunc(maxQueueWait, func() {
+		qs.mu.Lock()
+		defer qs.mu.Unlock()
+		if i := slices.Index(queue.attempts, c); i >= 0 {
+			queue.attempts = slices.Delete(queue.attempts, i, i+1)
+			c.dequeued <- false
+		}
+	}).Stop()
+	return <-c.dequeued
+}
+
+// join queues an attempt, and the caller must then call await. It returns nil if the key has no queue.
+func (qs *keyQueues) join(c *keyChange) *keyQueue {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	path := c.keys.Keys[0].Path
+	queue := qs.byPath[path]
+	if queue == nil {
+		return nil
+	}
+	if queue.idle == nil {
+		queue.idle = qs.clock.AfterFunc(queueIdleTimeout, func() {
+			qs.mu.Lock()
+			defer qs.mu.Unlock()
+			if qs.byPath[path] == queue && queue.inFlight == nil {
+				qs.drop(path, queue)
+			}
+		})
+	}
+	c.dequeued = make(chan bool, 1)
+	queue.attempts = append(queue.attempts, c)
+	return queue
+}

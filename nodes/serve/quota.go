@@ -1,0 +1,131 @@
+package serve
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	lockstepv1 "lockstep/api/lockstep/v1"
+	"lockstep/engine"
+	"lockstep/internal/ratelimit"
+)
+
+// quotaLimiter enforces the request quotas. Each principal has a token bucket that refills at its quota per second, and holds one
+// second's worth.
+type quotaLimiter struct {
+	mu      sync.Mutex
+	buckets map[string]*quotaBucket
+}
+
+// quotaBucket is a token bucket with the limit under which it was last used.
+type quotaBucket struct {
+	ratelimit.TokenBucket
+	limit ratelimit.Limit
+}
+
+const (
+	// requestsPerSecond is the default quota once the cluster has access rules. It does not apply to operators. Without it, a client
+	// with few rights could slow down all others.
+	requestsPerSecond = 1000
+	// bytesPerRequest is how many bytes of a frame count as one more request.
+	bytesPerRequest = 1024
+	// bindingsPerSecond is how many sessions a principal may bind in a second if its quota is smaller. After a
+	// change of the leader, clients bind all their sessions again, and those that are late expire.
+	bindingsPerSecond = 10_000
+	// heartbeatsPerSecond is the same for heartbeats. They are small, but each needs a quorum check and a session lookup. The limit
+	// suffices for 40,000 sessions with the default TTL.
+	heartbeatsPerSecond = 20_000
+	// Bindings and heartbeats have buckets of their own, under the principal's name with these prefixes.
+	bindingsPrefix, heartbeatsPrefix = "\x00", "\x01"
+)
+
+// pruneBucketsAt is the number of buckets at which idle ones are dropped.
+const pruneBucketsAt = 1024
+
+// take removes weight tokens from a principal's bucket, which may go into debt. If the bucket holds fewer than minTokens, take
+// removes nothing, and returns how long to wait.
+func (m *quotaLimiter) take(principal string, quota uint32, weight int, minTokens float64, now time.Time) (wait time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	limit := ratelimit.Limit{PerSecond: float64(quota), Burst: float64(quota)}
+	b := m.buckets[principal]
+	if b == nil {
+		m.dropIdle(now)
+		b = &quotaBucket{limit: limit}
+		m.buckets[principal] = b
+	}
+	left := b.Tokens(b.limit, now) // a new quota applies only from now on
+	b.limit = limit
+	if left < minTokens {
+		return limit.TimeFor(minTokens - left)
+	}
+	b.Take(limit, float64(weight), now)
+	return 0
+}
+
+// exhausted reports whether less than a tenth of a principal's quota is left. The quota must not be 0.
+func (m *quotaLimiter) exhausted(principal string, quota uint32, now time.Time) bool {
+	return m.take(principal, quota, 0, float64(quota)/10, now) > 0
+}
+
+// dropIdle deletes full buckets if there are many. A full bucket behaves like a new one.
+func (m *quotaLimiter) dropIdle(now time.Time) {
+	if m.buckets == nil {
+		m.buckets = map[string]*quotaBucket{}
+	}
+	if len(m.buckets) >= pruneBucketsAt {
+		maps.DeleteFunc(m.buckets, func(_ string, b *quotaBucket) bool { return b.Full(b.limit, now) })
+	}
+}
+
+// chargeSearch charges a principal's quota for work that is already done, such as deadlock detection. The debt stays near one
+// second's worth, even while a node replays old entries.
+func (s *Server) chargeSearch(principal string, weight int) {
+	if list := s.ACL(); list != nil {
+		if quota := quotaOf(list, principal).Requests; quota > 0 {
+			s.limiter.take(principal, quota, min(weight, int(quota)), -float64(quota), s.clocks.Mono.Now())
+		}
+	}
+}
+
+// checkQuota charges the request to its principal's quota. It returns a problem if the quota is used up, except for heartbeats, which wait.
+func (q *request) checkQuota() *lockstepv1.Problem {
+	quota := q.conn.lookUp(q.server).quota.Requests
+	if quota == 0 || q.row.cost == heartbeatQuota && q.conn.relay {
+		return nil
+	}
+	minTokens, weight := 1.0, 1
+	principal := q.Principal()
+	bucket := principal
+	if q.command != nil {
+		weight = engine.Weight(q.command)
+	}
+	switch q.row.cost {
+	case bindingQuota:
+		bucket, quota = bindingsPrefix+principal, max(quota, bindingsPerSecond)
+	case heartbeatQuota:
+		bucket, quota = heartbeatsPrefix+principal, max(quota, heartbeatsPerSecond)
+		weight = max(len(q.frame.GetSendHeartbeats().GetHeartbeats()), q.length/bytesPerHeartbeat)
+	case releasing:
+		minTokens, weight = 1-float64(quota), 1 // the acquire was charged its full weight
+	case byKeys:
+		if c, parsed := q.command.(*engine.ChangeKeys); parsed && c.Changes() && !c.Puts() {
+			minTokens = 1 - float64(quota)
+		}
+	case ordinary, large, bySession, search:
+	}
+	weight = max(weight, 1+q.length/bytesPerRequest) // includes fields that the command discards
+	wait := q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
+	for q.row.cost == heartbeatQuota && wait > 0 && q.server.sleep(q.ctx, wait) {
+		wait = q.server.limiter.take(bucket, quota, weight, minTokens, q.server.clocks.Mono.Now())
+	}
+	if wait == 0 {
+		return nil
+	}
+	return &lockstepv1.Problem{
+		Code: lockstepv1.Code_CODE_RESOURCE_EXHAUSTED, RetryAfterNs: int64(max(wait, time.Millisecond)),
+		Detail: fmt.Sprintf("%q has sent more than the %d requests in a second that its quota allows: "+
+			"send fewer, or ask an operator for a larger quota", principal, quota),
+	}
+}
