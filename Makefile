@@ -40,7 +40,7 @@ REPORT = $(TOOL) gotestsum --format pkgname --format-hide-empty-pkg --hide-summa
   $(GO) run ./internal/skips $(if $(STRICT),-strict) < $(BIN)/$@.json
 
 # Compilers, linters and unit tests spend less time on collecting garbage, and take more memory. Nodes that run as processes do not.
-build service guest native wasip1 release previous unit properties probes race race-ci cover alerts lint generate: export GOGC ?= 400
+build service guest native wasip1 release unit properties probes race race-ci cover alerts lint generate: export GOGC ?= 400
 
 # Everything but the tests with real processes, which `make e2e` runs alone so
 # that nothing else competes with their clocks.
@@ -182,29 +182,9 @@ race race-ci:
 	@$(GO) mod edit -replace github.com/hashicorp/raft=./$(RACE_RAFT) $(BIN)/race/go.mod
 	@$(GO_TEST) -short -race -cpu 1 -modfile $(BIN)/race/go.mod -timeout 15m $(CHOSEN) $(RACED) | $(REPORT)
 
-# The last released version. Each release moves this to its own commit, as its last step: the next
-# version is then tested with an upgrade from there. This one speaks version 1 of the protocol, so the upgrade
-# from it stops all nodes (e2e/upgrade_protocol_test.go).
-PREVIOUS := 5d0352784372042f8ea7e64b44e87c4f71a16084
-PREVIOUS_BIN := $(BIN)/previous/$(PREVIOUS)
-# A shallow clone has no history, and fetches this commit alone.
-FIND_PREVIOUS = git cat-file -e '$(PREVIOUS)^{commit}' 2>/dev/null || GIT_TERMINAL_PROMPT=0 git fetch --quiet --depth 1 origin $(PREVIOUS)
-
-.PHONY: previous
-previous: $(PREVIOUS_BIN)/lockstep ## compile the last released version into bin/previous, for the upgrade test
-	@:
-$(PREVIOUS_BIN)/lockstep:
-	@{ $(FIND_PREVIOUS); } || { echo '!!! this clone does not have the last released version, $(PREVIOUS): run git fetch --unshallow, or fetch from a repository that has it'; exit 1; }
-	@rm -rf $(BIN)/previous && mkdir -p $(@D)
-	@source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; git archive $(PREVIOUS) | tar -x -C "$$source"; \
-	  echo 'compiling the last released version, $(PREVIOUS)'; \
-	  $(GO) build -C "$$source" -ldflags '-s -w -X lockstep/internal/version.version=previous' -o '$(abspath $(@D))/' ./cmd/lockstepd ./cmd/lockstep
-
 .PHONY: e2e
 e2e: service ## real processes, real disks, QUIC: kills, stops, cuts (RUN=regexp chooses)
-	@if [ -e $(PREVIOUS_BIN)/lockstep ] || { $(FIND_PREVIOUS); }; then $(MAKE) previous; else \
-	  echo 'the upgrade test is skipped: `make previous` says why'; fi
-	@LOCKSTEP_E2E_BIN='$(abspath $(BIN))' LOCKSTEP_E2E_PREVIOUS='$(abspath $(PREVIOUS_BIN))' $(GO_TEST) -count=1 -timeout 20m $(CHOSEN) ./e2e/... | $(REPORT)
+	@$(E2E) $(CHOSEN) ./e2e/... | $(REPORT)
 
 .PHONY: e2e-ci
 e2e-ci: STRICT := 1

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"lockstep/client"
-	"lockstep/engine"
 	"lockstep/nodes/nodestest"
 )
 
@@ -26,7 +25,7 @@ func withTimedHolder(t *testing.T, test func(*testing.T, timedHolder)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := timedHolder{cluster: start(t, nodestest.Config{Latency: time.Millisecond})}
 		h.Leader()
-		<-mono.After(10 * time.Second) // until the level has risen
+		<-mono.After(10 * time.Second) // until the cluster version has risen
 		h.client, h.host = h.connect(t)
 		var err error
 		h.grant, err = session(t, h.client, client.WithTTL(10*time.Minute)).Lock("/a", client.WithHold(5*time.Second)).Acquire(t.Context())
@@ -155,30 +154,5 @@ func TestExtendRefuses(t *testing.T) {
 		require.ErrorIs(t, h.grant.Extend(ended, time.Minute), client.ErrUnavailable)
 		require.NoError(t, h.grant.Release(t.Context()))
 		require.ErrorIs(t, h.grant.Extend(t.Context(), time.Minute), client.ReasonNotHeld)
-	})
-}
-
-// A node that finds an unknown command in the log has to stop.
-func TestExtendWaitsForTheLastUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := start(t, nodestest.Config{Latency: time.Millisecond})
-		know := func(kind engine.CommandKind) {
-			for _, node := range []string{"n1", "n2", "n3"} {
-				c.Node(node).KnowOnly(kind)
-			}
-		}
-		know(engine.KindExtend - 1)
-		cl, _ := c.connect(t)
-		g, err := cl.Acquire(t.Context(), "/a", client.WithHold(time.Hour))
-		require.NoError(t, err)
-		<-mono.After(time.Minute)
-		require.ErrorIs(t, g.Extend(t.Context(), 2*time.Hour), client.ReasonVersion)
-
-		know(engine.LastKind)
-		require.NoError(t, g.Extend(t.Context(), 2*time.Hour))
-		<-mono.After(time.Minute)
-		c.Crash(c.Followers()[0])
-		<-mono.After(time.Minute)
-		require.NoError(t, g.Extend(t.Context(), 3*time.Hour), "the level remembers what the silent member knows")
 	})
 }

@@ -392,7 +392,7 @@ func (h *hostile) longNames() error {
 	})
 }
 
-// ages says that its requests are the oldest of all, for locks that are held in a namespace with wound-wait.
+// ages lets ever new owners ask for locks that are held in a namespace with wound-wait.
 func (h *hostile) ages() error {
 	return h.raids(4, func(r *raid) error {
 		err := r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetRules{SetRules: &lockstepv1.SetRules{
@@ -401,7 +401,7 @@ func (h *hostile) ages() error {
 		for i := 0; err == nil; i++ {
 			err = r.send(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_Acquire{Acquire: &lockstepv1.Acquire{
 				Header: r.header(), Owner: r.sequence, Path: fmt.Sprintf("/hostile/ages/%d", i%16), Mode: lockstepv1.Mode_MODE_EXCLUSIVE,
-				Age: uint64(i % 2), WaitNs: int64(time.Second), HoldNs: int64(100 * time.Millisecond),
+				WaitNs: int64(time.Second), HoldNs: int64(100 * time.Millisecond),
 			}}})
 		}
 		return err

@@ -53,21 +53,15 @@ func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
 	require.Equal(t, 100, ended)
 }
 
-// A replica of an earlier version refuses to revoke the certificates of nodes.
-func TestNodesAreRevokedOnlyWhenAllReplicasDoSo(t *testing.T) {
+func TestCertificatesOfNodesCanBeRevoked(t *testing.T) {
 	e := New(DefaultConfig(1))
 	apply := func(c Command) Result {
 		return e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time() + 1, Commands: []Command{c}}}).Results[0]
 	}
 	apply(&BecomeLeader{Node: "n1", Term: 1})
 	apply(&OpenSession{SecretHash: [32]byte{1}, TTL: 10 * time.Second, Grace: 4 * time.Second, Principal: "ops"})
-	revoke := func(sequence uint64) Result {
-		return apply(&SetACL{
-			Request: Request{Session: 1, Incarnation: 1, Sequence: sequence, AckedThrough: sequence - 1},
-			List:    rights.List{Revoked: []rights.Revoked{{Principal: "node/n2", Before: 7}}},
-		})
-	}
-	require.Equal(t, ReasonInvalid, revoke(1).(*Refused).Reason)
-	apply(&RaiseLevel{Term: 1, Level: LevelShares})
-	require.IsType(t, &Done{}, revoke(1))
+	require.IsType(t, &Done{}, apply(&SetACL{
+		Request: Request{Session: 1, Incarnation: 1, Sequence: 1},
+		List:    rights.List{Revoked: []rights.Revoked{{Principal: "node/n2", Before: 7}}},
+	}))
 }

@@ -44,9 +44,9 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	if refusal := e.unsuited(s, w); refusal != nil {
 		return refusal
 	}
-	w.age = e.ageOf(s, c.Owner, c.Age)
+	w.age = e.ageOf(s, c.Owner)
 	w.places = e.places(w.places[:0], w.requested)
-	if len(w.places) > MaxPlaces && e.level >= LevelShares {
+	if len(w.places) > MaxPlaces {
 		refusal := e.exhausted(limitPlaces)
 		refusal.RetryAfter = 0 // it would be refused again
 		return refusal
@@ -163,7 +163,6 @@ func (e *Engine) keyOf(w *waiter, wait Waiting) queue.Key {
 // keyFor computes a key by the present rules.
 func (e *Engine) keyFor(w *waiter, a queue.Arrival) queue.Key {
 	r, policy := e.orderOf(w)
-	a.Early = e.level < LevelShares
 	return policy.Key(a, r.Step, r.Seed)
 }
 

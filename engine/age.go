@@ -10,9 +10,7 @@ type ownerAge struct {
 
 // ageOf returns an owner's age. Owners are numbered when they start to hold or want something. An owner
 // that had to yield keeps its age until it is granted something, so that it eventually becomes the oldest.
-//
-// Below LevelShares, its client remembers the age and names it in the next request.
-func (e *Engine) ageOf(s *session, owner OwnerID, claimed uint64) uint64 {
+func (e *Engine) ageOf(s *session, owner OwnerID) uint64 {
 	if g, holds := e.anyOf(s, owner); holds {
 		return g.age
 	}
@@ -21,9 +19,6 @@ func (e *Engine) ageOf(s *session, owner OwnerID, claimed uint64) uint64 {
 			return kept.age
 		}
 	}
-	if e.level < LevelShares && claimed > s.agesBefore && claimed <= e.lastAge {
-		return claimed
-	}
 	e.lastAge++
 	return e.lastAge
 }
@@ -31,9 +26,6 @@ func (e *Engine) ageOf(s *session, owner OwnerID, claimed uint64) uint64 {
 // keepAge remembers the age of an owner that had to yield. If a session has too many of them, the one that
 // yielded longest ago starts anew. s must be touched.
 func (e *Engine) keepAge(s *session, owner OwnerID, age uint64) {
-	if e.level < LevelShares {
-		return
-	}
 	s.forgetAge(owner)
 	if len(s.ages) == AgesKept {
 		s.ages = slices.Delete(s.ages, 0, 1)

@@ -32,7 +32,7 @@ func everyCommand() []Command {
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Shared, Wait: WaitForever, Hold: time.Hour, Delay: time.Minute},
 		&Acquire{Request: r, Owner: 2, Path: "/a/b", Mode: Exclusive, Wait: Waiting(time.Minute)},
 		&Acquire{
-			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, Of: 1 << 20, Priority: 7, Age: 1 << 40,
+			Request: r, Owner: 2, Path: "/a/b", Mode: mode.Permit, Permits: 2, Of: 1 << 20, Priority: 7,
 			And: []LockRequest{{Path: "/a/c", Mode: Shared}, {Path: "/d", Mode: mode.Permit, Permits: 1, Of: 3}},
 		},
 		&SetRules{Request: r, Path: "/a", Hierarchy: Off, Policy: Hybrid, Scheme: WaitDie, Step: time.Minute, Seed: 1 << 60},
@@ -58,7 +58,7 @@ func everyCommand() []Command {
 		&AcquireLease{SecretHash: [32]byte{5}, Path: "/p", Mode: mode.Permit, Permits: 2, Of: 3},
 		&ExtendLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3, Hold: time.Minute, Nonce: 1 << 63},
 		&ReleaseLease{SecretHash: [32]byte{5}, Principal: "p", Path: "/p", Token: 3},
-		&RaiseLevel{Term: 3, Level: LevelShares},
+		&RaiseClusterVersion{Term: 3, Version: 1},
 		&SetACL{Request: r, List: rights.List{Quotas: []rights.Quota{{Principal: "*", Requests: 500, PriorityBelow: 300}}}},
 		&Extend{Request: r, Owner: 2, Path: "/a/b", Token: 1 << 50, Hold: time.Minute},
 		&ChangeKeys{SecretHash: [32]byte{6}, Principal: "p", Label: "l", Again: true, Keys: []KeyChange{
@@ -93,15 +93,15 @@ func TestBatchFormatIsPinned(t *testing.T) {
 			Request: Request{Session: 1, Incarnation: 1, Sequence: 2, AckedThrough: 1}, Owner: 1, Path: "/a", Mode: Exclusive, Wait: WaitForever,
 		},
 	}})
-	assert.Equal(t, "\x02\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
+	assert.Equal(t, "\x03\xe8\x07\x02\x02\x02\x0a\x01\x01\x02\x01\x00\x00\x01\x02/a\x05\x01\x00\x00\x00", string(data))
 }
 
 func TestCommandFormatsArePinned(t *testing.T) {
 	want := []string{
 		"0103026e31",
 		"0203",
-		"0301020000000000000000000000000000000000000000000000000000000000098090dfc04a80a0d9e61d017002c3bc",
-		"0303000000000000000000000000000000000000000000000000000000000000008080f89492a5a78080018080c58bc6d10101700002070180808080802009",
+		"0301020000000000000000000000000000000000000000000000000000000000098090dfc04a80a0d9e61d017002c3bc00",
+		"0303000000000000000000000000000000000000000000000000000000000000008080f89492a5278080c58bc6d10101700002070180808080802009",
 		"04050300000000000000000000000000000000000000000000000000000000000000017080808080808080808001",
 		"0580808080802007ac02c80180808080208101",
 		"0680808080802007ac02c80180808080208101",
@@ -110,25 +110,25 @@ func TestCommandFormatsArePinned(t *testing.T) {
 		"090304",
 		"0a80808080802007ac02c8018080808020810102042f612f6203018080c58bc6d10180e0ba84bf0300",
 		"0a80808080802007ac02c8018080808020810102042f612f620580e0ba84bf03000000",
-		"0a80808080802007ac02c8018080808020810102042f612f62060000000100028080400780808080802002042f612f63030000022f64060103",
+		"0a80808080802007ac02c8018080808020810102042f612f62060000000100028080400702042f612f63030000022f64060103",
 		"1480808080802007ac02c80180808080208101022f6102030380e0ba84bf03808080808080808010",
 		"0b80808080802007ac02c8018080808020810102042f612f628080808080808002",
 		"0c80808080802007ac02c80180808080208101ab02",
 		"0d80808080802007ac02c8018080808020810102042f612f6280808080808080020480e0ba84bf03",
 		"0e80808080802007ac02c80180808080208101042f612f6280808080808080020300ff7601808080808080800101",
-		"0a80808080802007ac02c8018080808020810102042f612f620500000001010000000000",
-		"1080808080802007ac02c80180808080208101042f612f62808080808080800201",
-		"1080808080802007ac02c80180808080208101042f612f62070217746865206465706c6f796d656e7420697320737475636b",
+		"0a80808080802007ac02c8018080808020810102042f612f6205000000010100000000",
+		"1080808080802007ac02c80180808080208101042f612f6280808080808080020100",
+		"1080808080802007ac02c80180808080208101042f612f62070017746865206465706c6f796d656e7420697320737475636b",
 		"1180808080802007ac02c801808080802081018080808080808002",
 		"12030480e0ba84bf0380c097e8b201",
 		"1380808080802007ac02c801808080802081018090dfc04a80a0d9e61d8080808080808002",
-		"1580808080802007ac02c8018080808020810101026f2a012f1001012a0001020304f403020170008080808020017102316600808080808080800201",
+		"1580808080802007ac02c801808080802081010001026f2a012f1001012a0001020304f40300020170008080808020017102316600808080808080800201",
 		"1804000000000000000000000000000000000000000000000000000000000000000170016c022f6205000001022f61030000010780e0ba84bf030201760109",
 		"1805000000000000000000000000000000000000000000000000000000000000000000022f700602030000000000000000",
 		"1905000000000000000000000000000000000000000000000000000000000000000170022f700380e0ba84bf0380808080808080808001",
 		"1a05000000000000000000000000000000000000000000000000000000000000000170022f7003",
 		"160301",
-		"1580808080802007ac02c801808080802081010001012a0000000000f483808010ac02000000",
+		"1580808080802007ac02c80180808080208101000001012a0000000000f403ac02000000",
 		"1780808080802007ac02c8018080808020810102042f612f62808080808080800280e0ba84bf03",
 		"1b06000000000000000000000000000000000000000000000000000000000000000170016c02022f6103080001017680e0ba84bf0301022f620000010000000001",
 	}
@@ -150,17 +150,18 @@ func TestDecodeBatchRefusesDamage(t *testing.T) {
 		want error
 	}{
 		{"nothing", "", ErrCorrupt},
-		{"newer version", "\x03\x00\x00", ErrVersion},
-		{"newer command", "\x02\x00\x01\x63\x00", ErrVersion},
-		{"bytes after the end", "\x02\x00\x00\x00", ErrCorrupt},
-		{"long form of a number", "\x02\x80\x00\x00", ErrCorrupt},
-		{"overflowing number", "\x02" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
-		{"time beyond the end of time", "\x02\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
-		{"more commands than bytes", "\x02\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
-		{"text longer than the bytes", "\x02\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
-		{"hash cut short", "\x02\x00\x01\x03\x01\x02", ErrCorrupt},
-		{"too many commands", "\x02\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
-		{"incarnation of more than 32 bits", "\x02\x00\x01\x05\x01\x80\x80\x80\x80\x10\x01\x00\x00\x00", ErrCorrupt},
+		{"newer version", "\x04\x00\x00", ErrVersion},
+		{"obsolete version", "\x02\x00\x01\x02\x01", ErrObsolete},
+		{"newer command", "\x03\x00\x01\x63\x00", ErrVersion},
+		{"bytes after the end", "\x03\x00\x00\x00", ErrCorrupt},
+		{"long form of a number", "\x03\x80\x00\x00", ErrCorrupt},
+		{"overflowing number", "\x03" + strings.Repeat("\xff", 10) + "\x02", ErrCorrupt},
+		{"time beyond the end of time", "\x03\x81\x80\x80\x80\x80\x80\x80\x80\x40\x00", ErrCorrupt},
+		{"more commands than bytes", "\x03\x00\xff\xff\xff\xff\x0f", ErrCorrupt},
+		{"text longer than the bytes", "\x03\x00\x01\x01\x01\xff\xff\xff\x0fn", ErrCorrupt},
+		{"hash cut short", "\x03\x00\x01\x03\x01\x02", ErrCorrupt},
+		{"too many commands", "\x03\x00\x81\x20" + strings.Repeat("\x02\x01", MaxBatchCommands+1), ErrCorrupt},
+		{"incarnation of more than 32 bits", "\x03\x00\x01\x05\x01\x80\x80\x80\x80\x10\x01\x00\x00\x00", ErrCorrupt},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			_, err := DecodeBatch([]byte(c.data))
@@ -177,8 +178,8 @@ func TestDecodeBatchRefusesDamage(t *testing.T) {
 
 func TestDecodingAllocatesOnlyWhatIsThere(t *testing.T) {
 	for _, data := range []string{
-		"\x01\x00\xff\xff\xff\xff\xff\xff\xff\xff\x7f",
-		"\x01\x00\x01\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\x7fn",
+		"\x03\x00\xff\xff\xff\xff\xff\xff\xff\xff\x7f",
+		"\x03\x00\x01\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\x7fn",
 	} {
 		allocated := testing.Benchmark(func(b *testing.B) {
 			b.ReportAllocs()
@@ -194,7 +195,7 @@ func TestDecodingAllocatesOnlyWhatIsThere(t *testing.T) {
 func FuzzDecodeBatch(f *testing.F) {
 	f.Add(AppendBatch(nil, Batch{Time: 1000, Commands: everyCommand()}))
 	f.Add([]byte{})
-	f.Add([]byte{1, 0, 0})
+	f.Add([]byte{batchVersion, 0, 0})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		batch, err := DecodeBatch(data)
 		if err != nil {

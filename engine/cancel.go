@@ -44,7 +44,7 @@ func (e *Engine) cancelAnswered(s *session, answer Result) Result {
 // last, and all of them name the request's waiter. first is 0 if the request was not granted.
 func (e *Engine) tooLate(s *session, first, last Token, of WaiterID) Result {
 	answer := &Cancelled{Outcome: WasEnded, Position: e.position()}
-	if first != 0 && e.level >= LevelShares {
+	if first != 0 {
 		answer.Outcome = WasLost
 	}
 	for token, path := range s.own.grants.From(first) {

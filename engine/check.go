@@ -47,8 +47,8 @@ func (c *RevocationSeen) check() string {
 	return firstOf(c.checkHeader(), checkSome("number of a revocation", c.Number > 0))
 }
 
-func (c *RaiseLevel) check() string {
-	return firstOf(checkSome("term", c.Term > 0), checkSome("level", c.Level > 0))
+func (c *RaiseClusterVersion) check() string {
+	return firstOf(checkSome("term", c.Term > 0), checkSome("version", c.Version > 0))
 }
 
 func (c *Tick) check() string          { return checkSome("term", c.Term > 0) }

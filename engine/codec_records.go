@@ -1,16 +1,13 @@
 package engine
 
-import (
-	"bytes"
-
-	"lockstep/engine/rights"
-)
+import "lockstep/engine/rights"
 
 // Lengths of the shortest encodings. They allow refusing a count before memory is allocated for it.
 const (
 	minRulesBytes     = 8
 	minRightsBytes    = 3
-	minQuotaBytes     = 7
+	minQuotaBytes     = 8
+	minPasswordBytes  = 39
 	minRevokedBytes   = 3
 	minDeadlockBytes  = 5
 	minLinkBytes      = 5
@@ -23,15 +20,22 @@ const (
 	minLockDelayBytes = 6
 )
 
-// header encodes the state outside sessions, locks and waiters. counts holds the numbers of these
-// records that follow, and of what was left behind: the writer takes them from the state, the reader stores them.
-func (x codec) header(st *state, counts *[4]uint64) codec {
-	if x.writes() {
-		*counts = [...]uint64{uint64(st.sessions.Len()), uint64(st.locks.Len()), uint64(st.waiting.Len()), uint64(st.left.Len())}
+// recordCounts holds the number of records of each kind that follow the header of a snapshot.
+type recordCounts struct {
+	acl                                              bool
+	left, sessions, locks, waiters, doubts, receipts uint64
+}
+
+func (st *state) recordCounts() recordCounts {
+	return recordCounts{
+		acl: st.acl != nil, left: uint64(st.left.Len()), sessions: uint64(st.sessions.Len()), locks: uint64(st.locks.Len()),
+		waiters: uint64(st.waiting.Len()), doubts: uint64(st.doubts.Len()), receipts: uint64(st.receipts.Len()),
 	}
-	if st.level != 0 { // see withLevel
-		x = x.uint32((*uint32)(&st.level)).must(st.level != 0).position(&st.rulesSet).uint(&counts[3])
-	}
+}
+
+// header encodes the state that has no records of its own, and the counts of the records that follow.
+func (x codec) header(st *state, n *recordCounts) codec {
+	x = x.uint32((*uint32)(&st.clusterVersion)).position(&st.rulesSet)
 	x = x.uint(&st.epoch).uint(&st.index).uint(&st.term).logTime(&st.time)
 	for _, limit := range st.limits.all() {
 		x = x.uint32(limit)
@@ -46,15 +50,8 @@ func (x codec) header(st *state, counts *[4]uint64) codec {
 		s := &st.deadlocks[i]
 		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.Length).links(&s.Links)
 	}
-	x = x.uint(&counts[0]).uint(&counts[1]).uint(&counts[2])
-	// These fields are rarely set, and earlier versions did not have them.
-	for _, ids := range [...][2]*WaiterID{{&st.doubted.next, &st.requeued.next}, {&st.doubted.again, &st.requeued.again}} {
-		if x.writes() && *ids[0] == 0 && *ids[1] == 0 || !x.writes() && x.done() {
-			break
-		}
-		x = x.waiter(ids[0]).waiter(ids[1]).must(*ids[0] != 0 || *ids[1] != 0)
-	}
-	return x
+	x = x.waiter(&st.doubted.next).waiter(&st.doubted.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
+	return x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.doubts).uint(&n.receipts)
 }
 
 func (x codec) allRules(st *state) codec {
@@ -73,10 +70,7 @@ func (x codec) allRules(st *state) codec {
 			return x.must(false)
 		}
 		st.rules.Insert(0, next.path, next)
-		if st.rulesSet.Compare(next.since) < 0 {
-			x = x.must(st.level == 0) // otherwise the header has it
-			st.rulesSet = next.since
-		}
+		x = x.must(next.since.Compare(st.rulesSet) <= 0)
 	}
 	return x
 }
@@ -102,7 +96,7 @@ func (x codec) accessList(l *rights.List) codec {
 	for i := range l.Quotas {
 		q := &l.Quotas[i]
 		x = x.string(&q.Principal).string(&q.Namespace).uint32(&q.Sessions).uint32(&q.Locks).uint32(&q.Waiters).uint32(&q.Watches)
-		x = x.laterBounds(q)
+		x = x.uint32(&q.Requests).uint32(&q.PriorityBelow)
 	}
 	x = elements(x, &l.Revoked, minRevokedBytes)
 	for i := range l.Revoked {
@@ -112,22 +106,7 @@ func (x codec) accessList(l *rights.List) codec {
 	return x
 }
 
-const (
-	// passwordsFollow begins an access control list that has passwords. Other lists begin with their number of rules, and this
-	// is no number in its shortest form. So they have the same bytes as in earlier versions.
-	passwordsFollow  = "\x80\x00"
-	minPasswordBytes = 39
-)
-
 func (x codec) passwords(list *[]rights.Password) codec {
-	switch {
-	case x.writes() && len(*list) > 0:
-		x.data = append(x.data, passwordsFollow...)
-	case !x.writes() && bytes.HasPrefix(x.data, []byte(passwordsFollow)):
-		x.data = x.data[len(passwordsFollow):]
-	default:
-		return x
-	}
 	x = elements(x, list, minPasswordBytes)
 	for i := range *list {
 		p := &(*list)[i]
@@ -136,25 +115,6 @@ func (x codec) passwords(list *[]rights.Password) codec {
 		for k := range p.Networks {
 			x = x.string(&p.Networks[k])
 		}
-	}
-	return x.must(len(*list) > 0)
-}
-
-// priorityFollows is set beside a quota's bound on requests if a bound on priorities follows, which earlier
-// versions do not know.
-const priorityFollows = 1 << 32
-
-func (x codec) laterBounds(q *rights.Quota) codec {
-	requests := uint64(q.Requests)
-	if q.PriorityBelow != 0 {
-		requests |= priorityFollows
-	}
-	x = x.uint(&requests).must(requests < priorityFollows<<1)
-	if !x.writes() {
-		q.Requests = uint32(requests)
-	}
-	if requests&priorityFollows != 0 {
-		x = x.uint32(&q.PriorityBelow).must(q.PriorityBelow != 0)
 	}
 	return x
 }
@@ -193,7 +153,7 @@ func (x codec) sessionRecord(s *session) codec {
 	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label)
 	x = x.span(&s.ttl, MaxTTL).span(&s.grace, MaxTTL).uint(&s.ttlVersion)
 	x = x.span(&s.openTTL, MaxTTL).span(&s.openGrace, MaxTTL).span(&s.silence, MaxTTL)
-	x = x.position(&s.opened).logTime(&s.openedTime).uint(&s.agesBefore).position(&s.grantsChanged)
+	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)
 	x = x.bool(&s.takenOver).logTime(&s.takeoverWaitFrom).bool(&s.takeoverWaitFresh)
 	x = elements(x, &s.takeOvers, minTakeOverBytes)
 	for i := range s.takeOvers {
@@ -230,23 +190,19 @@ func (x codec) outcomes(s *session) codec {
 	return x
 }
 
-// ages encodes the ages that a session keeps, and its outer owners. Most sessions have neither, and those of earlier
-// versions never do.
+// ages encodes the ages that a session keeps, and its outer owners.
 func (x codec) ages(s *session) codec {
-	if x.writes() && len(s.ages)+len(s.outers()) == 0 || !x.writes() && x.done() {
-		return x
-	}
 	x = elements(x, &s.ages, minAgeBytes)
 	for i := range s.ages {
 		x = x.owner(&s.ages[i].owner).uint(&s.ages[i].age)
 	}
-	if x.writes() && len(s.outers()) == 0 || !x.writes() && x.done() {
-		return x.must(len(s.ages) > 0)
-	}
-	if !x.writes() {
+	outers := s.outers()
+	x = x.outers(&outers)
+	if !x.writes() && len(outers) > 0 {
 		s.within = new([]Outer)
+		*s.within = outers
 	}
-	return x.outers(s.within).must(len(s.outers()) > 0)
+	return x
 }
 
 func (x codec) outers(outers *[]Outer) codec {
@@ -401,7 +357,7 @@ func (x codec) waiterRecord(w *waiter) codec {
 }
 
 func appendHeader(dst []byte, st *state) []byte {
-	var counts [4]uint64
+	counts := st.recordCounts()
 	return writer(dst).header(st, &counts).data
 }
 

@@ -9,9 +9,6 @@ import (
 // CommandKind numbers the commands. The numbers are part of the log format.
 type CommandKind uint8
 
-// LastKind is the highest kind. Nodes tell each other with it which commands they know.
-const LastKind = CommandKind(len(newCommand) - 1)
-
 // Command is one of the structs that are marked as commands, with their kind; the set is closed. A new command gets the
 // next number. "make generate" writes its kind, its encoding, and the call of the method of Engine that takes it. The log
 // has the fields in their order, unless the codec has a method with the command's name.
@@ -153,9 +150,6 @@ type Acquire struct {
 	Wait Waiting
 	// Priority is 0 to MaxPriority. Only some policies use it.
 	Priority uint32
-	// Age is the age that the owner was told when it was refused or had to yield, if it has not
-	// been granted anything since; otherwise 0.
-	Age uint64
 	// Hold limits how long the grant lasts, counted from the moment of the grant; 0 means no limit.
 	// Re-entering the lock does not extend it.
 	Hold time.Duration

@@ -62,7 +62,7 @@ func (g *graph) serve() {
 // itself, or nil. Groups do not count towards the length. If the graph is incomplete, the other
 // holders of permits are unknown, and cycle ignores edges for permits.
 func (g *graph) cycle(whole bool) (way []int32) {
-	if g.nodes[0].served && g.level >= LevelShares {
+	if g.nodes[0].served {
 		return nil // others give enough permits back, even if an outer owner keeps its own
 	}
 	for now, next := []int32{0}, []int32(nil); len(now) > 0; now, next = next, now[:0] {

@@ -53,12 +53,6 @@ const glances = 8
 // If the search has not decided and got fewer looks than it may take, breakDeadlock returns sure = false. The request must
 // then be examined again in a later entry.
 func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
-	if e.level < LevelShares {
-		how = searchWhole
-		if w.since.Compare(e.rulesSet) < 0 {
-			how = searchAfterRules
-		}
-	}
 	portion := e.portions.looks
 	switch how {
 	case searchAtOnce:
@@ -185,9 +179,6 @@ func (e *Engine) answerInstead(w *waiter, links []Link) Result {
 	if outcome.Reason == 0 {
 		return e.grantedAnswer(w, outcome.Token)
 	}
-	if links == nil {
-		return e.exhausted(limitLooks)
-	}
 	refusal := e.refuse(ReasonDeadlock)
 	refusal.Age, refusal.Links = w.age, links
 	if len(s.outers()) > 0 { // it may wait for an outer owner, which its client can recognize
@@ -199,11 +190,9 @@ func (e *Engine) answerInstead(w *waiter, links []Link) Result {
 // remember appends a deadlock to the list. If that makes more than DeadlocksKept, it drops the oldest one of the namespace
 // with the most, so that many deadlocks in one namespace displace none of another.
 func (e *Engine) remember(broken Deadlock) {
-	kept, drop := append(slices.Clone(e.deadlocks), broken), 0 // a view may share the old slice
+	kept := append(slices.Clone(e.deadlocks), broken) // a view may share the old slice
 	if len(kept) > DeadlocksKept {
-		if e.level >= LevelShares {
-			drop = oldestOfMost(kept)
-		}
+		drop := oldestOfMost(kept)
 		kept = slices.Delete(kept, drop, drop+1)
 	}
 	e.deadlocks = kept

@@ -30,7 +30,6 @@ func newRandomOwners(t *testing.T, rng *rand.Rand, scheme Scheme) *randomOwners 
 		c.apply(&OpenSession{SecretHash: [32]byte{byte(i + 1)}, TTL: DefaultTTL, Grace: DefaultTTL / 2, Principal: fmt.Sprint(i)})
 	}
 	if rng.IntN(2) == 0 {
-		c.apply(&RaiseLevel{Term: 1, Level: LevelShares})
 		out := c.apply(&SetACL{Request: c.request(1), List: rights.List{Rules: []rights.Rule{
 			{Principal: "*", Path: "/", Verbs: rights.Acquire},
 			{Principal: "0", Path: "/", Verbs: rights.Admin},
@@ -268,18 +267,25 @@ func TestDeadlockTooLargeToLookAt(t *testing.T) {
 	d.acquire(0, 1, "/first", NoWait)
 	d.acquire(0, 2, "/first", WaitForever)
 	chain, second := LockRequest{Path: "/chain/00000", Mode: Exclusive}, LockRequest{Path: "/second", Mode: Exclusive}
-	refused := d.ask(0, []LockRequest{chain})[0].(*Refused)
-	require.Equal(t, limitLooks, refused.Limit)
-	require.Zero(t, d.e.looks)
+	refusedLater := func(requested ...LockRequest) {
+		queued := d.ask(0, requested)[0].(*Queued)
+		teams{d}.step(t)
+		ended := d.e.SessionEnded(1)
+		require.Len(t, ended, 1)
+		require.Equal(t, queued.Waiter, ended[0].Waiter)
+		require.Equal(t, EndDeadlock, ended[0].Reason)
+		d.seen = ended[0].Position
+	}
+	refusedLater(chain)
 	require.EqualValues(t, length, d.e.Counts().Waiters)
 	require.Empty(t, d.e.deadlocks)
 
 	// A cycle that was found is reported, even if there may be others.
 	d.acquire(4, 1, "/second", NoWait)
 	d.acquire(4, 1, "/first", WaitForever)
-	refused = d.ask(0, []LockRequest{chain, second})[0].(*Refused)
-	require.Equal(t, ReasonDeadlock, refused.Reason)
-	require.Len(t, refused.Links, 2)
+	refusedLater(chain, second)
+	require.Len(t, d.e.deadlocks, 1)
+	require.Len(t, d.e.deadlocks[0].Links, 2)
 }
 
 // If the rest of an entry's portion does not suffice, the next entries continue the search, in the
@@ -297,21 +303,13 @@ func TestDeadlocksAreFoundInLaterEntries(t *testing.T) {
 		d.acquire(s, length, first, WaitForever)
 		requested = append(requested, []LockRequest{{Path: namespace + "/00000"}})
 	}
-	answers := d.ask(4, requested...)
-	require.Equal(t, ReasonDeadlock, answers[0].(*Refused).Reason)
-	require.IsType(t, &Queued{}, answers[len(requested)-1])
+	for _, answer := range d.ask(4, requested...) {
+		require.IsType(t, &Queued{}, answer)
+	}
 	for len(d.e.deadlocks) < len(requested) {
-		due, found := d.e.NextDue()
-		require.True(t, found)
-		require.Equal(t, d.e.Time(), due)
-		twin := (&randomOwners{t: t}).twin(d.e.View())
-		tick := Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now, Commands: []Command{&Tick{Term: 1}}}}
 		before := len(d.e.deadlocks)
-		d.e.Apply(tick)
-		twin.e.Apply(tick)
+		teams{d}.step(t)
 		require.Greater(t, len(d.e.deadlocks), before)
-		require.Equal(t, d.e.Digest(), twin.e.Digest())
-		require.Equal(t, d.e.looks, twin.e.looks)
 	}
 	require.NoError(t, d.e.CheckInvariants())
 }
@@ -337,7 +335,8 @@ func TestRulesThatChangeForEverHoldNobodyUp(t *testing.T) {
 	d, _ := bystanders(t, n)
 	first := d.do(&Acquire{Request: d.header(0), Owner: 3, Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: MaxPriority}).(*Queued)
 	d.do(&SetRules{Request: d.header(0), Path: "/a", Policy: Priority})
-	for range 60 {
+	for range n * (movesPerRequest + 2) / requeuedLater { // enough for one pass
+		d.now += requeueStep
 		d.do(&SetRules{Request: d.header(0), Path: "/other", Policy: FIFO})
 	}
 	w, _ := d.e.waiting.Get(first.Waiter)

@@ -26,7 +26,6 @@ func BenchmarkDeepest(b *testing.B) {
 	start := func(b *testing.B) *desk {
 		b.Helper()
 		d := newDesk(b, 2, SetRules{Scheme: Detect})
-		d.do(&RaiseLevel{Term: 1, Level: LastLevel})
 		d.do(&SetACL{Request: d.header(0), Sure: true, List: rights.List{
 			Rules:  []rights.Rule{{Principal: "o", Path: "/", Verbs: rights.Admin}, {Principal: "bench", Path: "/eve", Verbs: rights.Acquire}},
 			Quotas: []rights.Quota{{Namespace: "/eve", Locks: 1 << 20}},

@@ -39,14 +39,7 @@ func (k turnKey) compare(l turnKey) int {
 
 // doubt records that a request must still be examined for deadlocks.
 func (e *Engine) doubt(s *session, w *waiter) {
-	switch _, carries := e.carriers.Get(w.id); {
-	case e.level >= LevelShares:
-		e.doubtFrom(doubt{s.client.Principal, Outer{s.id, w.owner}}, w.id)
-	case carries:
-		e.doubted.from(w.id)
-	default:
-		e.doubted.from(1)
-	}
+	e.doubtFrom(doubt{s.client.Principal, Outer{s.id, w.owner}}, w.id)
 }
 
 // doubtInside records that the requests of sessions inside of an owner must be examined for deadlocks again, because the
@@ -115,19 +108,16 @@ func (e *Engine) nextInside(o Outer, from WaiterID) *waiter {
 
 // searchMore continues the searches that are left, after an entry at the log time before.
 func (e *Engine) searchMore(before LogTime) {
-	switch {
-	case e.level < LevelShares && e.doubted.next != 0:
-		e.looks = e.portions.looks
-		e.examineAll()
-	case e.level >= LevelShares && before/searchStep < e.time/searchStep:
-		e.looks = e.portions.looks
-		for _, principal := range e.inTurn() {
-			e.examine(principal)
-		}
-		e.looks = e.portions.looks / partAfterRules
-		e.examineAll()
-		e.looks = e.portions.looks
+	if before/searchStep == e.time/searchStep {
+		return
 	}
+	e.looks = e.portions.looks
+	for _, principal := range e.inTurn() {
+		e.examine(principal)
+	}
+	e.looks = e.portions.looks / partAfterRules
+	e.examineAll()
+	e.looks = e.portions.looks
 }
 
 // partAfterRules is the part of a portion that each searchStep spends after a change of rules, as its inverse.

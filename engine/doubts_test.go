@@ -9,14 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// teams is a desk of the last level, with sessions of several principals.
+// teams is a desk with sessions of several principals.
 type teams struct{ *desk }
 
 func newTeams(t *testing.T) teams {
 	t.Helper()
-	d := teams{newDesk(t, 1, SetRules{Scheme: Detect})}
-	d.do(&RaiseLevel{Term: 1, Level: LastLevel})
-	return d
+	return teams{newDesk(t, 1, SetRules{Scheme: Detect})}
 }
 
 // open opens n sessions, and returns the number of the first.

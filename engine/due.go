@@ -71,7 +71,7 @@ func (e *Engine) fireDue() {
 // NextDue returns false if nothing is pending.
 func (e *Engine) NextDue() (LogTime, bool) {
 	searches := e.doubted.next != 0 || e.doubts.Len() > 0
-	if e.ending.Len() > 0 || searches && e.level < LevelShares || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
+	if e.ending.Len() > 0 || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
 		return e.time, true
 	}
 	key, _, found := e.due.Min()

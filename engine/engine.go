@@ -183,18 +183,9 @@ func (e *Engine) NoteIndex(index uint64) { e.index = max(e.index, index) }
 
 // execute executes one command.
 func (e *Engine) execute(c Command) Result {
-	refusal := Check(c, e.limits)
-	if list, is := c.(*SetACL); is && refusal == nil && e.level < LevelShares && list.List.RevokesNodes() {
-		refusal = &Refused{
-			Reason: ReasonInvalid, Detail: "certificates of nodes can be revoked when all members run this version: upgrade them first",
-		}
-	}
-	if refusal != nil {
+	if refusal := Check(c, e.limits); refusal != nil {
 		refusal.Position = e.position()
 		return refusal
-	}
-	if c, sets := c.(*SetRules); sets && c.Hierarchy == Unset && e.level < LevelShares {
-		return e.invalid("a member runs an earlier version, which cannot remove rules: upgrade it first")
 	}
 	if c.header() == nil {
 		return e.decide(c)

@@ -249,7 +249,7 @@ func TestProp_RetriesChangeNothing(t *testing.T) {
 				continue // an ended session cannot answer a retry
 			}
 			switch entry.Commands[0].(type) {
-			case *BecomeLeader, *Tick, *Silent, *Alive, *ExpireSession, *Lengthen, *RaiseLevel:
+			case *BecomeLeader, *Tick, *Silent, *Alive, *ExpireSession, *Lengthen, *RaiseClusterVersion:
 				continue // these do not come from clients, and a leader does not repeat them
 			}
 			require.Empty(t, again.Events)

@@ -1,12 +1,20 @@
 package engine
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 var (
 	// ErrVersion is returned by DecodeBatch and Restore for a format version or a kind of command
 	// that this program does not know, because a newer program wrote it. The node must stop: it
 	// cannot follow the log.
 	ErrVersion = errors.New("engine: written by a newer version: upgrade this node")
+
+	// ErrObsolete is returned by DecodeBatch and Restore for a format that is no longer supported. The node must stop:
+	// the data was written under different rules.
+	ErrObsolete = errors.New("engine: written by a pre-release build whose format is no longer supported: " +
+		"use that build, or start a new cluster")
 
 	// ErrCorrupt is returned by DecodeBatch and Restore for bytes that no engine wrote. The node
 	// must stop: its log or snapshot is damaged.
@@ -30,3 +38,12 @@ var (
 	// values that violate it.
 	ErrInvariant = errors.New("engine: invariant violated")
 )
+
+// formatError returns the error for a batch or snapshot whose format version is not the supported one.
+func formatError(what string, got, want byte) error {
+	err := ErrVersion
+	if got < want {
+		err = ErrObsolete
+	}
+	return fmt.Errorf("%w (%s format %d; this program supports %d)", err, what, got, want)
+}

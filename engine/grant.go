@@ -129,7 +129,7 @@ func (e *Engine) indexGrant(s *session, l *lock, g *grant) {
 	}
 }
 
-// dropGrant removes a grant from all indexes. It returns the user that was charged for it, or nil.
+// dropGrant removes a grant from all indexes. It returns the user that was charged for it.
 func (e *Engine) dropGrant(s *session, l *lock, g *grant) (u *user) {
 	if s != nil {
 		u = s.user

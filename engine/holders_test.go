@@ -79,7 +79,7 @@ func TestManyHoldersIsNotCopied(t *testing.T) {
 // the state is valid even if an entry cannot ask all of them.
 func TestUpgradeThatManyYoungerUpgradesAreInTheWayOf(t *testing.T) {
 	searchesLong(t)
-	for _, n := range []int{3, 1_500, 3_000} {
+	for _, n := range []int{3, 750, 1_500, 3_000} {
 		d := newDesk(t, 2, SetRules{Scheme: WoundWait})
 		convert := func(g Grant, m Mode) *Convert {
 			return &Convert{Request: d.header(int(g.Session) - 1), Owner: g.Owner, Path: g.Path, Token: g.Token, Mode: m, Wait: WaitForever}
@@ -90,7 +90,7 @@ func TestUpgradeThatManyYoungerUpgradesAreInTheWayOf(t *testing.T) {
 			d.do(convert(g, Shared))
 		}
 		answer := (&randomOwners{t: t, e: d.e}).apply(convert(old, Exclusive)).Results[0]
-		if n < 2_000 {
+		if 2*looksPerWound*n < LooksPerEntry { // checking the right to wound costs as much as wounding
 			require.IsType(t, &Queued{}, answer)
 			require.EqualValues(t, 1, d.e.Counts().Waiters)
 		} else {

@@ -24,6 +24,9 @@ func usersAreCharged(e *Engine) error {
 	for path := range e.rules.All() {
 		c.maker(Left{Path: path, Kind: LeftRules})
 	}
+	if len(c.uncharged) > 0 {
+		return violated("no principal is charged for %+v", c.uncharged[0])
+	}
 	if c.left != e.left.Len() || c.memory != e.memory {
 		return violated("%d things of %d are there that were left behind; %d bytes taken, counted %d", c.left, e.left.Len(), c.memory, e.memory)
 	}
@@ -44,6 +47,7 @@ type census struct {
 	*Engine
 	users        map[string]*user
 	left, memory int
+	uncharged    []Left
 }
 
 func (c *census) of(principal string) *user {
@@ -65,6 +69,7 @@ func (c *census) charge(u *user, share, memory int) {
 func (c *census) maker(l Left) *user {
 	principal, known := c.Engine.left.Get(l)
 	if !known {
+		c.uncharged = append(c.uncharged, l)
 		return nil
 	}
 	c.left++

@@ -92,7 +92,7 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 func doubtsNameWaits(e *Engine) error {
 	for d, r := range e.doubts.All() {
 		w := e.nextWait(d.Outer, 1)
-		if _, hasTurn := e.turns.Get(turnKey{d, r.next}); w == nil || !hasTurn || !r.valid(&e.state) || e.level < LevelShares {
+		if _, hasTurn := e.turns.Get(turnKey{d, r.next}); w == nil || !hasTurn || !r.valid(&e.state) {
 			return violated("owner %d of session %d is doubted from %+v", d.Owner, d.Session, r)
 		}
 		if s, lives := e.sessions.Get(w.session); !lives || s.client.Principal != d.principal {

@@ -48,7 +48,7 @@ func keyCommands(first Token) []Command {
 // withKeys returns an engine after keyCommands.
 func withKeys() *Engine {
 	e := New(DefaultConfig(1))
-	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1}, &RaiseLevel{Term: 1, Level: LevelKeys})
+	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1})
 	applyAfter(e, time.Second, keyCommands(1)...)
 	return e
 }
@@ -117,7 +117,6 @@ func TestKeysBeyondALimitChangeNothing(t *testing.T) {
 	} {
 		t.Run(limit, func(t *testing.T) {
 			tr := newTrial(t, c.limits)
-			tr.do(&RaiseLevel{Term: 1, Level: LastLevel})
 			tr.fine(tr.do(&SetACL{Request: tr.request(1), List: c.list, Sure: true}))
 			tr.changed(tr.do(keysOf(0, putsBelow("/a", 1)...)))
 			keys := slices.Insert(putsBelow("/k", c.fit+1), 0, changeOf(tr.Engine, "/a/00", KeyDelete, 0))

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -44,7 +45,7 @@ func applyAfter(e *Engine, d time.Duration, commands ...Command) []Result {
 // withLeases returns an engine after leaseCommands.
 func withLeases() *Engine {
 	e := New(DefaultConfig(1))
-	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1}, &RaiseLevel{Term: 1, Level: LevelLeases})
+	applyAfter(e, 0, &BecomeLeader{Node: "n", Term: 1})
 	applyAfter(e, time.Second, leaseCommands()...)
 	return e
 }
@@ -54,8 +55,12 @@ func TestSnapshotWithLeasesIsPinned(t *testing.T) {
 	pinned(t, "testdata/snapshot_leases", withLeases())
 }
 
+// pinned compares a snapshot with a file. After a change of snapshotVersion, delete the file and run the test with -rewrite.
 func pinned(t *testing.T, file string, want *Engine) {
 	t.Helper()
+	if _, err := os.Stat(file); err != nil && flag.Lookup("rewrite").Value.String() == "true" {
+		require.NoError(t, os.WriteFile(file, snapshot(t, want), 0o600))
+	}
 	data, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.Equal(t, data, snapshot(t, want))

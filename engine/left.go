@@ -32,25 +32,17 @@ func (l Left) compare(k Left) int {
 	return cmp.Or(strings.Compare(l.Path, k.Path), cmp.Compare(l.Kind, k.Kind), cmp.Compare(l.Token, k.Token))
 }
 
-// leftBy records who made something, and returns who is charged for it: u, or nil. Earlier versions did not record it, so
-// what they left behind belongs to nobody. u may be nil.
-func (e *Engine) leftBy(l Left, u *user) *user {
-	if u == nil || e.level < LevelShares {
-		return nil
-	}
+// leftBy records the user who is charged for something that outlives its session.
+func (e *Engine) leftBy(l Left, u *user) {
 	e.left.Insert(e.generation, l, u.Principal)
 	e.digest.sum += e.sumOf(l, u.Principal)
 	e.users[u.Principal] = u // it may have been forgotten a moment ago
 	*u.counterOf(l.Kind)++
-	return u
 }
 
-// gone forgets who made something that is gone, and returns the user, or nil if it belonged to nobody.
+// gone forgets who made something that is gone, and returns the user.
 func (e *Engine) gone(l Left) *user {
 	u := e.makerOf(l)
-	if u == nil {
-		return nil
-	}
 	e.left.Delete(e.generation, l)
 	e.digest.sum -= e.sumOf(l, u.Principal)
 	*u.counterOf(l.Kind)--
@@ -58,7 +50,7 @@ func (e *Engine) gone(l Left) *user {
 	return u
 }
 
-// makerOf returns the user who made something, or nil if that is not known.
+// makerOf returns the user who made something, or nil if there is no such thing.
 func (e *Engine) makerOf(l Left) *user {
 	if e.left.Len() == 0 {
 		return nil

@@ -418,7 +418,6 @@ func TestRequeueingIsPaced(t *testing.T) {
 	searchesLong(t)
 	const n = 1000
 	tr := newTrial(t, nil)
-	tr.fine(tr.do(&RaiseLevel{Term: 1, Level: LastLevel}))
 	tr.fine(tr.do(&Acquire{Request: tr.request(1), Owner: 1, Path: "/a", Mode: Exclusive}))
 	for i := range n {
 		tr.fine(tr.do(&Acquire{

@@ -66,7 +66,6 @@ func BenchmarkMemoryOfLimits(b *testing.B) {
 				before := liveHeap()
 				d.e = New(Config{Epoch: 1, Limits: limits})
 				d.do(&BecomeLeader{Node: "n", Term: 1})
-				d.do(&RaiseLevel{Term: 1, Level: LastLevel})
 				for i := range limits.Sessions {
 					d.do(&OpenSession{
 						SecretHash: [32]byte{byte(i), byte(i >> 8), 1}, TTL: DefaultTTL, Grace: 4 * time.Second, Principal: "p", Label: long[:MaxLabelBytes],

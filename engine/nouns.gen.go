@@ -80,10 +80,10 @@ func (*SetRules) Kind() CommandKind { return KindSetRules }
 // Kind returns KindSetACL.
 func (*SetACL) Kind() CommandKind { return KindSetACL }
 
-// Kind returns KindRaiseLevel.
-func (*RaiseLevel) Kind() CommandKind { return KindRaiseLevel }
+// Kind returns KindRaiseClusterVersion.
+func (*RaiseClusterVersion) Kind() CommandKind { return KindRaiseClusterVersion }
 
-func (*RaiseLevel) header() *Request { return nil }
+func (*RaiseClusterVersion) header() *Request { return nil }
 
 // Kind returns KindExtend.
 func (*Extend) Kind() CommandKind { return KindExtend }
@@ -110,90 +110,90 @@ func (*ChangeKeys) header() *Request { return nil }
 
 // The kinds of commands. The struct of the same name describes each.
 const (
-	KindBecomeLeader   CommandKind = 1
-	KindTick           CommandKind = 2
-	KindOpenSession    CommandKind = 3
-	KindTakeOver       CommandKind = 4
-	KindLeave          CommandKind = 5
-	KindEndSession     CommandKind = 6
-	KindSilent         CommandKind = 7
-	KindAlive          CommandKind = 8
-	KindExpireSession  CommandKind = 9
-	KindAcquire        CommandKind = 10
-	KindRelease        CommandKind = 11
-	KindCancel         CommandKind = 12
-	KindConvert        CommandKind = 13
-	KindSetValue       CommandKind = 14
-	KindRevoke         CommandKind = 16
-	KindRevocationSeen CommandKind = 17
-	KindLengthen       CommandKind = 18
-	KindShorten        CommandKind = 19
-	KindSetRules       CommandKind = 20
-	KindSetACL         CommandKind = 21
-	KindRaiseLevel     CommandKind = 22
-	KindExtend         CommandKind = 23
-	KindAcquireLease   CommandKind = 24
-	KindExtendLease    CommandKind = 25
-	KindReleaseLease   CommandKind = 26
-	KindChangeKeys     CommandKind = 27
+	KindBecomeLeader        CommandKind = 1
+	KindTick                CommandKind = 2
+	KindOpenSession         CommandKind = 3
+	KindTakeOver            CommandKind = 4
+	KindLeave               CommandKind = 5
+	KindEndSession          CommandKind = 6
+	KindSilent              CommandKind = 7
+	KindAlive               CommandKind = 8
+	KindExpireSession       CommandKind = 9
+	KindAcquire             CommandKind = 10
+	KindRelease             CommandKind = 11
+	KindCancel              CommandKind = 12
+	KindConvert             CommandKind = 13
+	KindSetValue            CommandKind = 14
+	KindRevoke              CommandKind = 16
+	KindRevocationSeen      CommandKind = 17
+	KindLengthen            CommandKind = 18
+	KindShorten             CommandKind = 19
+	KindSetRules            CommandKind = 20
+	KindSetACL              CommandKind = 21
+	KindRaiseClusterVersion CommandKind = 22
+	KindExtend              CommandKind = 23
+	KindAcquireLease        CommandKind = 24
+	KindExtendLease         CommandKind = 25
+	KindReleaseLease        CommandKind = 26
+	KindChangeKeys          CommandKind = 27
 )
 
 var commandKindNames = []string{
-	KindBecomeLeader:   "become leader",
-	KindTick:           "tick",
-	KindOpenSession:    "open session",
-	KindTakeOver:       "take over",
-	KindLeave:          "leave",
-	KindEndSession:     "end session",
-	KindSilent:         "silent",
-	KindAlive:          "alive",
-	KindExpireSession:  "expire session",
-	KindAcquire:        "acquire",
-	KindRelease:        "release",
-	KindCancel:         "cancel",
-	KindConvert:        "convert",
-	KindSetValue:       "set value",
-	KindRevoke:         "revoke",
-	KindRevocationSeen: "revocation seen",
-	KindLengthen:       "lengthen",
-	KindShorten:        "shorten",
-	KindSetRules:       "set rules",
-	KindSetACL:         "set acl",
-	KindRaiseLevel:     "raise level",
-	KindExtend:         "extend",
-	KindAcquireLease:   "acquire lease",
-	KindExtendLease:    "extend lease",
-	KindReleaseLease:   "release lease",
-	KindChangeKeys:     "change keys",
+	KindBecomeLeader:        "become leader",
+	KindTick:                "tick",
+	KindOpenSession:         "open session",
+	KindTakeOver:            "take over",
+	KindLeave:               "leave",
+	KindEndSession:          "end session",
+	KindSilent:              "silent",
+	KindAlive:               "alive",
+	KindExpireSession:       "expire session",
+	KindAcquire:             "acquire",
+	KindRelease:             "release",
+	KindCancel:              "cancel",
+	KindConvert:             "convert",
+	KindSetValue:            "set value",
+	KindRevoke:              "revoke",
+	KindRevocationSeen:      "revocation seen",
+	KindLengthen:            "lengthen",
+	KindShorten:             "shorten",
+	KindSetRules:            "set rules",
+	KindSetACL:              "set acl",
+	KindRaiseClusterVersion: "raise cluster version",
+	KindExtend:              "extend",
+	KindAcquireLease:        "acquire lease",
+	KindExtendLease:         "extend lease",
+	KindReleaseLease:        "release lease",
+	KindChangeKeys:          "change keys",
 }
 
 var newCommand = [...]func() Command{
-	KindBecomeLeader:   func() Command { return new(BecomeLeader) },
-	KindTick:           func() Command { return new(Tick) },
-	KindOpenSession:    func() Command { return new(OpenSession) },
-	KindTakeOver:       func() Command { return new(TakeOver) },
-	KindLeave:          func() Command { return new(Leave) },
-	KindEndSession:     func() Command { return new(EndSession) },
-	KindSilent:         func() Command { return new(Silent) },
-	KindAlive:          func() Command { return new(Alive) },
-	KindExpireSession:  func() Command { return new(ExpireSession) },
-	KindAcquire:        func() Command { return new(Acquire) },
-	KindRelease:        func() Command { return new(Release) },
-	KindCancel:         func() Command { return new(Cancel) },
-	KindConvert:        func() Command { return new(Convert) },
-	KindSetValue:       func() Command { return new(SetValue) },
-	KindRevoke:         func() Command { return new(Revoke) },
-	KindRevocationSeen: func() Command { return new(RevocationSeen) },
-	KindLengthen:       func() Command { return new(Lengthen) },
-	KindShorten:        func() Command { return new(Shorten) },
-	KindSetRules:       func() Command { return new(SetRules) },
-	KindSetACL:         func() Command { return new(SetACL) },
-	KindRaiseLevel:     func() Command { return new(RaiseLevel) },
-	KindExtend:         func() Command { return new(Extend) },
-	KindAcquireLease:   func() Command { return new(AcquireLease) },
-	KindExtendLease:    func() Command { return new(ExtendLease) },
-	KindReleaseLease:   func() Command { return new(ReleaseLease) },
-	KindChangeKeys:     func() Command { return new(ChangeKeys) },
+	KindBecomeLeader:        func() Command { return new(BecomeLeader) },
+	KindTick:                func() Command { return new(Tick) },
+	KindOpenSession:         func() Command { return new(OpenSession) },
+	KindTakeOver:            func() Command { return new(TakeOver) },
+	KindLeave:               func() Command { return new(Leave) },
+	KindEndSession:          func() Command { return new(EndSession) },
+	KindSilent:              func() Command { return new(Silent) },
+	KindAlive:               func() Command { return new(Alive) },
+	KindExpireSession:       func() Command { return new(ExpireSession) },
+	KindAcquire:             func() Command { return new(Acquire) },
+	KindRelease:             func() Command { return new(Release) },
+	KindCancel:              func() Command { return new(Cancel) },
+	KindConvert:             func() Command { return new(Convert) },
+	KindSetValue:            func() Command { return new(SetValue) },
+	KindRevoke:              func() Command { return new(Revoke) },
+	KindRevocationSeen:      func() Command { return new(RevocationSeen) },
+	KindLengthen:            func() Command { return new(Lengthen) },
+	KindShorten:             func() Command { return new(Shorten) },
+	KindSetRules:            func() Command { return new(SetRules) },
+	KindSetACL:              func() Command { return new(SetACL) },
+	KindRaiseClusterVersion: func() Command { return new(RaiseClusterVersion) },
+	KindExtend:              func() Command { return new(Extend) },
+	KindAcquireLease:        func() Command { return new(AcquireLease) },
+	KindExtendLease:         func() Command { return new(ExtendLease) },
+	KindReleaseLease:        func() Command { return new(ReleaseLease) },
+	KindChangeKeys:          func() Command { return new(ChangeKeys) },
 }
 
 // body encodes a command without its request header.
@@ -228,7 +228,7 @@ func (x codec) body(v Command) codec {
 	case *SetValue:
 		return x.string(&v.Path).token(&v.Token).string(&v.Data).bool(&v.Checked).version(&v.Version).bool(&v.GoesWithGrant)
 	case *Revoke:
-		return x.revoke(v)
+		return x.string(&v.Path).token(&v.Token).bool(&v.Now).string(&v.Reason)
 	case *RevocationSeen:
 		return x.uint(&v.Number)
 	case *Lengthen:
@@ -239,8 +239,8 @@ func (x codec) body(v Command) codec {
 		return x.string(&v.Path).byte((*uint8)(&v.Hierarchy)).byte((*uint8)(&v.Policy)).byte((*uint8)(&v.Scheme)).duration(&v.Step).uint(&v.Seed)
 	case *SetACL:
 		return x.accessList(&v.List).uint(&v.Version).bool(&v.Sure)
-	case *RaiseLevel:
-		return x.uint(&v.Term).uint32((*uint32)(&v.Level))
+	case *RaiseClusterVersion:
+		return x.uint(&v.Term).uint32((*uint32)(&v.Version))
 	case *Extend:
 		return x.owner(&v.Owner).string(&v.Path).token(&v.Token).duration(&v.Hold)
 	case *AcquireLease:
@@ -276,8 +276,8 @@ func (e *Engine) decide(v Command) Result {
 		return e.expireSession(v)
 	case *Lengthen:
 		return e.lengthen(v)
-	case *RaiseLevel:
-		return e.raiseLevel(v)
+	case *RaiseClusterVersion:
+		return e.raiseClusterVersion(v)
 	case *AcquireLease:
 		return e.acquireLease(v)
 	case *ExtendLease:

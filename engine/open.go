@@ -39,7 +39,6 @@ func (e *Engine) openSession(c *OpenSession) Result {
 		openTTL:     c.TTL,
 		openGrace:   c.Grace,
 		openedTime:  e.time,
-		agesBefore:  e.lastAge,
 		own:         &noHoldings,
 		user:        e.userOf(c.Principal),
 	}

@@ -24,9 +24,6 @@ func (s *session) outers() []Outer {
 // outersOf returns the outer owners that count for a new session. They belong to the same principal: otherwise a client
 // could have the requests of others refused because of deadlocks that do not exist.
 func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
-	if e.level < LevelShares {
-		return nil
-	}
 	for _, o := range c.Outers {
 		s, lives := e.sessions.Get(o.Session)
 		if lives && s.lease == nil && s.client.Principal == c.Principal && !slices.Contains(outers, o) {

@@ -44,10 +44,3 @@ func TestPasswordsChangeOnlyWhenTheyAreNamed(t *testing.T) {
 	require.Equal(t, []rights.Password{limited}, e.acl.Passwords)
 	require.Equal(t, []rights.Password{a, b}, earlier, "others may still read the earlier list")
 }
-
-func TestListWithoutPasswordsKeepsItsBytes(t *testing.T) {
-	list := rights.List{Rules: []rights.Rule{{Principal: "p", Path: "/", Verbs: rights.Admin}}}
-	const earlier = "\x01\x01p\x01/\x10\x00\x00"
-	require.Equal(t, earlier, string(writer(nil).accessList(&list).data))
-	require.False(t, reader([]byte(passwordsFollow+"\x00"+earlier)).accessList(&list).done(), "a list has one encoding")
-}

@@ -131,7 +131,7 @@ func (w *world) command(t *rapid.T) Command {
 	case kind < 75:
 		return &Tick{Term: term}
 	case kind < 76:
-		return &RaiseLevel{Term: term, Level: LastLevel}
+		return &RaiseClusterVersion{Term: term, Version: MaxClusterVersion}
 	case kind < 80:
 		return &Silent{Term: term, Session: w.someSession(t), Observed: w.span(t)}
 	case kind < 83:

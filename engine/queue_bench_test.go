@@ -47,6 +47,12 @@ func (d *desk) acquire(session int, owner OwnerID, path string, wait Waiting) Re
 	return d.do(&Acquire{Request: d.header(session), Owner: owner, Path: path, Mode: Exclusive, Wait: wait, Priority: uint32(owner % 7)})
 }
 
+// continueSearches applies an entry that runs the deferred deadlock checks.
+func (d *desk) continueSearches() {
+	d.now += searchStep
+	d.do(&Tick{Term: 1})
+}
+
 // computed reports the CPU time of an operation, which does not depend on the load of the machine.
 func computed(b *testing.B, op func()) {
 	defer lockThread()()
@@ -147,16 +153,16 @@ func BenchmarkDetect(b *testing.B) {
 	b.Run("chain", func(b *testing.B) {
 		computed(b, func() {
 			d.acquire(last, 1, path(7, 0), WaitForever)
+			d.continueSearches()
 			d.do(&Cancel{Request: d.header(last), Target: d.sequence[last] - 1})
 		})
 	})
 	b.Run("cycle", func(b *testing.B) {
 		computed(b, func() {
 			s := session(7, length-1)
-			out := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: d.now, Commands: []Command{
-				&Acquire{Request: d.header(s), Owner: owner(7, length-1), Path: path(7, 0), Mode: Exclusive, Wait: WaitForever},
-			}}})
-			require.Equal(b, ReasonDeadlock, out.Results[0].(*Refused).Reason)
+			d.acquire(s, owner(7, length-1), path(7, 0), WaitForever)
+			d.continueSearches()
+			require.Nil(b, d.e.waitOf(SessionID(s+1), owner(7, length-1)))
 		})
 	})
 }
@@ -180,7 +186,9 @@ func BenchmarkDetectAmongMany(b *testing.B) {
 		d.acquire(0, 1, "/first", NoWait)
 		d.acquire(0, 2, "/first", WaitForever)
 		computed(b, func() {
-			require.Equal(b, limitLooks, d.ask(0, []LockRequest{{Path: "/chain/00000"}})[0].(*Refused).Limit)
+			d.acquire(0, 1, "/chain/00000", WaitForever)
+			d.continueSearches()
+			require.Nil(b, d.e.waitOf(1, 1))
 		})
 	})
 }

@@ -1,10 +1,6 @@
 package engine
 
-import (
-	"encoding/binary"
-
-	"lockstep/engine/fingerprint"
-)
+import "lockstep/engine/fingerprint"
 
 // receipt is the refusal that an AcquireLease gets because its secret was used lately. Without it, a late copy of a request would
 // begin a lease that nobody knows of.
@@ -110,12 +106,8 @@ func (x codec) receipt(r *receipt) codec {
 
 func appendReceipt(dst []byte, r *receipt) []byte { return writer(dst).receipt(r).data }
 
-func (e *Engine) restoreReceipts(s *snapshotReader) (valid bool) {
-	count := s.bytes(8)
-	if s.err != nil {
-		return false
-	}
-	for range binary.LittleEndian.Uint64(count) {
+func (e *Engine) restoreReceipts(s *snapshotReader, count uint64) (valid bool) {
+	for range count {
 		var r receipt
 		if !reader(s.record(seedReceipt)).receipt(&r).done() {
 			return false
@@ -125,5 +117,5 @@ func (e *Engine) restoreReceipts(s *snapshotReader) (valid bool) {
 		}
 		e.keepReceipt(r.at, r.hash, e.userOf(r.principal), r)
 	}
-	return e.receipts.Len() > 0
+	return true
 }

@@ -20,7 +20,6 @@ const (
 	limitAtOnce   = "locks that one principal extends or frees at the same moment"
 	limitCount    = "acquisitions per grant"
 	limitValues   = "bytes of values"
-	limitLooks    = "requests looked at for a deadlock"
 	limitValued   = "locks with a value in a namespace whose hierarchy changes"
 	limitRules    = "namespaces and locks with rules of their own"
 )

@@ -31,9 +31,6 @@ func (e *Engine) request(c Command) Result {
 // performApart performs a request with its principal's own portion of looks. So nobody can spend the looks with which
 // others find elders, wound and break deadlocks.
 func (e *Engine) performApart(s *session, c Command) Result {
-	if e.level < LevelShares {
-		return e.perform(s, c)
-	}
 	common, own := e.looks, e.portions.looks-e.looked[s.client.Principal]
 	e.looks = own
 	result := e.perform(s, c)

@@ -12,7 +12,7 @@ import (
 	"lockstep/engine/mode"
 )
 
-// Restore reads a snapshot to its end. It returns ErrVersion, ErrCorrupt, ErrEpoch or ErrLimits,
+// Restore reads a snapshot to its end. It returns ErrVersion, ErrObsolete, ErrCorrupt, ErrEpoch or ErrLimits,
 // wrapped, or the reader's own error. The restored engine satisfies all invariants and has the
 // digest of the state that was written.
 func Restore(r io.Reader, cfg Config) (*Engine, error) {
@@ -32,23 +32,17 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	if s.err != nil || string(head[:len(snapshotMagic)]) != snapshotMagic {
 		return nil, fmt.Errorf("%w: not a snapshot", ErrCorrupt)
 	}
-	version, newest := head[len(snapshotMagic)], byte(snapshotVersion+withACL+withLevel+withDoubts+withReceipts)
-	if version < snapshotVersion || version > newest {
-		return nil, fmt.Errorf("%w: snapshot of version %d, this program knows %d to %d", ErrVersion, version, snapshotVersion, newest)
+	if version := head[len(snapshotMagic)]; version != snapshotVersion {
+		return nil, formatError("snapshot", version, snapshotVersion)
 	}
-	has := version - snapshotVersion
 	st := newState(0, Limits{})
-	if has&withLevel != 0 {
-		st.level = LastLevel // the header has the right one
-	}
-	var counts [4]uint64
+	var counts recordCounts
 	rec := reader(s.record(seedHeader)).header(&st, &counts)
-	sessions, locks, waiting, left := counts[0], counts[1], counts[2], counts[3]
 	if s.err != nil || !rec.done() || st.check() != nil {
 		return nil, fmt.Errorf("%w: header", ErrCorrupt)
 	}
-	if st.level > LastLevel {
-		return nil, fmt.Errorf("%w: snapshot of level %d, this program knows %d", ErrVersion, st.level, LastLevel)
+	if st.clusterVersion > MaxClusterVersion {
+		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this program supports %d", ErrVersion, st.clusterVersion, MaxClusterVersion)
 	}
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
 		return nil, fmt.Errorf("%w: want %d, it is of %d", ErrEpoch, cfg.Epoch, st.epoch)
@@ -58,7 +52,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, fmt.Errorf("%w: want %+v, it has %+v", ErrLimits, cfg.Limits, st.limits)
 	}
 	beside := s.headerShare // fingerprints that Engine.Digest adds itself
-	if has&withACL != 0 {
+	if counts.acl {
 		st.acl = new(acl)
 		if !reader(s.record(seedACL)).acl(st.acl).done() || s.err != nil || !st.acl.review.valid(&st) {
 			return nil, fmt.Errorf("%w: access control list", ErrCorrupt)
@@ -66,30 +60,30 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		beside += s.share
 	}
 	e := newEngine(st)
-	for i := range left {
+	for i := range counts.left {
 		if err := e.restoreLeft(s.record(seedLeft)); err != nil {
-			return nil, fmt.Errorf("thing %d of %d left behind: %w", i+1, left, err)
+			return nil, fmt.Errorf("thing %d of %d left behind: %w", i+1, counts.left, err)
 		}
 	}
-	for i := range sessions {
+	for i := range counts.sessions {
 		if err := e.restoreSession(s.record(seedSession), s.share); err != nil {
-			return nil, fmt.Errorf("session %d of %d: %w", i+1, sessions, err)
+			return nil, fmt.Errorf("session %d of %d: %w", i+1, counts.sessions, err)
 		}
 	}
-	for i := range locks {
+	for i := range counts.locks {
 		if err := e.restoreLock(s.record(seedLock), s.share); err != nil {
-			return nil, fmt.Errorf("lock %d of %d: %w", i+1, locks, err)
+			return nil, fmt.Errorf("lock %d of %d: %w", i+1, counts.locks, err)
 		}
 	}
-	for i := range waiting {
+	for i := range counts.waiters {
 		if err := e.restoreWaiter(s.record(seedWaiter), s.share); err != nil {
-			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, waiting, err)
+			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, counts.waiters, err)
 		}
 	}
-	if has&withDoubts != 0 && !e.restoreDoubts(s) {
+	if !e.restoreDoubts(s, counts.doubts) {
 		return nil, fmt.Errorf("%w: doubts", ErrCorrupt)
 	}
-	if has&withReceipts != 0 && !e.restoreReceipts(s) {
+	if !e.restoreReceipts(s, counts.receipts) {
 		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
 	}
 	e.restoreStuck()
@@ -123,12 +117,8 @@ func (r round) valid(st *state) bool {
 	return r.next <= st.lastWaiter+1 && (r.again == 0 || r.again < r.next)
 }
 
-func (e *Engine) restoreDoubts(s *snapshotReader) (valid bool) {
-	count := s.bytes(8)
-	if s.err != nil {
-		return false
-	}
-	for range binary.LittleEndian.Uint64(count) {
+func (e *Engine) restoreDoubts(s *snapshotReader, count uint64) (valid bool) {
+	for range count {
 		var d doubt
 		var r round
 		if !reader(s.record(seedDoubt)).doubt(&d, &r).done() {
@@ -139,7 +129,7 @@ func (e *Engine) restoreDoubts(s *snapshotReader) (valid bool) {
 		}
 		e.setDoubt(d, r)
 	}
-	return e.doubts.Len() > 0
+	return true
 }
 
 func (e *Engine) restoreSession(data []byte, share uint64) error {

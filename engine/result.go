@@ -140,8 +140,8 @@ type Refused struct {
 	Limit string
 	// RetryAfter is set if it helps to retry later.
 	RetryAfter time.Duration
-	// Age is the age of the owner, with ReasonDeadlock and ReasonDied. An owner that names it in
-	// the next request keeps it, and eventually becomes the oldest.
+	// Age is the age of the owner, with ReasonDeadlock and ReasonDied. The owner keeps it until its
+	// next grant, and so eventually becomes the oldest.
 	Age uint64
 	// Links describes the deadlock, with ReasonDeadlock. The first link is the refused request.
 	Links    []Link

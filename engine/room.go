@@ -12,10 +12,7 @@ func (e *Engine) roomFor(s *session, w *waiter, waits bool) Result {
 		}
 	}
 	if missing > 0 {
-		own := int(s.user.Grants+s.user.Wanted) + missing
-		if e.level >= LevelShares {
-			own = s.user.share + shareOfEach(w.requested)
-		}
+		own := s.user.share + shareOfEach(w.requested)
 		if refusal := e.exceeded(e.rightsOf(s), limitLocks, uint64(e.limits.Locks), e.locks.Len()+missing, own); refusal != nil {
 			return refusal
 		}

@@ -115,7 +115,7 @@ func (s *scenario) command(w words) Command {
 	case "tick":
 		return &Tick{Term: w.number("term", s.term)}
 	case "raise":
-		return &RaiseLevel{Term: w.number("term", s.term), Level: Level(w.number("to", uint64(LastLevel)))}
+		return &RaiseClusterVersion{Term: w.number("term", s.term), Version: ClusterVersion(w.number("to", uint64(MaxClusterVersion)))}
 	case "open":
 		return s.open(w)
 	case "take-over":
@@ -229,7 +229,7 @@ func (s *scenario) acquire(w words) Command {
 		c.Mode = Mode(w.number("mode", uint64(c.Mode)))
 	}
 	c.Wait = s.wait(w)
-	c.Priority, c.Age = uint32(w.number("priority", 0)), w.number("age", 0)
+	c.Priority = uint32(w.number("priority", 0))
 	if of, some := w.options["permits"]; some {
 		c.Mode, c.Permits, c.Of = mode.Permit, permits(s.t, of).Permits, permits(s.t, of).Of
 	}

@@ -35,9 +35,6 @@ type session struct {
 	silence    time.Duration
 	opened     Position
 	openedTime LogTime
-	// agesBefore is the last age assigned before the session was opened. Below LevelShares, no owner of the
-	// session can claim to be older; see ageOf.
-	agesBefore uint64
 	// within is nil in most sessions; see outers.
 	within *[]Outer
 	// grantsChanged is the position of the last change to the grants.

@@ -58,10 +58,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	}
 	e.requeued.from(1)
 	e.requeue(requeuedAtOnce)
-	rest := 0
-	if e.level >= LevelShares {
-		rest = max(0, e.looks-e.portions.looks/glances)
-	}
+	rest := max(0, e.looks-e.portions.looks/glances)
 	e.looks -= rest
 	e.examineAll()
 	e.looks += rest
@@ -92,13 +89,10 @@ func (e *Engine) rulesWithout(path string) Rules {
 // namespace.
 func (e *Engine) roomForRules(s *session) Result {
 	of, own := e.rightsOf(s), int(s.user.Rules)+2
-	if e.level < LevelShares {
-		of, own = nil, 0
-	}
 	return e.exceeded(of, limitRules, MaxRules, e.rules.Len()+2, own)
 }
 
-// putRules sets the rules of a path. They are charged to the user that set them, who may be nil.
+// putRules sets the rules of a path. They are charged to the user that set them.
 func (e *Engine) putRules(path string, r Rules, since Position, by *user) {
 	next := &rules{r, path, since}
 	if _, set := e.rules.Get(path); set {
@@ -173,19 +167,13 @@ const (
 
 // requeueMore continues to requeue, after an entry at the log time before.
 func (e *Engine) requeueMore(before LogTime) {
-	switch {
-	case e.level < LevelShares:
-		e.requeue(e.moves)
-	case before/requeueStep < e.time/requeueStep:
+	if before/requeueStep < e.time/requeueStep {
 		e.requeue(requeuedLater)
 	}
 }
 
 // requeueDue returns when requeueing goes on.
 func (e *Engine) requeueDue() LogTime {
-	if e.level < LevelShares {
-		return e.time
-	}
 	return (e.time/requeueStep + 1) * requeueStep
 }
 
@@ -197,9 +185,6 @@ func (e *Engine) requeue(moves int) {
 		return
 	}
 	var moved []*waiter
-	if e.level < LevelShares {
-		moves = e.moves
-	}
 	least := max(0, e.moves-moves)
 	for {
 		id, w, found := first(&e.waiting, e.requeued.next)

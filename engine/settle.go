@@ -79,9 +79,6 @@ func (e *Engine) move(w *waiter) { e.spend(movesPerRequest + e.movesOf(w)) }
 // movesOf returns the moves that the places of a request cost. A place deep in the hierarchy costs more than the first
 // ones, because its path is longer, and fewer requests share its queue.
 func (e *Engine) movesOf(w *waiter) int {
-	if e.level < LevelShares {
-		return len(w.places)
-	}
 	return len(w.places) + movesPerDeepPlace*max(0, len(w.places)-plainPlaces)
 }
 

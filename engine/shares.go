@@ -129,8 +129,5 @@ func (e *Engine) keeps(s *session, memory int) {
 
 // overMemory refuses a request that would take more bytes than there are, or than the share of its principal.
 func (e *Engine) overMemory(s *session, more int) Result {
-	if e.level < LevelShares {
-		return nil
-	}
 	return e.exceeded(e.rightsOf(s), limitMemory, e.limits.Memory(), e.memory+more, s.user.Memory+more)
 }

@@ -16,7 +16,6 @@ import (
 func shared(t *testing.T) *trial {
 	t.Helper()
 	tr := newTrial(t, func(l *Limits) { l.Locks, l.ValueBytes, l.Sessions = 256, 4096, 4096 })
-	tr.do(&RaiseLevel{Term: 1, Level: LastLevel})
 	tr.fine(tr.do(&SetACL{Request: tr.request(1), List: rights.List{Rules: []rights.Rule{
 		{Principal: "p", Path: "/", Verbs: rights.Admin},
 		{Principal: "a", Path: "/a", Verbs: rights.Admin},
@@ -164,8 +163,6 @@ func TestLimitPlaces(t *testing.T) {
 		defer tr.do(&ExpireSession{Term: 1, Session: s})
 		return tr.do(&Acquire{Request: tr.request(s), Owner: 1, Path: requested[0].Path, Mode: Shared, And: requested[1:]})
 	}
-	tr.fine(ask(9)) // earlier versions allow it
-	tr.do(&RaiseLevel{Term: 1, Level: LastLevel})
 	tr.fine(ask(8))
 	refused := ask(9).(*Refused)
 	assert.Equal(t, limitPlaces, refused.Limit)

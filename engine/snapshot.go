@@ -11,19 +11,13 @@ import (
 )
 
 // A snapshot consists of the magic, the version, the header record, the access control list if one
-// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the doubts if there are any, with
-// their number in 8 bytes before them, the receipts likewise, the digest, and the CRC-32C of everything before it.
+// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the doubts,
+// the receipts, the digest, and the CRC-32C of everything before it.
 // Each record is preceded by its length.
 const (
 	snapshotMagic = "LKSN"
-	// snapshotVersion is the lowest version. withACL is added to it if the snapshot has an access control
-	// list, withLevel if it has a level, withDoubts if it has doubts, and withReceipts if it has receipts. So earlier programs
-	// can read what they know, and refuse the rest.
-	snapshotVersion = 4
-	withACL         = 1
-	withLevel       = 2
-	withDoubts      = 4
-	withReceipts    = 8
+	// snapshotVersion identifies the format. Lower numbers belong to pre-release builds.
+	snapshotVersion = 20
 	// maxRecordBytes bounds a record. The largest possible record is a lock with as many holders as
 	// the limits allow.
 	maxRecordBytes = 32 << 20
@@ -39,20 +33,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func (v *View) WriteSnapshot(w io.Writer) error {
 	s := snapshotWriter{out: w, buf: make([]byte, 0, 2*chunkBytes)}
 	s.buf = append(s.buf, snapshotMagic...)
-	version := byte(snapshotVersion)
-	if v.acl != nil {
-		version += withACL
-	}
-	if v.level != 0 {
-		version += withLevel
-	}
-	if v.doubts.Len() > 0 {
-		version += withDoubts
-	}
-	if v.receipts.Len() > 0 {
-		version += withReceipts
-	}
-	s.buf = append(s.buf, version)
+	s.buf = append(s.buf, snapshotVersion)
 	s.record(seedHeader, appendHeader(nil, &v.state))
 	if v.acl != nil {
 		s.record(seedACL, appendACL(nil, v.acl))
@@ -74,15 +55,9 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 		scratch = appendWaiter(scratch[:0], rec)
 		s.record(seedWaiter, scratch)
 	}
-	if v.doubts.Len() > 0 {
-		s.buf = binary.LittleEndian.AppendUint64(s.buf, uint64(v.doubts.Len()))
-	}
 	for d, r := range v.doubts.All() {
 		scratch = appendDoubt(scratch[:0], d, r)
 		s.record(seedDoubt, scratch)
-	}
-	if v.receipts.Len() > 0 {
-		s.buf = binary.LittleEndian.AppendUint64(s.buf, uint64(v.receipts.Len()))
 	}
 	for _, r := range v.receipts.All() {
 		scratch = appendReceipt(scratch[:0], r)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -95,15 +96,13 @@ func TestSnapshotWithRightsComesBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, data, snapshot(t, got))
 	require.Equal(t, e.Digest(), got.Digest())
-	require.EqualValues(t, snapshotVersion+withACL, data[len(snapshotMagic)], "an earlier version must not overlook the rights")
 	require.Equal(t, data, reseal(data))
-	require.EqualValues(t, snapshotVersion, snapshot(t, lived(t))[len(snapshotMagic)], "an earlier version can read what has no rights")
 }
 
-// raised returns an engine with a level, in which something was left behind.
+// raised returns an engine with a raised cluster version, in which something was left behind.
 func raised(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
-		&RaiseLevel{Term: 1, Level: LastLevel},
+		&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion},
 		&TakeOver{Session: 3, SecretHash: [32]byte{3}, Principal: "p", Nonce: 1},
 	}}})
 	r := Request{Session: 3, Incarnation: 2, Sequence: 30}
@@ -112,30 +111,28 @@ func raised(t require.TestingT, e *Engine) *Engine {
 	e.Apply(Entry{Index: e.Index() + 1, Term: 1, Batch: Batch{Time: e.Time(), Commands: []Command{
 		&SetValue{Request: r, Path: "/v", Data: "new"}, &SetRules{Request: again, Path: "/r", Policy: Priority},
 	}}})
-	require.Equal(t, 2, e.left.Len())
+	require.Equal(t, 4, e.left.Len())
 	return e
 }
 
-func TestSnapshotWithALevelComesBack(t *testing.T) {
+func TestSnapshotWithAClusterVersionComesBack(t *testing.T) {
 	for _, e := range []*Engine{lived(t), governed(t)} {
-		before := snapshot(t, e)[len(snapshotMagic)]
 		data := snapshot(t, raised(t, e))
 		got, err := Restore(bytes.NewReader(data), Config{})
 		require.NoError(t, err)
-		require.Equal(t, LastLevel, got.Level())
+		require.Equal(t, MaxClusterVersion, got.ClusterVersion())
 		require.Equal(t, e.Digest(), got.Digest())
 		require.Equal(t, data, snapshot(t, got))
 		require.Equal(t, data, reseal(data))
-		require.Equal(t, before+withLevel, data[len(snapshotMagic)], "an earlier version must not decide as it used to")
 
-		e.level++
+		e.clusterVersion++
 		_, err = Restore(bytes.NewReader(snapshot(t, e)), Config{})
 		require.ErrorIs(t, err, ErrVersion)
 	}
 }
 
-func TestLevelsOfLaterVersionsStopTheNode(t *testing.T) {
-	_, err := DecodeBatch(AppendBatch(nil, Batch{Commands: []Command{&RaiseLevel{Term: 1, Level: LastLevel + 1}}}))
+func TestUnknownClusterVersionsStopTheNode(t *testing.T) {
+	_, err := DecodeBatch(AppendBatch(nil, Batch{Commands: []Command{&RaiseClusterVersion{Term: 1, Version: MaxClusterVersion + 1}}}))
 	require.ErrorIs(t, err, ErrVersion)
 }
 
@@ -162,11 +159,42 @@ func TestSnapshotComesBackWhole(t *testing.T) {
 // The file contains all kinds of records and all rare features: revocations, permits, conversions,
 // lock delays, values, persistent grants and a deadlock.
 func TestSnapshotFormatIsPinned(t *testing.T) {
-	data, err := os.ReadFile("testdata/snapshot_v4")
+	s := newScenario(t)
+	for line := range strings.Lines(`leader n1
+		raise
+		open a
+		open b
+		open c
+		rules a /d deadlocks=detect
+		acquire a /revoked
+		revoke b /revoked token=1
+		acquire a /converted shared
+		acquire b /converted shared owner=2
+		convert b /converted owner=2 token=3 to=exclusive wait=forever
+		acquire a /permits permits=2/5
+		acquire c /delayed delay=1m
+		acquire c /persistent persistent
+		set c /value to=v
+		expire c
+		acquire a /d/1
+		acquire b /d/2
+		acquire a /d/2 wait=forever
+		open inner principal=a inside=a`) {
+		require.NotContains(t, s.apply(s.command(parse(t, line))), "refused", line)
+	}
+	require.Contains(t, s.apply(s.command(parse(t, "acquire b /d/1 wait=forever"))), "deadlock")
+	pinned(t, "testdata/snapshot_sessions", s.engine)
+}
+
+func TestObsoleteSnapshotsAreRefused(t *testing.T) {
+	data, err := os.ReadFile("testdata/snapshot_obsolete")
 	require.NoError(t, err)
-	e, err := Restore(bytes.NewReader(data), Config{})
-	require.NoError(t, err)
-	require.Equal(t, data, snapshot(t, e))
+	for version := byte(4); version <= 19; version++ { // all that pre-release builds wrote
+		data[len(snapshotMagic)] = version
+		_, err = Restore(bytes.NewReader(data), Config{})
+		require.ErrorIs(t, err, ErrObsolete)
+		require.ErrorContains(t, err, "start a new cluster")
+	}
 }
 
 func TestRestoreTakesOrChecksTheConfiguration(t *testing.T) {
@@ -200,11 +228,14 @@ func TestRestoreRefusesEveryDamagedByte(t *testing.T) {
 		damaged := bytes.Clone(data)
 		damaged[i] ^= 0x10
 		_, err := Restore(bytes.NewReader(damaged), Config{})
-		if i == len(snapshotMagic) {
-			require.ErrorIs(t, err, ErrVersion)
-			continue
+		want := ErrCorrupt
+		switch i {
+		case len(snapshotMagic): // the format version
+			want = ErrObsolete
+		case len(snapshotMagic) + 2: // the cluster version
+			want = ErrVersion
 		}
-		require.ErrorIs(t, err, ErrCorrupt, "byte %d", i)
+		require.ErrorIs(t, err, want, "byte %d", i)
 	}
 	for n := range data {
 		_, err := Restore(bytes.NewReader(data[:n]), Config{})
@@ -256,50 +287,28 @@ func reseal(data []byte) []byte {
 	}
 	body := data[:len(data)-12]
 	var digest uint64
-	seed := uint64(seedHeader)
-	var counts [4]uint64
 	rest := reader(body[head:])
-	for len(rest.data) > 0 {
-		n := 0
-		rest = rest.count(&n, 1)
-		rec := rest.data[:n]
-		rest.data = rest.data[n:]
-		digest += fingerprint.Of(seed, rec)
-		switch seed {
-		case seedHeader:
-			st := newState(0, Limits{})
-			if data[len(snapshotMagic)] >= snapshotVersion+withLevel {
-				st.level = LastLevel
-			}
-			reader(rec).header(&st, &counts)
-			seed = seedLeft
-			if (data[len(snapshotMagic)]-snapshotVersion)&withACL != 0 {
-				seed = seedACL
-			}
-		case seedACL:
-			seed = seedLeft
-		case seedLeft:
-			counts[3]--
-		case seedSession:
-			counts[0]--
-		case seedLock:
-			counts[1]--
-		case seedWaiter:
-			counts[2]--
+	read := func(seed, count uint64) (last []byte) {
+		for ; count > 0 && len(rest.data) > 0; count-- {
+			n := 0
+			rest = rest.count(&n, 1)
+			last, rest.data = rest.data[:n], rest.data[n:]
+			digest += fingerprint.Of(seed, last)
 		}
-		if seed == seedLeft && counts[3] == 0 {
-			seed = seedSession
-		}
-		if seed == seedSession && counts[0] == 0 {
-			seed = seedLock
-		}
-		if seed == seedLock && counts[1] == 0 {
-			seed = seedWaiter
-		}
-		if seed == seedWaiter && counts[2] == 0 && len(rest.data) >= 8 {
-			seed, rest.data = seedReceipt, rest.data[8:] // their number is no record
-		}
+		return last
 	}
+	var counts recordCounts
+	st := newState(0, Limits{})
+	reader(read(seedHeader, 1)).header(&st, &counts)
+	if counts.acl {
+		read(seedACL, 1)
+	}
+	read(seedLeft, counts.left)
+	read(seedSession, counts.sessions)
+	read(seedLock, counts.locks)
+	read(seedWaiter, counts.waiters)
+	read(seedDoubt, counts.doubts)
+	read(seedReceipt, counts.receipts)
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
 	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
@@ -327,7 +336,7 @@ func TestProp_RestoreIsSoundBehindTheChecksums(t *testing.T) {
 func checkRestored(t require.TestingT, data []byte) {
 	e, err := Restore(bytes.NewReader(data), Config{})
 	if err != nil {
-		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion), "%v", err)
+		require.True(t, errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) || errors.Is(err, ErrObsolete), "%v", err)
 		return
 	}
 	require.Equal(t, reseal(data), snapshot(t, e))

@@ -11,9 +11,9 @@ import (
 // state is everything that is replicated. A copy of it is a View, provided that the engine's
 // generation is raised; see record.
 type state struct {
-	epoch  uint64
-	limits Limits
-	level  Level
+	epoch          uint64
+	limits         Limits
+	clusterVersion ClusterVersion
 
 	// index and term belong to the last entry.
 	index uint64
@@ -49,7 +49,7 @@ type state struct {
 	sessions cow.Tree[SessionID, *session]
 	locks    cow.Tree[string, *lock]
 	waiting  cow.Tree[WaiterID, *waiter]
-	// rulesSet is the position of the last change of rules. It follows from the rules.
+	// rulesSet is the position of the last change of rules.
 	rulesSet Position
 	// rules holds the rules by namespace or lock.
 	rules cow.Tree[string, *rules]

@@ -75,10 +75,9 @@ func (e *Engine) putValue(l *lock, v *Value, writer *user) {
 	if l.value != nil {
 		e.values--
 		e.valueBytes -= l.valueBytes()
-		if u := e.gone(Left{Path: l.path, Kind: LeftValue}); u != nil {
-			u.ValueBytes -= int(l.valueBytes())
-			e.charge(u, -shareOf(l.path), 0)
-		}
+		u := e.gone(Left{Path: l.path, Kind: LeftValue})
+		u.ValueBytes -= int(l.valueBytes())
+		e.charge(u, -shareOf(l.path), 0)
 	}
 	l.value = v
 	if v != nil {
@@ -94,7 +93,7 @@ func (e *Engine) countValue(l *lock) {
 	}
 	e.values++
 	e.valueBytes += l.valueBytes()
-	if u := e.makerOf(Left{Path: l.path, Kind: LeftValue}); u != nil {
+	if u := e.makerOf(Left{Path: l.path, Kind: LeftValue}); u != nil { // nil in a damaged snapshot
 		u.ValueBytes += int(l.valueBytes())
 		e.charge(u, shareOf(l.path), 0)
 	}
@@ -141,12 +140,11 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 
 // roomForValue refuses a write that would exceed a limit. l is nil if the lock has no record.
 func (e *Engine) roomForValue(s *session, l *lock, c *SetValue) Result {
-	of, more, bytes, locks := e.rightsOf(s), len(c.Data)-int(l.valueBytes()), 0, 0
-	if e.level >= LevelShares {
-		bytes, locks = s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
-		if e.makerOf(Left{Path: c.Path, Kind: LeftValue}) == s.user {
-			bytes -= int(l.valueBytes())
-		}
+	of := e.rightsOf(s)
+	more := len(c.Data) - int(l.valueBytes())
+	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)
+	if e.makerOf(Left{Path: c.Path, Kind: LeftValue}) == s.user {
+		bytes -= int(l.valueBytes())
 	}
 	if refusal := e.exceeded(of, limitValues, uint64(e.limits.ValueBytes), int(e.valueBytes)+more, bytes); refusal != nil || l != nil {
 		return refusal

@@ -288,7 +288,7 @@ var worstCommands = map[string]func(c *loaded) Command{
 	"shorten": func(c *loaded) Command {
 		return &Shorten{Request: c.header(worstMany), TTL: 5 * time.Second, Grace: 2 * time.Second}
 	},
-	"raise level": func(*loaded) Command { return &RaiseLevel{Term: 1, Level: LastLevel} },
+	"raise cluster version": func(*loaded) Command { return &RaiseClusterVersion{Term: 1, Version: MaxClusterVersion} },
 	"take over": func(c *loaded) Command {
 		return &TakeOver{Session: worstMany + 1, SecretHash: [32]byte{worstMany, 0, 1}, Principal: "bench", Nonce: 1}
 	},

@@ -85,7 +85,7 @@ func (e *Engine) yields(to seniority, o blocker) bool {
 // principals, only the right to take locks away allows that. Otherwise the owner that keeps any lock forever
 // would become older than all others, and could take everything from them.
 func (e *Engine) prevails(elder, younger SessionID, path string) bool {
-	if e.level < LevelShares || elder == younger {
+	if elder == younger {
 		return true
 	}
 	e.lookFor(looksPerWound)

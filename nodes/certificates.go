@@ -62,7 +62,7 @@ func (n *Node) certificateOf(ctx context.Context, node string) transport.Peer {
 		if !n.connected(node) {
 			return transport.Peer{}
 		}
-		reply, _ := n.abilitiesOf(ctx, node)
+		reply := n.abilitiesOf(ctx, node)
 		own = reply.GetCertificates()
 	}
 	return transport.Peer{Principal: "node/" + node, Node: node, Serial: own.GetSerial(), Issued: time.Unix(own.GetIssuedS(), 0)}

@@ -23,16 +23,10 @@ func TestCertificateOfANodeIsRevoked(t *testing.T) {
 		g := newGuest(t, c, "operator", leader)
 		version := uint64(0)
 		revoke := func(before time.Time, sure bool) *lockstepv1.NodeFrame {
-			for { // the nodes first agree on their version
-				f := g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
-					Header: g.header(), Version: version, Sure: sure,
-					Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "node/" + node, Before: before.Unix()}}},
-				}}})
-				if f.GetRefusal().GetReason() != lockstepv1.Reason_REASON_INVALID {
-					return f
-				}
-				sleep(c, 100*time.Millisecond)
-			}
+			return g.ops.Must(&lockstepv1.ClientFrame{Body: &lockstepv1.ClientFrame_SetAcl{SetAcl: &lockstepv1.SetACL{
+				Header: g.header(), Version: version, Sure: sure,
+				Acl: &lockstepv1.ACL{Revoked: []*lockstepv1.RevokedCertificate{{Principal: "node/" + node, Before: before.Unix()}}},
+			}}})
 		}
 		sleep(c, 2*time.Second)
 		refused := revoke(c.Clocks().Wall(), false).GetRefusal()

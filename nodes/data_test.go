@@ -23,7 +23,7 @@ import (
 	"lockstep/nodes/nodestest"
 )
 
-// testdata/data holds the data directories of a small cluster for each released format. Before a
+// testdata/data holds the data directories of a small cluster for each supported format. Before a
 // release that changes a format, write the next one:
 //
 //	go test ./nodes -run TestDataOfEveryFormat -write-data testdata/data/3.tar.gz
@@ -37,7 +37,7 @@ func TestDataOfEveryFormat(t *testing.T) {
 	}
 	all, err := filepath.Glob("testdata/data/*.tar.gz")
 	require.NoError(t, err)
-	require.GreaterOrEqual(t, len(all), 2)
+	require.NotEmpty(t, all)
 	for _, archive := range all {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			dir := t.TempDir()
@@ -46,6 +46,18 @@ func TestDataOfEveryFormat(t *testing.T) {
 			withData(t, dir, isThere) // data rewritten by this version must be readable, too
 		})
 	}
+}
+
+// The log of a pre-release build must not be replayed under today's rules.
+func TestObsoleteDataIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	require.NoError(t, unpack("testdata/obsolete.tar.gz", dir))
+	cfg := disk.DefaultConfig()
+	cfg.Directory, cfg.MinFree = filepath.Join(dir, "n1"), 0
+	cfg.Identity = disk.Identity{Cluster: nodestest.Name, Node: "n1"}
+	_, err := disk.Open(cfg, slog.New(slog.DiscardHandler))
+	require.ErrorIs(t, err, disk.ErrFormat)
+	require.ErrorContains(t, err, "start a new cluster")
 }
 
 // withData runs f with a cluster that uses the data directories n1, n2 and n3 in dir.

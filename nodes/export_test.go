@@ -10,8 +10,8 @@ import (
 // Campaign starts an election with this node as candidate, whether or not it has a vote.
 func (n *Node) Campaign() error { return n.raft.Load().Campaign() }
 
-// Level returns the level of this node's engine.
-func (n *Node) Level() engine.Level { return n.level() }
+// ClusterVersion returns the cluster version that this node has applied.
+func (n *Node) ClusterVersion() engine.ClusterVersion { return n.clusterVersion() }
 
 // RemoveMember removes a member without the guard rails of Remove.
 func (n *Node) RemoveMember(ctx context.Context, node string) error {

@@ -50,14 +50,14 @@ func (h handled) key(path string) *lockstepv1.KeyState {
 	return h.must(keysFrame("read", &lockstepv1.KeyChange{Path: path})).GetKeys().GetKeys()[0]
 }
 
-func awaitLastLevel(c *nodestest.Cluster) {
-	c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
+func awaitMaxClusterVersion(c *nodestest.Cluster) {
+	c.Await("the cluster version is raised", func() bool { return c.Node(c.Leader()).ClusterVersion() == engine.MaxClusterVersion })
 }
 
 // A leader that is cut off cannot know whether it has been deposed. No request here would change its state, or can.
 func TestLeaderWithoutQuorumSaysNothingOfKeys(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		awaitLastLevel(c)
+		awaitMaxClusterVersion(c)
 		old := c.Leader()
 		token := admit(t, c, old, "p").change(keysFrame("first", putKey("/k", "old"))).GetToken()
 		c.Isolate(old)
@@ -92,7 +92,7 @@ func TestLeaderWithoutQuorumSaysNothingOfKeys(t *testing.T) {
 
 func TestOneOfManyAttemptsAtAKeyReachesTheLog(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		awaitLastLevel(c)
+		awaitMaxClusterVersion(c)
 		var all sync.WaitGroup
 		var answers [16]*lockstepv1.Keys
 		for i := range answers {
@@ -110,26 +110,9 @@ func TestOneOfManyAttemptsAtAKeyReachesTheLog(t *testing.T) {
 	})
 }
 
-func TestKeysWaitForTheLastUpgrade(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		know := func(kind engine.CommandKind) {
-			c.Node("n2").KnowOnly(kind) // one of them is no leader
-			c.Node("n3").KnowOnly(kind)
-		}
-		know(engine.KindChangeKeys - 1)
-		h := admit(t, c, c.Leader(), "p")
-		assert.Equal(t, lockstepv1.Code_CODE_VERSION, h.code(keysFrame(1, putKey("/k", ""))))
-		assert.Equal(t, lockstepv1.Code_CODE_VERSION, h.code(repeated(keysFrame(1, putKey("/k", "")))))
-		assert.NotNil(t, h.must(repeated(keysFrame(2, &lockstepv1.KeyChange{Path: "/k"}))).GetKeys())
-		c.Node(c.Leader()).Replica().Read(func(e *engine.Engine) { assert.Empty(t, e.Usages(), "such an entry would stop a member") })
-		know(engine.LastKind)
-		h.change(keysFrame(1, putKey("/k", "")))
-	})
-}
-
 func TestChangeOfKeysTakesEffectOnceUnderAnyLeader(t *testing.T) {
 	atLeaderAndFollower(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster, node string) {
-		awaitLastLevel(c)
+		awaitMaxClusterVersion(c)
 		h := admit(t, c, node, "p")
 		first := h.change(keysFrame("won", putKey("/k", "v")))
 		assert.False(t, h.must(repeated(keysFrame("lost", putKey("/k", "w")))).GetKeys().GetChanged())

@@ -20,17 +20,17 @@ const (
 )
 
 // keepMembers updates the configuration while this node leads. It enters the disks of members, and
-// gives a vote to joining members that have caught up. It also raises the engine's level, and lets every node save its identity.
+// gives a vote to joining members that have caught up. It also raises the cluster version, and lets every node save its identity.
 func (n *Node) keepMembers(ctx context.Context, raft *raftwire.Raft) {
 	pace := pace{node: n, raft: raft, every: lookAtDisks}
 	saved := n.deps.Clocks.Mono.Now()
 	var committed uint64
-	level := raiser{node: n}
+	versions := versionMonitor{node: n}
 	for pace.wait(ctx) {
 		n.identity.Load().Proceed()
 		if raft.Leading() {
 			n.settleMembers(raft, committed)
-			level.look()
+			versions.check()
 		}
 		committed = raft.CommitIndex()
 		now := n.deps.Clocks.Mono.Now()

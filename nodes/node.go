@@ -79,8 +79,8 @@ type Node struct {
 	changing chan struct{}
 	// running is set while the node serves streams.
 	running atomic.Bool
-	// knows is the highest kind of command that this node says it knows.
-	knows atomic.Uint32
+	// maxClusterVersion is the highest cluster version that this node claims to support.
+	maxClusterVersion atomic.Uint32
 
 	// lifetime ends when Run has stopped everything.
 	lifetime context.Context
@@ -96,7 +96,7 @@ func New(cfg Config, deps Deps) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{cfg: cfg, deps: deps, changing: make(chan struct{}, 1)}
-	n.knows.Store(uint32(engine.LastKind))
+	n.SetMaxClusterVersion(engine.MaxClusterVersion)
 	n.lifetime, n.end = context.WithCancel(context.Background())
 	if err := n.build(); err != nil {
 		n.end()

@@ -16,7 +16,7 @@ func (n *Node) calm(raft *raftwire.Raft) bool {
 		return m.Joining || m.Disk == "" || m.Replaces != "" || m.Node == leader && !m.Voter
 	}
 	return leader != "" && raft.CommitIndex() == raft.LastIndex() && !slices.ContainsFunc(raft.Members(), changes) &&
-		n.identity.Load().Ready() && n.level() >= engine.LastLevel
+		n.identity.Load().Ready() && n.clusterVersion() >= engine.MaxClusterVersion
 }
 
 // pace times a loop that looks for work. It lets the loop sleep while the node is calm, because most of what an idle node costs is

@@ -3,7 +3,6 @@ package nodes_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -122,7 +121,7 @@ func TestRestartedNodeDoesNotTrustThePasswordsOfItsSnapshot(t *testing.T) {
 		ops, leader, followers := newGuest(t, c, "ops", c.Leader()), c.Leader(), c.Followers()
 		kept, _ := issueToAnn(t, ops)
 		revoked, id := issueToAnn(t, ops)
-		c.Await("the level is raised", func() bool { return c.Node(leader).Level() == engine.LastLevel })
+		c.Await("the cluster version is raised", func() bool { return c.Node(leader).ClusterVersion() == engine.MaxClusterVersion })
 		sleep(c, time.Second)
 		c.Crash(followers[0])
 		require.NotNil(t, changePassword(ops, &lockstepv1.Password{Id: id, Revoke: true}).GetDone())
@@ -155,18 +154,6 @@ func TestOnlyWrongPasswordsWaitForTheLeader(t *testing.T) {
 		foreign, _ := password.New()
 		assert.Zero(t, takes(text))
 		assert.GreaterOrEqual(t, takes(foreign), time.Second, "a stranger causes at most 20 proofs in a second")
-	})
-}
-
-func TestPasswordsWaitForTheLastUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := nodestest.Start(t, nodestest.Config{})
-		defer c.Stop()
-		c.Node("n2").KnowOnly(engine.KindExtend)
-		c.Node("n3").KnowOnly(engine.KindExtend)
-		sleep(c, 10*time.Second)
-		_, change := drawForAnn()
-		assert.Contains(t, changePassword(newGuest(t, c, "ops", c.Leader()), change).GetProblem().GetDetail(), "upgrade it first")
 	})
 }
 

@@ -56,8 +56,8 @@ func TestRequestsInASecondAreBounded(t *testing.T) {
 // Each log entry costs every node a sync, and the commands of others wait behind it.
 func TestWhoHasUsedUpItsQuotaCausesFewEntries(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		// The entry that raises the level would take a waiting release along.
-		c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
+		// The entry that raises the cluster version would take a waiting release along.
+		c.Await("the cluster version is raised", func() bool { return c.Node(c.Leader()).ClusterVersion() == engine.MaxClusterVersion })
 		limit(t, newGuest(t, c, "other", c.Leader()), &lockstepv1.Quota{Principal: "hasty", Requests: 20})
 		g := newGuest(t, c, "hasty", c.Leader())
 		clock := clockwork.NewRealClock() // virtual, in the bubble
@@ -97,7 +97,7 @@ func TestHeavyRequestsCountForMore(t *testing.T) {
 // A request counts by how far the search for a deadlock had to go.
 func TestLongSearchesCountForMore(t *testing.T) {
 	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		c.Await("the level is raised", func() bool { return c.Node(c.Leader()).Level() == engine.LastLevel })
+		c.Await("the cluster version is raised", func() bool { return c.Node(c.Leader()).ClusterVersion() == engine.MaxClusterVersion })
 		g := newGuest(t, c, "busy", c.Leader())
 		ask := func(owner, lock int) *lockstepv1.NodeFrame {
 			request := g.acquireFrame(fmt.Sprint("/chain/", lock), -1, 0)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 	"lockstep/engine/rights"
 	"lockstep/nodes"
 	"lockstep/nodes/nodestest"
@@ -438,30 +437,6 @@ func TestOperatorsOfTheConfiguration(t *testing.T) {
 		assert.NotNil(t, revoke(ann).GetRevoked())
 		require.NotNil(t, ann.ops.Must(aclFrame(ann, 0, allow("ops-ann", "/", rights.Admin), allow("bob", "/bob", rights.Admin))).GetDone())
 		assert.False(t, c.Node(c.Leader()).Operator("ops-bert"), "from the first rule on, the rights decide")
-	})
-}
-
-// A node that does not know a change would have to stop, so the leader asks every node first. All know rights.
-func TestNewChangesNeedNodesThatKnowThem(t *testing.T) {
-	inCluster(t, nodestest.Config{}, func(t *testing.T, c *nodestest.Cluster) {
-		ops := newGuest(t, c, "ops", c.Leader())
-		lost := c.Followers()[0]
-		c.Crash(lost)
-		require.Zero(t, c.Node(c.Leader()).Level())
-		require.NotNil(t, ops.ops.Must(aclFrame(ops, 0, allow("ops", "/", rights.Admin))).GetDone())
-		set := func(version uint64) *lockstepv1.NodeFrame {
-			f := aclFrame(ops, version, allow("ops", "/", rights.Admin))
-			f.GetSetAcl().Acl.Quotas = []*lockstepv1.Quota{{Principal: "*", PriorityBelow: 5}}
-			return ops.ops.Must(f)
-		}
-		refused := set(1).GetProblem()
-		assert.Equal(t, lockstepv1.Code_CODE_VERSION, refused.GetCode())
-		assert.Contains(t, refused.GetDetail(), lost+" does not answer, so its version is not known")
-		c.Restart(lost)
-		c.Await("all nodes answer", func() bool { return set(1).GetDone() != nil })
-		c.Await("the level is raised", func() bool { ops.beat(); return c.Node(c.Leader()).Level() == engine.LastLevel })
-		c.Crash(lost)
-		require.NotNil(t, set(2).GetDone(), "later changes need no such answer")
 	})
 }
 

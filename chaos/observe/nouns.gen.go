@@ -60,7 +60,6 @@ func commandOf(f *lockstepv1.ClientFrame) history.Command {
 			Permits:      b.Acquire.GetPermits(),
 			Of:           b.Acquire.GetOf(),
 			Priority:     b.Acquire.GetPriority(),
-			Age:          b.Acquire.GetAge(),
 			Persistent:   b.Acquire.GetPersistent(),
 			And:          history.ListOf(each(b.Acquire.GetAnd(), lockRequestOf)...),
 		}

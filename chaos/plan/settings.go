@@ -30,7 +30,7 @@ type Settings struct {
 	// adds them.
 	Voters, Nonvoters, Spares int
 	// OldVoters is the number of voters, from n1 on, whose processes are of an earlier version if they start before the true
-	// time UpgradeAt. That version does not know the engine's last level.
+	// time UpgradeAt. That version does not support the highest cluster version.
 	OldVoters int
 	UpgradeAt time.Duration
 

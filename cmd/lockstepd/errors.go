@@ -35,7 +35,7 @@ func codeOf(err error) exits.Code {
 	switch {
 	case errors.As(err, &known):
 		return known.code
-	case errors.Is(err, settings.ErrSettings), errors.Is(err, disk.ErrForeign):
+	case errors.Is(err, settings.ErrSettings), errors.Is(err, disk.ErrForeign), errors.Is(err, disk.ErrFormat):
 		return exits.Config
 	case errors.Is(err, disk.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return exits.DiskFull

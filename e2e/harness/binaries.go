@@ -16,9 +16,6 @@ import (
 // process builds them once.
 const EnvBin = "LOCKSTEP_E2E_BIN"
 
-// EnvPrevious names the directory of the last released version's binaries; `make e2e` sets it.
-const EnvPrevious = "LOCKSTEP_E2E_PREVIOUS"
-
 var build = sync.OnceValues(func() (string, error) {
 	if dir := os.Getenv(EnvBin); dir != "" {
 		return dir, nil
@@ -47,15 +44,4 @@ func Binary(t testing.TB, name string) string {
 	dir, err := build()
 	require.NoError(t, err, "building the binaries")
 	return filepath.Join(dir, name)
-}
-
-// Previous returns the path of a program of the last released version. It skips the test if that
-// version was not built.
-func Previous(t testing.TB, name string) string {
-	t.Helper()
-	path := filepath.Join(os.Getenv(EnvPrevious), name)
-	if _, err := os.Stat(path); os.Getenv(EnvPrevious) == "" || err != nil {
-		t.Skipf("the last released version is not there: run `make previous`, and set %s to its directory, as `make e2e` does", EnvPrevious)
-	}
-	return path
 }

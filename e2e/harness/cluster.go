@@ -3,7 +3,6 @@
 package harness
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -80,8 +79,6 @@ type Node struct {
 	// Enter is a command that runs the node in another environment, such as a namespace. If it is
 	// empty, the node runs in the test's environment.
 	Enter []string
-	// Program is the path of another version's lockstepd. If it is empty, the node runs this version.
-	Program string
 
 	args []string
 }
@@ -214,7 +211,7 @@ func (c *Cluster) dump(t testing.TB) {
 // Start starts the node's process and returns at once.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	command := slices.Concat(n.Enter, []string{cmp.Or(n.Program, Binary(t, "lockstepd"))}, n.args)
+	command := slices.Concat(n.Enter, []string{Binary(t, "lockstepd")}, n.args)
 	n.Process = Start(t, Command{Path: command[0], Args: command[1:]})
 }
 

@@ -28,9 +28,8 @@ const Last = 6
 // A new mode must be added to all of these:
 //   - this package: the constants, Last, compatible, joined, All, String and Intent. A Set has room
 //     for seven modes.
-//   - package engine: the names in mode.go, and a Level below which the engine refuses the mode, as earlier versions do.
-//     The record of a lock has a token for each mode, so snapshots need a flag like withDoubts. Keep snapshotVersion:
-//     it is the lowest version that Restore reads.
+//   - package engine: the names in mode.go, and a ClusterVersion below which the engine refuses the mode.
+//     The record of a lock has a token for each mode, so snapshots need a new snapshotVersion.
 //   - the protocol: Mode in api/lockstep/v1/lock.proto, with the same number
 //   - the client: the constants, modeNames, rights, common and ParseMode in client/values.go, intent and excludes in
 //     client/nested.go, and the modes in the help and the errors of `lockstep lock` and `convert`

@@ -82,16 +82,10 @@ type Arrival struct {
 	Deadline int64
 	// Priority is 0 to MaxPriority.
 	Priority uint32
-	// Early is set in entries below engine.LevelShares. There, FIFO ranks requests by Index, and Deadline does
-	// not use steps.
-	Early bool
 }
 
 // MaxPriority is the highest priority of a request.
 const MaxPriority = 1000
-
-// behind is added to all ranks except log indices, so that requests ranked by log index go first.
-const behind = 1 << 61
 
 // Key returns a request's key. Only Hybrid and Deadline use step, and only Random uses seed.
 //
@@ -99,31 +93,21 @@ const behind = 1 << 61
 // ahead of others by asking for one more lock. So there it counts as a request without priority with Hybrid, as
 // one in a hurry with Deadline, and goes behind all others with Priority and Random.
 func (p Policy) Key(a Arrival, step time.Duration, seed uint64) Key {
-	k := Key{Rank: behind + a.Since, Waiter: a.Waiter}
+	k := Key{Rank: a.Since, Waiter: a.Waiter}
 	switch p {
 	case FIFO:
-		if a.Early {
-			k.Rank = int64(a.Index)
-		}
 	case Priority:
-		k.Rank = behind + MaxPriority - int64(a.Priority)
+		k.Rank = MaxPriority - int64(a.Priority)
 	case Hybrid:
 		k.Rank -= int64(a.Priority) * int64(step)
 	case Deadline:
-		switch {
-		case a.Deadline == 0:
-			k.Rank = math.MaxInt64
-		case a.Early:
-			k.Rank = behind + a.Deadline
-		default:
-			k.Rank = behind + max(a.Since, a.Deadline-int64(step))
+		k.Rank = math.MaxInt64
+		if a.Deadline != 0 {
+			k.Rank = max(a.Since, a.Deadline-int64(step))
 		}
 	case Random:
-		shift := 34 // leaves the ranks of about one second
-		if a.Early {
-			shift = 2
-		}
-		k.Rank = behind + int64(scatter(seed^a.Waiter)>>shift)
+		const shift = 34 // leaves the ranks of about one second
+		k.Rank = int64(scatter(seed^a.Waiter) >> shift)
 	}
 	return k
 }

@@ -39,8 +39,7 @@ func TestPoliciesOrder(t *testing.T) {
 		"ties: the order of the log")
 }
 
-// In early entries, a request ranked in log order goes before all requests of other policies in the same queue.
-// Later on, it gets ahead of none that arrived with it.
+// A request that is ranked in log order overtakes no request of another policy that arrived with it.
 func TestNobodyGetsAheadWherePoliciesMeet(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a := Arrival{
@@ -49,12 +48,7 @@ func TestNobodyGetsAheadWherePoliciesMeet(t *testing.T) {
 			Priority: rapid.Uint32Range(0, MaxPriority).Draw(t, "priority"),
 		}
 		step := time.Duration(rapid.Int64Range(0, int64(time.Hour)).Draw(t, "step"))
-		early := a
-		early.Early = true
 		seed := rapid.Uint64().Draw(t, "seed")
-		for p := Priority; p.Valid(); p++ {
-			require.Negative(t, FIFO.Key(Arrival{Index: 1 << 60, Waiter: 1, Early: true}, 0, 0).Compare(p.Key(early, step, seed)), "%v", p)
-		}
 		a.Since = max(a.Since, int64(2*time.Second))
 		hurried := Arrival{Waiter: a.Waiter, Since: a.Since, Deadline: a.Since + 1}
 		a.Waiter %= 1 << 60

@@ -124,9 +124,6 @@ const (
 // OfNode reports whether the revocation names a node.
 func (r Revoked) OfNode() bool { return strings.HasPrefix(r.Principal, nodes) }
 
-// RevokesNodes reports whether any revocation names a node.
-func (l *List) RevokesNodes() bool { return slices.ContainsFunc(l.Revoked, Revoked.OfNode) }
-
 func (l *List) checkQuotas(checkPath, checkName func(string) string) string {
 	if len(l.Quotas) > MaxEntries {
 		return fmt.Sprintf("there are %d quotas, at most %d are allowed: use patterns", len(l.Quotas), MaxEntries)

@@ -9,7 +9,7 @@ import (
 // commands joins the requests of clients and the decisions of the service.
 var commands = union{
 	name: "Command", frame: "ClientFrame", doc: "a request to the service, or one of the service's own decisions",
-	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_level"},
+	ownKinds: []string{"take_leadership", "tick", "silent", "alive", "expire_session", "lengthen", "raise_cluster_version"},
 	has: func(f protoreflect.FieldDescriptor) bool {
 		return hasField(f, "header") || hasField(f, "secret") && f.Name() != "bind_session" && f.Name() != "await_lease"
 	},

@@ -164,8 +164,8 @@ func WriteStatus(w io.Writer, f Format, c Cluster) error {
 		p.printf("Cluster %s with ID %s, epoch %d: %s leads and a quorum answers. This machine reaches it only through another node.\n",
 			c.Cluster, c.ClusterID, c.Epoch, c.Leader)
 	case slices.ContainsFunc(c.Nodes, func(n Node) bool { return n.OtherProtocol }):
-		p.printf("Some nodes speak another version of the protocol. They may serve clients of their own version. To upgrade, stop all nodes,\n" +
-			"and start them all with the newer version. See \"Upgrading\" in docs/run.md before you go back instead.\n")
+		p.printf("Some nodes speak another version of the protocol. They may serve clients of their own version. Run the same version\n" +
+			"on all nodes and clients. See \"Upgrading\" in docs/run.md.\n")
 	case c.Cluster == "":
 		p.printf("No node answers. If the nodes are far away or busy, raise --timeout. Otherwise start the cluster, or point to it with\n" +
 			"--endpoints or --data.\n")

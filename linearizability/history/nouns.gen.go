@@ -31,7 +31,6 @@ type Command struct {
 	Permits       uint32            `json:"permits,omitzero"`
 	Of            uint32            `json:"of,omitzero"`
 	Priority      uint32            `json:"priority,omitzero"`
-	Age           uint64            `json:"age,omitzero"`
 	Persistent    bool              `json:"persistent,omitzero"`
 	And           List[LockRequest] `json:"and,omitzero"`
 	Token         uint64            `json:"token,omitzero,string"`
@@ -74,75 +73,75 @@ type Command struct {
 type CommandKind uint8
 
 const (
-	CommandBecomeLeader   CommandKind = 1
-	CommandTick           CommandKind = 2
-	CommandSilent         CommandKind = 3
-	CommandAlive          CommandKind = 4
-	CommandExpireSession  CommandKind = 5
-	CommandLengthen       CommandKind = 6
-	CommandRaiseLevel     CommandKind = 7
-	CommandOpenSession    CommandKind = 8
-	CommandTakeOver       CommandKind = 9
-	CommandLeave          CommandKind = 10
-	CommandEndSession     CommandKind = 11
-	CommandAcquire        CommandKind = 12
-	CommandRelease        CommandKind = 13
-	CommandCancel         CommandKind = 14
-	CommandConvert        CommandKind = 15
-	CommandExtend         CommandKind = 16
-	CommandSetRules       CommandKind = 17
-	CommandSetValue       CommandKind = 18
-	CommandRevoke         CommandKind = 19
-	CommandRevocationSeen CommandKind = 20
-	CommandShorten        CommandKind = 21
-	CommandSetACL         CommandKind = 22
-	CommandAcquireLease   CommandKind = 23
-	CommandExtendLease    CommandKind = 24
-	CommandReleaseLease   CommandKind = 25
-	CommandChangeKeys     CommandKind = 26
-	CommandBindSession    CommandKind = 27
-	CommandGetSession     CommandKind = 28
-	CommandValidate       CommandKind = 29
-	CommandListLocks      CommandKind = 30
-	CommandListSessions   CommandKind = 31
-	CommandListWaiters    CommandKind = 32
-	CommandGetStatus      CommandKind = 33
+	CommandBecomeLeader        CommandKind = 1
+	CommandTick                CommandKind = 2
+	CommandSilent              CommandKind = 3
+	CommandAlive               CommandKind = 4
+	CommandExpireSession       CommandKind = 5
+	CommandLengthen            CommandKind = 6
+	CommandRaiseClusterVersion CommandKind = 7
+	CommandOpenSession         CommandKind = 8
+	CommandTakeOver            CommandKind = 9
+	CommandLeave               CommandKind = 10
+	CommandEndSession          CommandKind = 11
+	CommandAcquire             CommandKind = 12
+	CommandRelease             CommandKind = 13
+	CommandCancel              CommandKind = 14
+	CommandConvert             CommandKind = 15
+	CommandExtend              CommandKind = 16
+	CommandSetRules            CommandKind = 17
+	CommandSetValue            CommandKind = 18
+	CommandRevoke              CommandKind = 19
+	CommandRevocationSeen      CommandKind = 20
+	CommandShorten             CommandKind = 21
+	CommandSetACL              CommandKind = 22
+	CommandAcquireLease        CommandKind = 23
+	CommandExtendLease         CommandKind = 24
+	CommandReleaseLease        CommandKind = 25
+	CommandChangeKeys          CommandKind = 26
+	CommandBindSession         CommandKind = 27
+	CommandGetSession          CommandKind = 28
+	CommandValidate            CommandKind = 29
+	CommandListLocks           CommandKind = 30
+	CommandListSessions        CommandKind = 31
+	CommandListWaiters         CommandKind = 32
+	CommandGetStatus           CommandKind = 33
 )
 
 var commandKindNames = names{
-	CommandBecomeLeader:   "take-leadership",
-	CommandTick:           "tick",
-	CommandSilent:         "silent",
-	CommandAlive:          "alive",
-	CommandExpireSession:  "expire-session",
-	CommandLengthen:       "lengthen",
-	CommandRaiseLevel:     "raise-level",
-	CommandOpenSession:    "open-session",
-	CommandTakeOver:       "take-over",
-	CommandLeave:          "leave",
-	CommandEndSession:     "end-session",
-	CommandAcquire:        "acquire",
-	CommandRelease:        "release",
-	CommandCancel:         "cancel",
-	CommandConvert:        "convert",
-	CommandExtend:         "extend",
-	CommandSetRules:       "set-rules",
-	CommandSetValue:       "set-value",
-	CommandRevoke:         "revoke",
-	CommandRevocationSeen: "revocation-seen",
-	CommandShorten:        "shorten",
-	CommandSetACL:         "set-acl",
-	CommandAcquireLease:   "acquire-lease",
-	CommandExtendLease:    "extend-lease",
-	CommandReleaseLease:   "release-lease",
-	CommandChangeKeys:     "change-keys",
-	CommandBindSession:    "bind-session",
-	CommandGetSession:     "get-session",
-	CommandValidate:       "validate",
-	CommandListLocks:      "list-locks",
-	CommandListSessions:   "list-sessions",
-	CommandListWaiters:    "list-waiters",
-	CommandGetStatus:      "get-status",
+	CommandBecomeLeader:        "take-leadership",
+	CommandTick:                "tick",
+	CommandSilent:              "silent",
+	CommandAlive:               "alive",
+	CommandExpireSession:       "expire-session",
+	CommandLengthen:            "lengthen",
+	CommandRaiseClusterVersion: "raise-cluster-version",
+	CommandOpenSession:         "open-session",
+	CommandTakeOver:            "take-over",
+	CommandLeave:               "leave",
+	CommandEndSession:          "end-session",
+	CommandAcquire:             "acquire",
+	CommandRelease:             "release",
+	CommandCancel:              "cancel",
+	CommandConvert:             "convert",
+	CommandExtend:              "extend",
+	CommandSetRules:            "set-rules",
+	CommandSetValue:            "set-value",
+	CommandRevoke:              "revoke",
+	CommandRevocationSeen:      "revocation-seen",
+	CommandShorten:             "shorten",
+	CommandSetACL:              "set-acl",
+	CommandAcquireLease:        "acquire-lease",
+	CommandExtendLease:         "extend-lease",
+	CommandReleaseLease:        "release-lease",
+	CommandChangeKeys:          "change-keys",
+	CommandBindSession:         "bind-session",
+	CommandGetSession:          "get-session",
+	CommandValidate:            "validate",
+	CommandListLocks:           "list-locks",
+	CommandListSessions:        "list-sessions",
+	CommandListWaiters:         "list-waiters",
+	CommandGetStatus:           "get-status",
 }
 
 // String returns the value's word.

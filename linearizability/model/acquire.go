@@ -43,7 +43,7 @@ func (s *Service) acquire(x *session, c *history.Command) history.Result {
 	}
 	w.age = s.ageOf(x, c)
 	w.places = s.places(w.requested...)
-	if s.level >= charged && len(w.places) > maxPlaces {
+	if len(w.places) > maxPlaces {
 		return s.refuseFor(history.ReasonResourceExhausted, limitPlaces) // without a hint to try again
 	}
 	w.key = s.keyOf(w, s.lastWaiter+1)
@@ -69,8 +69,7 @@ func (s *Service) endOf(d time.Duration) (end time.Duration) {
 }
 
 // ageOf returns an owner's age. All grants of an owner have the same age. An owner that had to give way keeps
-// its age until it is granted something. Before level 1, its client had to state the age, which could not be
-// older than the session.
+// its age until it is granted something.
 func (s *Service) ageOf(x *session, c *history.Command) uint64 {
 	if g := first(x.grants, func(g *grant) bool { return g.owner == c.Owner }); g != nil {
 		return g.age
@@ -80,18 +79,12 @@ func (s *Service) ageOf(x *session, c *history.Command) uint64 {
 			return kept.age
 		}
 	}
-	if s.level < 1 && c.Age > x.agesBefore && c.Age <= s.lastAge {
-		return c.Age
-	}
 	s.lastAge++
 	return s.lastAge
 }
 
 // gaveWay remembers the age of an owner that had to give way.
 func (s *Service) gaveWay(x *session, owner, age uint64) {
-	if s.level < 1 {
-		return
-	}
 	x.forgetAge(owner)
 	x.ages = append(x.ages, ownerAge{owner, age})
 	x.ages = x.ages[max(0, len(x.ages)-agesKept):]
@@ -112,10 +105,7 @@ func (s *Service) limit(w *waiter, waits bool) history.Result {
 		}
 	}
 	if missing > 0 {
-		own := s.usageOf(x.principal).Locks + missing
-		if s.level >= charged {
-			own = s.usageOf(x.principal).share + shareOf(w.requested)
-		}
+		own := s.usageOf(x.principal).share + shareOf(w.requested)
 		if limit := s.exceeded(x.principal, limitLocks, uint64(s.limits.Locks), len(s.locks)+missing, own); limit != "" {
 			return s.exhausted(limit)
 		}

@@ -17,7 +17,7 @@ func invalid(c *history.Command) bool {
 		return c.Node == "" || len(c.Node) > maxNodeBytes || c.Term == 0
 	case history.CommandTick:
 		return c.Term == 0
-	case history.CommandRaiseLevel:
+	case history.CommandRaiseClusterVersion:
 		return c.Term == 0 || c.Version == 0
 	case history.CommandSilent:
 		return c.Term == 0 || c.Session == 0 || c.Observed < 1 || c.Observed > maxTTL

@@ -26,13 +26,11 @@ func (s *Service) breakDeadlock(w *waiter) (links history.List[history.Link], wa
 	return broken.Links, s.waitsStill(w)
 }
 
-// forgetDeadlock forgets the oldest deadlock of the namespace with the most. Before level 1, it forgot the oldest of all.
+// forgetDeadlock forgets the oldest deadlock of the namespace with the most.
 func (s *Service) forgetDeadlock() {
 	where, count := make([]string, len(s.deadlocks)), map[string]int{}
 	for i, d := range s.deadlocks {
-		if s.level >= 1 {
-			where[i] = namespaceOf(d.Links.Items()[0].Path)
-		}
+		where[i] = namespaceOf(d.Links.Items()[0].Path)
 		count[where[i]]++
 	}
 	most := slices.Max(slices.Collect(maps.Values(count)))

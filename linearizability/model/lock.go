@@ -251,7 +251,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 	s.unclaim(s.places(g.want()), g, nil)
 	if g.delay > 0 && (why == history.EndSessionExpired || why == history.EndHoldEnded || why == history.EndBroken) {
 		c := &lockDelay{
-			lock: l, mode: g.mode, permits: g.permits, of: g.of, token: g.token, until: s.now + g.delay, maker: s.maker(g.principal()),
+			lock: l, mode: g.mode, permits: g.permits, of: g.of, token: g.token, until: s.now + g.delay, maker: g.principal(),
 		}
 		c.since = s.change(history.Change{
 			Kind: history.ChangeClosed, Path: l.path, Mode: g.mode, Permits: g.permits, Token: g.token, Until: c.until,

@@ -34,9 +34,6 @@ func (s *Service) spend(moves int) { s.moves = max(s.moves-moves, 0) }
 
 // movesOf returns what the places of a request cost.
 func (s *Service) movesOf(w *waiter) int {
-	if s.level < charged {
-		return len(w.places)
-	}
 	return len(w.places) + movesPerDeepPlace*max(len(w.places)-plainPlaces, 0)
 }
 

@@ -40,7 +40,7 @@ func (s *Service) doubtFrom(x *session, owner, id uint64) {
 
 // glance is breakDeadlock for a request that may just have closed a cycle. Without looks, it leaves that to searchDoubted.
 func (s *Service) glance(w *waiter) (links history.List[history.Link], waits bool) {
-	if !s.limits.NoGlances || s.level < charged {
+	if !s.limits.NoGlances {
 		return s.breakDeadlock(w)
 	}
 	s.doubtFrom(w.session, w.owner, w.id)

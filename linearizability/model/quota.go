@@ -65,14 +65,6 @@ func (s *Service) overNamespaceQuota(path string, more int) history.Result {
 	return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks in use in %s", quota, namespace))
 }
 
-// tooEarly reports whether a command revokes the certificates of a node before all nodes do so.
-func (s *Service) tooEarly(c *history.Command) bool {
-	return s.level < charged && c.Kind == history.CommandSetACL &&
-		slices.ContainsFunc(c.ACL.Revoked.Items(), func(r history.RevokedCertificate) bool {
-			return strings.HasPrefix(r.Principal, "node/")
-		})
-}
-
 // validACL reports whether a list is complete, in order and without repetitions.
 func validACL(l history.ACL) bool {
 	rules, quotas, revoked := l.Rules.Items(), l.Quotas.Items(), l.Revoked.Items()

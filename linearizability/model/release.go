@@ -89,7 +89,7 @@ func (s *Service) cancel(x *session, c *history.Command) history.Result {
 // the acquire's grants that still exist.
 func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) bool) history.Result {
 	r := s.cancelled(history.CancelWasEnded)
-	if granted && s.level >= 1 {
+	if granted {
 		r.Cancel = history.CancelWasLost
 	}
 	if left := those(x.grants, its); len(left) > 0 {

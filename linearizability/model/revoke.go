@@ -63,6 +63,6 @@ func (s *Service) leaveBehind(g *grant, why history.EndReason) {
 		Reason: why,
 	})
 	x.grants = remove(x.grants, g)
-	g.session, g.owner, g.incarnation, g.maker = s.nobody, 0, 0, s.maker(x.principal)
+	g.session, g.owner, g.incarnation, g.maker = s.nobody, 0, 0, x.principal
 	s.nobody.grants = append(s.nobody.grants, g)
 }

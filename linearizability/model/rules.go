@@ -104,28 +104,19 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 }
 
 func (s *Service) putRules(path string, r rules, principal string) {
-	r.path, r.maker = path, s.maker(principal)
+	r.path, r.maker = path, principal
 	s.rules[path] = r
 }
 
 // roomForRules returns the limit that further rules would exceed, or "". Rules for a lock may need some for its namespace.
 func (s *Service) roomForRules(principal string) string {
-	if s.level < charged {
-		if len(s.rules)+2 > maxRules {
-			return limitRules
-		}
-		return ""
-	}
 	return s.exceeded(principal, limitRules, maxRules, len(s.rules)+2, s.usageOf(principal).Rules+2)
 }
 
-// requeue continues to reorder the waiters by the current rules. From level 1 on, it spends at most so many moves.
+// requeue continues to reorder the waiters by the current rules. It spends at most the given moves.
 func (s *Service) requeue(moves int) {
 	if s.requeueing.next == 0 {
 		return
-	}
-	if s.level < charged {
-		moves = s.moves
 	}
 	done := s.proceed(&s.requeueing, max(s.moves-moves, 0), func(w *waiter) {
 		if next := s.keyOf(w, w.id); next != w.key {
@@ -154,9 +145,8 @@ func (s *Service) searchReordered() {
 	}
 }
 
-// key is a request's position in every queue that it is in. Conversions come first. Before level 1, requests
-// in log order went before those ordered by another policy. Since then, they go by time, which lets them overtake
-// nobody: they come after those ordered by priority or at random.
+// key is a request's position in every queue that it is in. Conversions come first. Requests in log order are ranked by time,
+// so they overtake nobody: they come after those ordered by priority or at random.
 type key struct {
 	class int
 	rank  int64
@@ -179,30 +169,21 @@ func (s *Service) keyOf(w *waiter, id uint64) key {
 			r.policy = history.FIFO // with several policies, log order decides
 		}
 	}
-	k := key{class: 2, id: id}
+	k := key{class: 1, id: id}
 	switch r.policy {
 	case history.FIFO:
 		k.rank = int64(w.sinceTime)
-		if s.level < 1 {
-			k.class, k.rank = 1, int64(w.index)
-		}
 	case history.Priority:
 		k.rank = maxPriority - int64(w.priority)
 	case history.Hybrid:
 		k.rank = int64(w.sinceTime) - int64(w.priority)*int64(r.step)
 	case history.Deadline:
-		k.rank = int64(w.deadline)
-		switch {
-		case w.deadline == 0:
-			k.rank = math.MaxInt64
-		case s.level > 0: // waits shorter than a step do not count
+		k.rank = math.MaxInt64
+		if w.deadline != 0 { // waits shorter than a step do not count
 			k.rank = int64(max(w.deadline-r.step, w.sinceTime))
 		}
 	case history.Random:
-		k.rank = int64(splitMix(r.seed^id) / 4)
-		if s.level > 0 {
-			k.rank >>= 32
-		}
+		k.rank = int64(splitMix(r.seed^id) >> 34)
 	}
 	return k
 }

@@ -10,8 +10,6 @@ import (
 // Service is the lock service. It is not safe for concurrent use.
 type Service struct {
 	limits history.Limits
-	// level says which rules apply; see decision. The last ones apply from level 1 on.
-	level uint64
 
 	// index and term belong to the current or last entry, now is its log time.
 	index uint64
@@ -88,16 +86,13 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.step(s.fireDue)
 	s.step(s.freeEnded)
 	s.step(func() {
-		if s.level < charged || before/requeueStep < s.now/requeueStep {
+		if before/requeueStep < s.now/requeueStep {
 			s.requeue(requeuedLater)
 		}
 	})
 	s.step(s.review)
-	searches := before/searchStep < s.now/searchStep
-	if searches {
+	if before/searchStep < s.now/searchStep {
 		s.searchDoubted()
-	}
-	if searches || s.level < charged {
 		s.searchReordered()
 	}
 	s.endEmptyLeases()
@@ -127,12 +122,12 @@ func (s *Service) change(c history.Change) history.Position {
 }
 
 func (s *Service) execute(c *history.Command) history.Result {
-	if invalid(c) || c.Hierarchy == history.Unset && s.level < charged || s.tooEarly(c) {
+	if invalid(c) {
 		return s.refuse(history.ReasonInvalid)
 	}
 	switch c.Kind { //nolint:exhaustive // the other kinds are requests of sessions
 	case history.CommandBecomeLeader, history.CommandTick, history.CommandSilent, history.CommandAlive,
-		history.CommandExpireSession, history.CommandLengthen, history.CommandRaiseLevel:
+		history.CommandExpireSession, history.CommandLengthen, history.CommandRaiseClusterVersion:
 		if c.Term != s.term {
 			return s.refuse(history.ReasonStaleTerm)
 		}
@@ -165,10 +160,7 @@ func (s *Service) decision(c *history.Command) history.Result {
 		}
 		s.change(history.Change{Kind: history.ChangeLeadershipBegan, Term: c.Term, Name: c.Node})
 		return history.Result{Kind: history.ResultBecameLeader, Time: s.now}
-	case history.CommandTick:
-		return s.done()
-	case history.CommandRaiseLevel:
-		s.level = max(s.level, c.Version)
+	case history.CommandTick, history.CommandRaiseClusterVersion: // no rule depends on the cluster version yet
 		return s.done()
 	}
 	x, refusal := s.living(c.Session)

@@ -38,8 +38,6 @@ type session struct {
 	fresh            bool
 	takeOvers        []takeOver
 
-	// agesBefore is the last age assigned before the session was opened.
-	agesBefore uint64
 	// outers are the owners of this principal inside of which the session's process runs.
 	outers []history.Outer
 

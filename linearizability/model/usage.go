@@ -2,9 +2,6 @@ package model
 
 import "lockstep/linearizability/history"
 
-// charged is the level from which on everything is charged to the principal that made it, also after its session.
-const charged = 1
-
 // Usage is what a principal uses.
 type Usage struct {
 	// Locks are those that it holds, waits for, has left behind, or closed with a lock delay.
@@ -26,7 +23,7 @@ func (s *Service) usageOf(principal string) Usage {
 	return s.usageBy(func(who string) bool { return who == principal })
 }
 
-// usageBy adds up what some principals use. What an earlier version left behind belongs to "".
+// usageBy adds up what some principals use.
 func (s *Service) usageBy(counts func(principal string) bool) (u Usage) {
 	for _, x := range s.sessions {
 		if !counts(x.principal) {
@@ -92,14 +89,6 @@ func (g *grant) principal() string {
 	return g.session.principal
 }
 
-// maker returns the principal that is charged for what outlives its session, or "" if nobody is.
-func (s *Service) maker(principal string) string {
-	if s.level < charged {
-		return ""
-	}
-	return principal
-}
-
 // shareOf returns how locks count: once for every four segments of their paths.
 func shareOf(requested []history.LockRequest) (share int) {
 	for _, r := range requested {
@@ -152,9 +141,6 @@ func (s *Service) memoryFor(w *waiter, waits bool) string {
 		for _, r := range w.requested[1:] {
 			more += 256 + len(r.Path)
 		}
-	}
-	if s.level < charged {
-		return ""
 	}
 	return s.overMemory(w.session.principal, more)
 }

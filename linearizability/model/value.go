@@ -44,7 +44,7 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 // writeValue writes a value that is not empty, after all checks.
 func (s *Service) writeValue(x *session, c *history.Command) history.Result {
 	l := s.lock(c.Path)
-	l.writer = s.maker(x.principal)
+	l.writer = x.principal
 	// Tokens and versions share one counter.
 	s.lastToken++
 	l.value = history.Value{Data: c.Data, Version: s.lastToken}
@@ -58,13 +58,10 @@ func (s *Service) writeValue(x *session, c *history.Command) history.Result {
 // roomForValue refuses a write that would exceed a limit.
 func (s *Service) roomForValue(principal string, l *lock, c *history.Command) history.Result {
 	all := s.usageBy(func(string) bool { return true }).Values + len(c.Data) - len(l.value.Data)
-	own, share := 0, 0
-	if s.level >= charged {
-		used := s.usageOf(principal)
-		own, share = used.Values+len(c.Data), used.share+shareOf([]history.LockRequest{{Path: c.Path}})
-		if l.writer == principal {
-			own -= len(l.value.Data)
-		}
+	used := s.usageOf(principal)
+	own, share := used.Values+len(c.Data), used.share+shareOf([]history.LockRequest{{Path: c.Path}})
+	if l.writer == principal {
+		own -= len(l.value.Data)
 	}
 	if limit := s.exceeded(principal, limitValues, uint64(s.limits.ValueBytes), all, own); limit != "" {
 		return s.exhausted(limit)

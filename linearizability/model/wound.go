@@ -35,7 +35,7 @@ func (s *Service) yields(o obstacle, to seniority) bool {
 // different principals, that of the older one needs the right to take locks away.
 func (s *Service) prevails(elder, younger seniority, path string) bool {
 	by, other := s.sessions[elder.session], s.sessions[younger.session]
-	return s.level < 1 || by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.Force, path))
+	return by != nil && (by.principal == other.principal || s.acl.May(by.principal, history.Force, path))
 }
 
 // lacksPermits reports whether the grants that are not being revoked leave too few permits. A request

@@ -198,7 +198,7 @@ func TestPorcupineAllowsWhatNobodyCanKnow(t *testing.T) {
 			withdrawal.AckedThrough = c.AckedThrough
 			call := a.ask(withdrawal)
 			answer := a.commit(withdrawal)[0]
-			require.Equal(r.t, history.CancelWasEnded, answer.Cancel)
+			require.Equal(r.t, history.CancelWasLost, answer.Cancel)
 			a.told(call, answer)
 			a.returned(op, refused("ErrTimeout"))
 			b.acquireTold(1, "/p", history.Exclusive, refused("ErrHeld"))

@@ -123,23 +123,17 @@ func TestWitnessAllowsTheDenialOfAReleasedAcquisition(t *testing.T) {
 	r.keeps(oracle.Witness)
 }
 
-// Below level 1, the answer to a cancellation does not mention a grant that has ended. The answer to the acquire does.
-func TestWitnessCatchesATimeoutAfterALostGrantAtEachLevel(t *testing.T) {
-	for level := range uint64(2) {
-		r := newRun(t)
-		a := r.join("c1")
-		if level > 0 {
-			r.commit(history.Command{Kind: history.CommandRaiseLevel, Term: 1, Version: level})
-		}
-		c := a.request(briefly())
-		op := a.call(callOf(c))
-		a.ask(c)
-		a.commit(c)
-		a.pass(time.Second)
-		withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
-		withdrawal.AckedThrough = c.AckedThrough
-		a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
-		a.returned(op, refused("ErrTimeout"))
-		r.breaks(oracle.Witness, "granted and not given back")
-	}
+func TestWitnessCatchesATimeoutAfterACancellationReportsALostGrant(t *testing.T) {
+	r := newRun(t)
+	a := r.join("c1")
+	c := a.request(briefly())
+	op := a.call(callOf(c))
+	a.ask(c)
+	a.commit(c)
+	a.pass(time.Second)
+	withdrawal := a.request(history.Command{Kind: history.CommandCancel, Target: c.Sequence})
+	withdrawal.AckedThrough = c.AckedThrough
+	a.told(a.ask(withdrawal), a.commit(withdrawal)[0])
+	a.returned(op, refused("ErrTimeout"))
+	r.breaks(oracle.Witness, "granted and not given back")
 }

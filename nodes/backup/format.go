@@ -19,7 +19,7 @@ import (
 
 // A backup file has this format:
 //
-//	LOCKSTEP BACKUP 1       magic and format version, in a line of text
+//	LOCKSTEP BACKUP 2       magic and format version, in a line of text
 //	{"cluster":"orders",…}  the Header as JSON, in a line of text
 //	state                   as raftwire.WriteImage writes it, compressed
 //	sum                     SHA-256 of everything before it, 32 bytes
@@ -28,7 +28,7 @@ import (
 // fields of the header.
 const (
 	magic   = "LOCKSTEP BACKUP "
-	version = 1
+	version = 2
 	// maxLine bounds the length of both lines.
 	maxLine = 1 << 20
 )
@@ -36,8 +36,8 @@ const (
 var (
 	// ErrForeign is returned for a file that is no backup.
 	ErrForeign = errors.New("this is no backup of Lockstep")
-	// ErrNewer is returned for a file of a version that this program does not know.
-	ErrNewer = errors.New("a newer version of Lockstep wrote this backup")
+	// ErrVersion is returned for a file whose format is older or newer than this program supports.
+	ErrVersion = errors.New("unsupported backup format")
 	// ErrDamaged is returned for a file whose contents are not what was written, or that ends early.
 	ErrDamaged = errors.New("the backup is damaged")
 )
@@ -102,7 +102,7 @@ func Write(w io.Writer, h Header, state raftwire.Image) error {
 	return err
 }
 
-// Read reads a whole backup and verifies it. Its errors wrap ErrForeign, ErrNewer or ErrDamaged, or come
+// Read reads a whole backup and verifies it. Its errors wrap ErrForeign, ErrVersion or ErrDamaged, or come
 // from r.
 func Read(r io.Reader) (Header, *engine.Engine, error) {
 	var state *engine.Engine
@@ -132,13 +132,13 @@ func open(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
 	if err == nil {
 		err = read(h, body)
 	}
-	newer := errors.Is(err, engine.ErrVersion)
-	if err == nil || !errors.Is(err, ErrForeign) && !errors.Is(err, ErrNewer) {
+	unsupported := errors.Is(err, engine.ErrVersion) || errors.Is(err, engine.ErrObsolete)
+	if err == nil || !errors.Is(err, ErrForeign) && !errors.Is(err, ErrVersion) {
 		// The checksum decides whether the file is damaged, or the fault lies elsewhere.
 		if _, failed := io.Copy(io.Discard, body); failed != nil {
 			err = failed
 		} else if !body.intact() {
-			err, newer = errors.New("its checksum is wrong, so it is incomplete or has changed since it was written"), false
+			err, unsupported = errors.New("its checksum is wrong, so it is incomplete or has changed since it was written"), false
 		}
 	}
 	switch {
@@ -146,10 +146,10 @@ func open(r io.Reader, read func(Header, io.Reader) error) (Header, error) {
 		return Header{}, source.err
 	case err == nil:
 		return h, nil
-	case errors.Is(err, ErrForeign), errors.Is(err, ErrNewer):
+	case errors.Is(err, ErrForeign), errors.Is(err, ErrVersion):
 		return Header{}, err
-	case newer:
-		return Header{}, fmt.Errorf("%w (%s): %w", ErrNewer, h.Version, err)
+	case unsupported:
+		return Header{}, fmt.Errorf("%w (%s): %w", ErrVersion, h.Version, err)
 	default:
 		return Header{}, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
@@ -228,9 +228,13 @@ func (s *summed) header() (h Header, err error) {
 	if err == nil {
 		err = json.Unmarshal([]byte(text), &h)
 	}
+	if written < version {
+		return h, fmt.Errorf("%w: a pre-release build (%s) wrote it in format %d, and this program supports %d; "+
+			"restore it with that build, or start a new cluster", ErrVersion, h.Version, written, version)
+	}
 	if written > version {
-		return h, fmt.Errorf("%w: it has format %d (%s), and this program knows %d; use that version or a later one",
-			ErrNewer, written, h.Version, version)
+		return h, fmt.Errorf("%w: a newer version (%s) wrote it in format %d, and this program supports %d; use that version or a later one",
+			ErrVersion, h.Version, written, version)
 	}
 	return h, err
 }

@@ -83,7 +83,7 @@ func TestFileWithAWrongByteIsRefused(t *testing.T) {
 		bad[i] ^= 0x41
 		allowed := []error{ErrDamaged}
 		if i < len(magic)+2 {
-			allowed = append(allowed, ErrForeign, ErrNewer)
+			allowed = append(allowed, ErrForeign, ErrVersion)
 		}
 		requireDamaged(t, bad, "wrong byte", i, allowed...)
 	}
@@ -92,8 +92,8 @@ func TestFileWithAWrongByteIsRefused(t *testing.T) {
 func TestForeignAndNewerFilesSaySo(t *testing.T) {
 	data, _ := small(t)
 	requireDamaged(t, []byte("#!/bin/sh\necho hello\n"), "a script", 0, ErrForeign)
-	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 1"), []byte("BACKUP 2"), 1), "format", 2, ErrNewer)
-	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 1"), []byte("BACKUP 2"), 1)))
+	requireDamaged(t, bytes.Replace(data, []byte("BACKUP 2"), []byte("BACKUP 3"), 1), "format", 3, ErrVersion)
+	_, _, err := Read(bytes.NewReader(bytes.Replace(data, []byte("BACKUP 2"), []byte("BACKUP 3"), 1)))
 	require.ErrorContains(t, err, "lockstepd 1")
 
 	// A later version may write a state that this one does not know, in the same format.
@@ -101,7 +101,15 @@ func TestForeignAndNewerFilesSaySo(t *testing.T) {
 	var b bytes.Buffer
 	require.NoError(t, Write(&b, h, later{}))
 	_, _, err = Read(&b)
-	require.ErrorIs(t, err, ErrNewer)
+	require.ErrorIs(t, err, ErrVersion)
+}
+
+func TestPreReleaseBackupsAreRefused(t *testing.T) {
+	data, _ := small(t)
+	old := bytes.Replace(data, []byte("BACKUP 2"), []byte("BACKUP 1"), 1)
+	requireDamaged(t, old, "format", 1, ErrVersion)
+	_, err := Check(bytes.NewReader(old))
+	require.ErrorContains(t, err, "restore it with that build")
 }
 
 // later is a state of a later version.
@@ -135,7 +143,7 @@ func FuzzRead(f *testing.F) {
 				require.NoError(t, e.CheckInvariants())
 				continue
 			}
-			if !errors.Is(err, ErrForeign) && !errors.Is(err, ErrNewer) && !errors.Is(err, ErrDamaged) {
+			if !errors.Is(err, ErrForeign) && !errors.Is(err, ErrVersion) && !errors.Is(err, ErrDamaged) {
 				t.Fatalf("no typed error: %v", err)
 			}
 		}

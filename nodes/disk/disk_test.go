@@ -105,9 +105,9 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 	for name, content := range map[string]string{
 		"empty":         "",
 		"no JSON":       "node=n1",
-		"unknown field": `{"format":1,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
-		"newer format":  `{"format":2,"cluster":"c1","node":"n1","epoch":3}`,
-		"incomplete":    `{"format":1,"cluster":"c1","node":"n1"}`,
+		"unknown field": `{"format":2,"cluster":"c1","node":"n1","epoch":3,"color":"red"}`,
+		"no format":     `{"cluster":"c1","node":"n1","epoch":3}`,
+		"incomplete":    `{"format":2,"cluster":"c1","node":"n1"}`,
 		"huge":          string(bytes.Repeat([]byte(" "), maxIdentity+1)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -123,6 +123,18 @@ func TestDamagedIdentityIsRefused(t *testing.T) {
 		require.NoError(t, os.Remove(filepath.Join(cfg.Directory, identityFile)))
 		cannotOpen(t, cfg, ErrDamaged, "identity.json is missing")
 	})
+}
+
+func TestOtherFormatsAreRefused(t *testing.T) {
+	for advice, content := range map[string]string{
+		"start a new cluster": `{"format":1,"cluster":"c1","node":"n1","retired":3}`,
+		"upgrade this node":   `{"format":3,"cluster":"c1","node":"n1","color":"red"}`,
+	} {
+		cfg := testConfig(t)
+		require.NoError(t, mustOpen(t, cfg).Close())
+		require.NoError(t, os.WriteFile(filepath.Join(cfg.Directory, identityFile), []byte(content), 0o600))
+		cannotOpen(t, cfg, ErrFormat, advice)
+	}
 }
 
 func TestReadIdentity(t *testing.T) {

@@ -21,14 +21,39 @@ type identityRecord struct {
 	Identity
 }
 
-const identityFormat = 1
+// identityFormat is the format version of the whole directory. Format 1 belongs to pre-release builds.
+const identityFormat = 2
+
+// checkFormat checks the format version in an identity file. It ignores all other fields, which depend on the format.
+func checkFormat(path string, data []byte) error {
+	var record struct {
+		Format int `json:"format"`
+	}
+	switch err := json.Unmarshal(data, &record); {
+	case err != nil:
+		return fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
+	case record.Format <= 0:
+		return fmt.Errorf("%w: %s has no format version", ErrDamaged, path)
+	case record.Format < identityFormat:
+		return fmt.Errorf("%w: a pre-release build wrote %s (format %d; this program supports %d): use that build, "+
+			"or stop all clients and start a new cluster with empty data directories; its fencing tokens start again at 1",
+			ErrFormat, filepath.Dir(path), record.Format, identityFormat)
+	case record.Format > identityFormat:
+		return fmt.Errorf("%w: a newer version wrote %s (format %d; this program supports %d): upgrade this node",
+			ErrFormat, filepath.Dir(path), record.Format, identityFormat)
+	}
+	return nil
+}
 
 // ReadIdentity returns the identity of the directory's owner. Its error wraps fs.ErrNotExist if the
-// directory has no owner yet, and ErrDamaged if the file is malformed.
+// directory has no owner yet, ErrFormat if it has another format, and ErrDamaged if the file is malformed.
 func ReadIdentity(directory string) (Identity, error) {
 	path := filepath.Join(directory, identityFile)
 	data, err := readBounded(path, maxIdentity)
 	if err != nil {
+		return Identity{}, err
+	}
+	if err := checkFormat(path, data); err != nil {
 		return Identity{}, err
 	}
 	var record identityRecord
@@ -36,9 +61,6 @@ func ReadIdentity(directory string) (Identity, error) {
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&record); err != nil {
 		return Identity{}, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
-	}
-	if record.Format != identityFormat {
-		return Identity{}, fmt.Errorf("%w: %s has format %d, this program knows %d", ErrDamaged, path, record.Format, identityFormat)
 	}
 	if record.Cluster == "" || record.Node == "" || record.Epoch == 0 {
 		return Identity{}, fmt.Errorf("%w: %s is incomplete", ErrDamaged, path)

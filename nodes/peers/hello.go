@@ -59,7 +59,7 @@ func versionAdvice(hello *lockstepv1.Hello) string {
 	case hello.GetKind() == lockstepv1.Hello_KIND_CLIENT:
 		return "upgrade the nodes, or use a client of their version"
 	default:
-		return "to upgrade, stop all nodes, and start them all with the newer version; their data stays as it is"
+		return "run the same version on all nodes; a rolling upgrade between these two is not possible"
 	}
 }
 

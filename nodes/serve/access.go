@@ -16,8 +16,6 @@ import (
 type Operators interface {
 	// Operator reports whether a principal may change members, rights and quotas.
 	Operator(principal string) bool
-	// Understood returns an error that wraps an *OldMemberError if a member's version may not support a command.
-	Understood(ctx context.Context, kind engine.CommandKind) error
 	// CertificatesRevoked is called when the access control list revokes certificates. It must return
 	// quickly.
 	CertificatesRevoked()

@@ -2,11 +2,8 @@ package serve
 
 import (
 	"errors"
-	"slices"
 
-	lockstepv1 "lockstep/api/lockstep/v1"
 	"lockstep/engine"
-	"lockstep/engine/rights"
 	"lockstep/nodes/group/expiry"
 	"lockstep/nodes/group/leadership"
 	"lockstep/nodes/group/propose"
@@ -36,20 +33,9 @@ func (q *request) translate() engine.Command {
 // byEngine answers with the engine's result for the request's command. The engine recognises a repeated command by its
 // session and sequence, and returns the first result again.
 func byEngine(q *request) {
-	if q.row.since != 0 && q.server.level() < q.row.since {
-		q.runAsync(func() {
-			if q.checkSupported(q.command.Kind()) {
-				_ = q.propose()
-			}
-		})
-	} else if errors.Is(q.propose(), propose.ErrFull) {
+	if errors.Is(q.propose(), propose.ErrFull) {
 		q.pause = pauseAfterRefusal
 	}
-}
-
-func (s *Server) level() (level engine.Level) {
-	s.replica.Read(func(e *engine.Engine) { level = e.Level() })
-	return level
 }
 
 // propose submits the command to the leadership. If it returns an error, it has already reported it to the client.
@@ -109,18 +95,10 @@ func (q *request) takenOver(r *engine.TakenOver) {
 	q.leadership.Heartbeat([]engine.SessionID{id}, []leadership.HeartbeatDone{done})
 }
 
-// setACL proposes an access control list, if all members are known to understand it, and if none would be cut off.
+// setACL proposes an access control list, unless it would cut off a member.
 func setACL(q *request) {
 	q.runAsync(func() {
 		c := q.command.(*engine.SetACL)
-		bounds := slices.ContainsFunc(c.List.Quotas, func(quota rights.Quota) bool { return quota.PriorityBelow != 0 })
-		// Programs that know the first level also know bounds on priorities.
-		if bounds && q.server.level() < engine.LevelShares && !q.checkSupported(engine.KindRaiseLevel) {
-			return
-		}
-		if len(c.List.Passwords) > 0 && q.server.level() < engine.LevelLeases && !q.checkSupported(engine.KindAcquireLease) {
-			return
-		}
 		if !c.Sure && len(c.List.Revoked) > 0 {
 			if why := q.server.operators.CutsOff(q.ctx, &c.List); why != "" {
 				q.refuse(&engine.Refused{Reason: engine.ReasonLockout, Detail: why})
@@ -129,15 +107,4 @@ func setACL(q *request) {
 		}
 		_ = q.propose()
 	})
-}
-
-// checkSupported reports whether all members know a kind of command. Otherwise it tells the caller.
-func (q *request) checkSupported(kind engine.CommandKind) bool {
-	err := q.server.operators.Understood(q.ctx, kind)
-	if old := new(OldMemberError); errors.As(err, &old) {
-		q.fail(wire.Problem(lockstepv1.Code_CODE_VERSION, "not all members understand this yet: %v", old))
-	} else if err != nil {
-		q.Failed(err)
-	}
-	return err == nil
 }

@@ -36,20 +36,6 @@ type InDoubtError struct {
 // Error says that the outcome is unknown, and why the last attempt failed.
 func (e *InDoubtError) Error() string { return "the request may have taken effect: " + e.Last.Error() }
 
-// OldMemberError names a member whose program does not know a command. If the member is Silent, it may not know it.
-type OldMemberError struct {
-	Node   string
-	Silent bool
-}
-
-// Error returns what is known about the member, and what to do.
-func (e *OldMemberError) Error() string {
-	if e.Silent {
-		return e.Node + " does not answer, so its version is not known; start it, or remove it from the members"
-	}
-	return e.Node + " runs an earlier version; upgrade it first"
-}
-
 var (
 	// ErrEnded is returned by Handle and Next when their Caller has ended.
 	ErrEnded = errors.New("serve: the caller has ended")

@@ -44,8 +44,7 @@ type keyChange struct {
 
 func changeKeys(q *request) {
 	c := &keyChange{request: q, keys: q.command.(*engine.ChangeKeys)}
-	known := !c.keys.Changes() || q.server.level() >= q.row.since
-	if known && c.keys.Changes() {
+	if c.keys.Changes() {
 		if answer, busy := c.attempt(); answer == nil && busy == nil {
 			return
 		}
@@ -55,9 +54,7 @@ func changeKeys(q *request) {
 		if c.mayQueue && c.waitInQueue() {
 			return
 		}
-		if known || q.checkSupported(engine.KindChangeKeys) {
-			c.afterQuorumCheck()
-		}
+		c.afterQuorumCheck()
 	})
 }
 

@@ -45,7 +45,6 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 	}
 	apply(&engine.BecomeLeader{Node: "n1", Term: 1})
 	if seed%2 > 0 {
-		apply(&engine.RaiseLevel{Term: 1, Level: engine.LastLevel})
 	}
 	names := []string{"ops", "reader", "user", "team", "nobody"}
 	all := make([]*nodestest.Random, len(names))

@@ -4,7 +4,6 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	lockstepv1 "lockstep/api/lockstep/v1"
-	"lockstep/engine"
 )
 
 // row says how a node handles one kind of request. who, fresh, cost and answer are required.
@@ -18,9 +17,6 @@ type row struct {
 	// check validates the remaining fields, independently of any state. It returns why they are invalid, or "". It is nil if there
 	// are no such fields, or if engine.Check covers them.
 	check func(*lockstepv1.ClientFrame) string
-	// since is the level from which on all members know the request's command, or 0 if all versions do. Below that level,
-	// byEngine asks the members first.
-	since engine.Level
 	// answer replies once, now or later. The node calls it when the other columns are satisfied.
 	answer func(*request)
 }

@@ -25,7 +25,7 @@ var table = map[protoreflect.Name]*row{
 	// Locks.
 	"acquire":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"convert":         {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
-	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, since: engine.LevelExtend, answer: byEngine},
+	"extend":          {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
 	"release":         {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
 	"cancel":          {who: ownSession, fresh: inLog, cost: releasing, answer: byEngine},
 	"set_value":       {who: ownSession, fresh: inLog, cost: ordinary, answer: byEngine},
@@ -35,13 +35,13 @@ var table = map[protoreflect.Name]*row{
 	"set_rules":       {who: affectsOthers, fresh: inLog, cost: ordinary, answer: byEngine},
 
 	// Leases. An extension may overdraw the quota like a release: a busy principal must not lose its locks.
-	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, since: engine.LevelLeases, answer: byEngine, check: checkLease},
-	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: releasing, since: engine.LevelLeases, answer: byEngine, check: checkLease},
-	"release_lease": {who: knowsSecret, fresh: inLog, cost: releasing, since: engine.LevelLeases, answer: byEngine, check: checkLease},
+	"acquire_lease": {who: knowsSecret, fresh: inLog, cost: ordinary, answer: byEngine, check: checkLease},
+	"extend_lease":  {who: knowsSecret, fresh: inLog, cost: releasing, answer: byEngine, check: checkLease},
+	"release_lease": {who: knowsSecret, fresh: inLog, cost: releasing, answer: byEngine, check: checkLease},
 	"await_lease":   {who: knowsSecret, fresh: byLeader, cost: bindingQuota, answer: awaitLease, check: checkLease},
 
 	// The Redis port.
-	"change_keys":  {who: anyRight, fresh: inLog, cost: byKeys, since: engine.LevelKeys, answer: changeKeys, check: checkKeys},
+	"change_keys":  {who: anyRight, fresh: inLog, cost: byKeys, answer: changeKeys, check: checkKeys},
 	"share_script": {who: anyRight, fresh: byLeader, cost: ordinary, answer: shareScript, check: checkScript},
 
 	// Listings.

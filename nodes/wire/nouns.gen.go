@@ -771,7 +771,6 @@ func fromAcquire(in *lockstepv1.Acquire) (out *engine.Acquire) {
 	}
 	out.Wait = engine.Waiting(in.GetWaitNs())
 	out.Priority = in.GetPriority()
-	out.Age = in.GetAge()
 	out.Hold = time.Duration(in.GetHoldNs())
 	out.Delay = time.Duration(in.GetDelayNs())
 	out.Persistent = in.GetPersistent()

@@ -49,14 +49,14 @@ func (i *Checker) Restored(node string, e *engine.Engine) {
 	i.stateIsSound(node, e)
 }
 
-// LevelRose checks that all members can follow the engine to a higher level. old lists the members of an earlier version,
+// ClusterVersionRose checks that all members support a new cluster version. old lists the members of an earlier version,
 // which would stop at that entry.
-func (i *Checker) LevelRose(index uint64, old []string) {
+func (i *Checker) ClusterVersionRose(index uint64, old []string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.checked("HASH")
 	if len(old) > 0 {
-		i.found("HASH", "AllMembersKnowTheLevel", "entry %d raises the level, although %v run an earlier version", index, old)
+		i.found("HASH", "AllMembersSupportTheVersion", "entry %d raises the cluster version, although %v run an earlier version", index, old)
 	}
 }
 

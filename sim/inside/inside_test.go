@@ -196,10 +196,10 @@ func TestNobodyWaitsForAProcessThatIsStoppedInItsStores(t *testing.T) {
 	require.Len(t, i.Report().Findings, 1, "what was there is known")
 }
 
-func TestLevelWaitsForAllMembers(t *testing.T) {
+func TestClusterVersionWaitsForAllMembers(t *testing.T) {
 	i := New()
-	i.LevelRose(5, nil)
+	i.ClusterVersionRose(5, nil)
 	require.Empty(t, i.Report().Findings)
-	i.LevelRose(5, []string{"n2"})
+	i.ClusterVersionRose(5, []string{"n2"})
 	assert.Contains(t, i.Report().Findings[0].Says, "[n2] run an earlier version")
 }

@@ -98,9 +98,6 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	w.keys, w.key = with.keys, m.Key
 	for index := uint64(1); index < 400; index++ {
 		entry := w.entry(index)
-		if index == 1 && seed%2 == 0 { // most of the others reach the level later
-			entry.Commands = append(entry.Commands, &engine.RaiseLevel{Term: entry.Term, Level: engine.LastLevel})
-		}
 		out := e.Apply(entry)
 		n := history.Entry{Index: entry.Index, Term: entry.Term, Time: time.Duration(entry.Time)}
 		for _, c := range entry.Commands {

@@ -21,7 +21,7 @@ func TestProp_ModelBreaksTheSameDeadlocksOfNestedSessions(t *testing.T) {
 	for seed := range uint64(150) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		e, m := engine.New(engine.DefaultConfig(1)), model.New(history.Limits{})
-		entry := engine.Entry{Term: 1, Batch: engine.Batch{Commands: []engine.Command{&engine.RaiseLevel{Term: 1, Level: engine.LastLevel}}}}
+		entry := engine.Entry{Term: 1}
 		for i := range sessions {
 			entry.Commands = append(entry.Commands, &engine.OpenSession{
 				SecretHash: secret(fmt.Sprint(i)), TTL: time.Hour, Grace: 20 * time.Minute, Principal: fmt.Sprint(i % 2),

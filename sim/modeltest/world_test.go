@@ -135,7 +135,7 @@ func (w *world) command() engine.Command {
 	case n < 7:
 		return &engine.Tick{Term: w.someTerm()}
 	case n < 8:
-		return &engine.RaiseLevel{Term: w.someTerm(), Level: engine.LastLevel}
+		return &engine.RaiseClusterVersion{Term: w.someTerm(), Version: engine.MaxClusterVersion}
 	case n < 12 || p.session == 0:
 		return &engine.OpenSession{
 			SecretHash: secret(p.name), TTL: pick(w, 3*time.Second, 10*time.Second), Grace: pick(w, time.Second, 2*time.Second),
@@ -227,7 +227,7 @@ func (w *world) request(p *person) engine.Command {
 		c.Hold, c.Delay = 0, 0
 	}
 	if w.rules > 0 {
-		c.Priority, c.Age = w.rng.Uint32N(4), pick(w, 0, 0, w.rng.Uint64N(30))
+		c.Priority = w.rng.Uint32N(4)
 	}
 	requested := w.requested()
 	c.Path, c.Mode, c.Permits, c.Of, c.And = requested[0].Path, requested[0].Mode, requested[0].Permits, requested[0].Of, requested[1:]

@@ -73,7 +73,7 @@ var hints = map[string]hint{
 	"audit-repeats-after-restart":    {limits: kinds("crash")},
 	"audit-hides-gap":                {adjust: directed("installed")},
 	"leader-yields-after-snapshot":   {limits: plan.Limits{Calm: true, MaxClients: 2}, adjust: rareSnapshots},
-	"level-raised-early":             {limits: kinds("transfers"), adjust: twoVersions},
+	"version-raised-early":           {limits: kinds("transfers"), adjust: twoVersions},
 	"extension-from-answer":          {limits: kinds("slow-client", "jitter"), adjust: all(hot, held, extended)},
 	"extension-ignored":              {limits: kinds("jitter"), adjust: all(hot, held, extended)},
 	"extension-shortens":             {limits: kinds("jitter"), adjust: all(hot, held, extended)},

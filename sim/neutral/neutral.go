@@ -30,7 +30,6 @@ func To[T any](from any) (to T) {
 var renamed = map[string]string{
 	"BecomeLeader":      "TakeLeadership",
 	"BecameLeader":      "LeadershipTaken",
-	"RaiseLevel.Level":  "Version",
 	"SetACL.List":       "ACL",
 	"Rule.Verbs":        "Rights",
 	"Cancelled.Outcome": "Cancel",

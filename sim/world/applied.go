@@ -59,9 +59,9 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 	entry := neutral.Entry(a)
 	w.deps.Record.Record(entry)
 	inside.Logged(e.Epoch(), entry)
-	if e.Level() > w.level {
-		w.level = e.Level()
-		inside.LevelRose(index, w.oldMembers(s.node.process))
+	if e.ClusterVersion() > w.clusterVersion {
+		w.clusterVersion = e.ClusterVersion()
+		inside.ClusterVersionRose(index, w.oldMembers(s.node.process))
 	}
 	for i, c := range a.Entry.Commands {
 		tracker, is := c.(*engine.BecomeLeader)

@@ -20,9 +20,9 @@ func (w *World) AddNonvoter(ctx context.Context, name string) error {
 		return err
 	}
 	w.mu.Lock()
-	n.upgraded, n.old = true, false // the level may rise at any moment, so an operator adds no node of an earlier version
+	n.upgraded, n.old = true, false // the cluster version may rise at any moment, so an operator adds no older node
 	if n.process != nil {
-		n.process.KnowOnly(engine.LastKind)
+		n.process.SetMaxClusterVersion(engine.MaxClusterVersion)
 	}
 	if n.gate == nil {
 		n.start()

@@ -154,11 +154,11 @@ func (n *node) installed(g *gate.Gate, process *nodes.Node, life *disk.Life) boo
 		return false
 	}
 	n.process, n.life = process, life
-	// An operator starts no earlier version once the level has risen.
+	// An operator starts no earlier version once the cluster version has risen.
 	w, s := n.world, n.world.plan.Settings
-	n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.level == 0 && !n.upgraded
+	n.old = int(n.number) < min(s.OldVoters, s.Voters) && w.Now() < s.UpgradeAt && w.clusterVersion == 0 && !n.upgraded
 	if n.old {
-		process.KnowOnly(engine.KindRaiseLevel - 1)
+		process.SetMaxClusterVersion(engine.MaxClusterVersion - 1)
 	}
 	return true
 }

@@ -72,9 +72,9 @@ type World struct {
 	saved  time.Time
 	// newest is the latest term for which a leader's configuration was seen.
 	newest uint64
-	// entries is the highest recorded log index, and level that of the engine there.
-	entries uint64
-	level   engine.Level
+	// entries is the highest recorded log index, and clusterVersion the version at that index.
+	entries        uint64
+	clusterVersion engine.ClusterVersion
 }
 
 var _ fault.Target = (*World)(nil)

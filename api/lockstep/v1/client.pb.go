@@ -483,7 +483,7 @@ type Hello struct {
 	// With KIND_RELAY and KIND_PEER: the sending node and the intended receiver.
 	FromNode string `protobuf:"bytes,8,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
 	ToNode   string `protobuf:"bytes,9,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
-	// The sender's protocol version. This is version 2.
+	// The sender's protocol version. This is version 3.
 	Version uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster that the sender wants to reach, or empty for any cluster.
 	Cluster string `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -504,7 +504,7 @@ type Hello struct {
 	// With KIND_RELAY: the address of the client.
 	RelayedAddress string `protobuf:"bytes,12,opt,name=relayed_address,json=relayedAddress,proto3" json:"relayed_address,omitempty"`
 	// With KIND_RELAY: the serial number of the client's certificate, and when it was issued, in seconds since 1970. The leader may
-	// know of a revocation that the relaying node does not. Earlier versions send neither.
+	// know of a revocation that the relaying node does not.
 	RelayedSerial  string `protobuf:"bytes,13,opt,name=relayed_serial,json=relayedSerial,proto3" json:"relayed_serial,omitempty"`
 	RelayedIssuedS int64  `protobuf:"varint,14,opt,name=relayed_issued_s,json=relayedIssuedS,proto3" json:"relayed_issued_s,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -2979,10 +2979,6 @@ type Acquire struct {
 	Of      uint32 `protobuf:"varint,51,opt,name=of,proto3" json:"of,omitempty"`
 	// 0 to 1,000. Only some queue policies use it.
 	Priority uint32 `protobuf:"varint,52,opt,name=priority,proto3" json:"priority,omitempty"`
-	// The age that the owner received when it was refused or had to give way, or 0 if that has not
-	// happened since its last grant. Clients need not send it: the service keeps the ages itself, and ignores
-	// this one, as soon as all members have answered its leader once.
-	Age uint64 `protobuf:"varint,53,opt,name=age,proto3" json:"age,omitempty"`
 	// The grant outlives the session. It then ends when an operator revokes it.
 	Persistent bool `protobuf:"varint,40,opt,name=persistent,proto3" json:"persistent,omitempty"`
 	// Up to 63 further locks. The request gets all of its locks or none. They are sorted by path,
@@ -3088,13 +3084,6 @@ func (x *Acquire) GetOf() uint32 {
 func (x *Acquire) GetPriority() uint32 {
 	if x != nil {
 		return x.Priority
-	}
-	return 0
-}
-
-func (x *Acquire) GetAge() uint64 {
-	if x != nil {
-		return x.Age
 	}
 	return 0
 }
@@ -11560,7 +11549,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"EndSession\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\"9\n" +
 	"\x04Done\x121\n" +
-	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xff\x02\n" +
+	"\bposition\x18\x01 \x01(\v2\x15.lockstep.v1.PositionR\bposition\"\xed\x02\n" +
 	"\aAcquire\x122\n" +
 	"\x06header\x18\x01 \x01(\v2\x1a.lockstep.v1.RequestHeaderR\x06header\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\x04R\x05owner\x12\x12\n" +
@@ -11571,8 +11560,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\bdelay_ns\x18\a \x01(\x03R\adelayNs\x12\x18\n" +
 	"\apermits\x182 \x01(\rR\apermits\x12\x0e\n" +
 	"\x02of\x183 \x01(\rR\x02of\x12\x1a\n" +
-	"\bpriority\x184 \x01(\rR\bpriority\x12\x10\n" +
-	"\x03age\x185 \x01(\x04R\x03age\x12\x1e\n" +
+	"\bpriority\x184 \x01(\rR\bpriority\x12\x1e\n" +
 	"\n" +
 	"persistent\x18( \x01(\bR\n" +
 	"persistent\x12*\n" +
@@ -11758,7 +11746,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\vincarnation\x18\x02 \x01(\rR\vincarnation\"`\n" +
 	"\x0eHeartbeatReply\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.lockstep.v1.HeartbeatResultR\aresults\x12\x16\n" +
-	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xcf\x03\n" +
+	"\x06direct\x18\x02 \x01(\bR\x06direct\"\xc9\x03\n" +
 	"\x0fHeartbeatResult\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x128\n" +
 	"\x05state\x18\x02 \x01(\x0e2\".lockstep.v1.HeartbeatResult.StateR\x05state\x12\x15\n" +
@@ -11776,7 +11764,7 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"STATE_GONE\x10\x02\x12\x14\n" +
 	"\x10STATE_SUPERSEDED\x10\x03\x12\x13\n" +
 	"\x0fSTATE_NOT_BOUND\x10\x04\x12\x13\n" +
-	"\x0fSTATE_UNDECIDED\x10\x05J\x04\b(\x10)\"u\n" +
+	"\x0fSTATE_UNDECIDED\x10\x05\"u\n" +
 	"\fWatchRequest\x12/\n" +
 	"\x05start\x18\x02 \x01(\v2\x17.lockstep.v1.StartWatchH\x00R\x05start\x12,\n" +
 	"\x04stop\x18\x03 \x01(\v2\x16.lockstep.v1.StopWatchH\x00R\x04stopB\x06\n" +
@@ -11815,11 +11803,11 @@ const file_lockstep_v1_client_proto_rawDesc = "" +
 	"\x0eREASON_STOPPED\x10\x03\x12\x12\n" +
 	"\x0eREASON_INVALID\x10\x04\x12\x14\n" +
 	"\x10REASON_FORBIDDEN\x10\x05\x12\x10\n" +
-	"\fREASON_QUOTA\x10\x06\"}\n" +
+	"\fREASON_QUOTA\x10\x06\"w\n" +
 	"\rSessionEvents\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12*\n" +
 	"\x06events\x18\x02 \x03(\v2\x12.lockstep.v1.EventR\x06events\x12 \n" +
-	"\vinterrupted\x18\x04 \x01(\bR\vinterruptedJ\x04\b\x03\x10\x04\":\n" +
+	"\vinterrupted\x18\x04 \x01(\bR\vinterrupted\":\n" +
 	"\vConsistency\x12\x1e\n" +
 	"\bstale_ns\x18\x01 \x01(\x03H\x00R\astaleNs\x88\x01\x01B\v\n" +
 	"\t_stale_ns\"\xbc\x01\n" +

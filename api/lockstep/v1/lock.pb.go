@@ -1931,7 +1931,7 @@ type Event struct {
 	// With QUEUED: the number of further locks in the same request.
 	And uint32 `protobuf:"varint,51,opt,name=and,proto3" json:"and,omitempty"`
 	// The owner's age, with WAIT_ENDED and REVOKING because of END_REASON_WOUNDED or
-	// END_REASON_DEADLOCK. An owner that sends it with its next Acquire keeps its age.
+	// END_REASON_DEADLOCK. The owner keeps it until its next grant.
 	Age uint64 `protobuf:"varint,52,opt,name=age,proto3" json:"age,omitempty"`
 	// With REVOKING, and with a GRANT_ENDED that a Revoke caused at once: the operator.
 	Revoker *Revoker `protobuf:"bytes,85,opt,name=revoker,proto3" json:"revoker,omitempty"`
@@ -2243,8 +2243,7 @@ type Refusal struct {
 	Limit        string    `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	RetryAfterNs int64     `protobuf:"varint,5,opt,name=retry_after_ns,json=retryAfterNs,proto3" json:"retry_after_ns,omitempty"`
 	Position     *Position `protobuf:"bytes,6,opt,name=position,proto3" json:"position,omitempty"`
-	// The owner's age, with REASON_DEADLOCK and REASON_DIED. An owner that sends it with its next
-	// Acquire keeps its age.
+	// The owner's age, with REASON_DEADLOCK and REASON_DIED. The owner keeps it until its next grant.
 	Age           uint64 `protobuf:"varint,50,opt,name=age,proto3" json:"age,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

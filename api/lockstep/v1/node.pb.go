@@ -505,8 +505,7 @@ func (x *ReadIndexReply) GetIndex() uint64 {
 	return 0
 }
 
-// AbilitiesRequest asks which commands the program of a node can apply. A leader asks all members
-// before it writes a command that is new.
+// AbilitiesRequest asks what a node supports. A leader asks all members before it raises the cluster version.
 type AbilitiesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -545,8 +544,8 @@ func (*AbilitiesRequest) Descriptor() ([]byte, []int) {
 
 type AbilitiesReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The highest number of a command that the node knows.
-	Command uint32 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	// The highest cluster version that the node supports.
+	MaxClusterVersion uint32 `protobuf:"varint,1,opt,name=max_cluster_version,json=maxClusterVersion,proto3" json:"max_cluster_version,omitempty"`
 	// The certificate that the node uses for new connections. Not set if its network has none.
 	Certificates  *Certificates `protobuf:"bytes,2,opt,name=certificates,proto3" json:"certificates,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -583,9 +582,9 @@ func (*AbilitiesReply) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_node_proto_rawDescGZIP(), []int{7}
 }
 
-func (x *AbilitiesReply) GetCommand() uint32 {
+func (x *AbilitiesReply) GetMaxClusterVersion() uint32 {
 	if x != nil {
-		return x.Command
+		return x.MaxClusterVersion
 	}
 	return 0
 }
@@ -748,9 +747,9 @@ const file_lockstep_v1_node_proto_rawDesc = "" +
 	"\x10ReadIndexRequest\"&\n" +
 	"\x0eReadIndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x12\n" +
-	"\x10AbilitiesRequest\"i\n" +
-	"\x0eAbilitiesReply\x12\x18\n" +
-	"\acommand\x18\x01 \x01(\rR\acommand\x12=\n" +
+	"\x10AbilitiesRequest\"\x7f\n" +
+	"\x0eAbilitiesReply\x12.\n" +
+	"\x13max_cluster_version\x18\x01 \x01(\rR\x11maxClusterVersion\x12=\n" +
 	"\fcertificates\x18\x02 \x01(\v2\x19.lockstep.v1.CertificatesR\fcertificates\"\r\n" +
 	"\vViewRequest\"\x96\x01\n" +
 	"\tViewReply\x12\x12\n" +

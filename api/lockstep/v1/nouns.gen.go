@@ -133,7 +133,6 @@ func (x *Acquire) encode(e *encoder) {
 	e.number(400, uint64(x.Permits))
 	e.number(408, uint64(x.Of))
 	e.number(416, uint64(x.Priority))
-	e.number(424, uint64(x.Age))
 	e.gaveUp = e.gaveUp || x.And != nil
 }
 
@@ -165,8 +164,6 @@ func (x *Acquire) decode(d *decoder) {
 			x.Of = uint32(d.number())
 		case 416:
 			x.Priority = uint32(d.number())
-		case 424:
-			x.Age = uint64(d.number())
 		default:
 			d.giveUp()
 		}

@@ -12,7 +12,7 @@ import (
 
 var _ hclog.Logger = (*raftLogger)(nil)
 
-// raftLogger writes Raft's log lines to slog. It lowers the level of each line, because most of
+// raftLogger writes Raft's log lines to slog. It lowers the cluster version of each line, because most of
 // Raft's warnings and errors are routine events in a cluster. It also limits how often equal lines
 // are written.
 type raftLogger struct {

@@ -24,7 +24,7 @@ func AppendEntry(dst []byte, term uint64, b engine.Batch) []byte {
 	return engine.AppendBatch(dst, b)
 }
 
-// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrVersion or
+// DecodeEntry decodes the data of the entry at index. Errors wrap engine.ErrVersion, engine.ErrObsolete or
 // engine.ErrCorrupt.
 func DecodeEntry(index, term uint64, data []byte) (engine.Entry, error) {
 	if len(data) == 0 {

@@ -112,7 +112,7 @@ var generalExits = []exitRule{
 		"docs/run.md says how to upgrade"},
 	{ErrConfig, ExitUsage, ""},
 	{backup.ErrForeign, ExitUsage, "name a file that \"lockstep backup save\" or a node has written"},
-	{backup.ErrNewer, ExitUsage, ""},
+	{backup.ErrVersion, ExitUsage, ""},
 	{backup.ErrDamaged, ExitFailure, "use another backup; nothing was changed"},
 	{client.ErrInvalid, ExitUsage, ""},
 	{client.ReasonTooStale, ExitUnavailable, "allow an older answer with --stale, or omit --stale"},

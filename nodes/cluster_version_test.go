@@ -1,0 +1,39 @@
+package nodes_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"lockstep/engine"
+	"lockstep/nodes/nodestest"
+)
+
+// An older replica would stop, so the cluster version waits for the last upgrade. A silent member may be an older one.
+func TestClusterVersionRisesWhenAllMembersSupportIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := nodestest.Start(t, nodestest.Config{})
+		defer c.Stop()
+		for _, name := range c.Names() {
+			c.Node(name).SetMaxClusterVersion(0)
+		}
+		staysZero := func(why string) {
+			<-c.Clocks().Mono.After(time.Minute)
+			require.Zero(t, c.Node(c.Leader()).ClusterVersion(), why)
+		}
+		leader, followers := c.Leader(), c.Followers()
+		for _, name := range followers {
+			c.Node(name).SetMaxClusterVersion(engine.MaxClusterVersion)
+		}
+		staysZero("the leader is old")
+		c.Node(followers[0]).SetMaxClusterVersion(0)
+		c.Node(leader).SetMaxClusterVersion(engine.MaxClusterVersion)
+		staysZero("a follower is old")
+		c.Crash(followers[0])
+		staysZero("a follower is silent")
+		c.Restart(followers[0])
+		c.Await("the cluster version is raised", func() bool { return c.Node(followers[1]).ClusterVersion() == engine.MaxClusterVersion })
+	})
+}
