@@ -32,11 +32,11 @@ var targets = []struct {
 	{"load, quic", plan.SceneLoad, plan.QUIC, time.Second, 100},
 }
 
-// mostShare is the maximum share of a run's real time that the WIT oracle may take.
-const mostShare = 0.05
+// maxShare is the maximum share of a run's real time that the WIT oracle may take.
+const maxShare = 0.05
 
-// measured is one figure of the benchmark, the median of its runs.
-type measured struct {
+// measurement is one figure of the benchmark, the median of its runs.
+type measurement struct {
 	Name string `json:"name"`
 	Unit string `json:"unit"`
 	// Ratio is Figure divided by Target.
@@ -55,10 +55,10 @@ type measured struct {
 
 // benchmark is the complete result, with the machine's properties.
 type benchmark struct {
-	CPUs    int        `json:"cpus"`
-	Go      string     `json:"go"`
-	Runs    int        `json:"runs"`
-	Figures []measured `json:"figures"`
+	CPUs    int           `json:"cpus"`
+	Go      string        `json:"go"`
+	Runs    int           `json:"runs"`
+	Figures []measurement `json:"figures"`
 }
 
 func (a *app) benchCommand() *cobra.Command {
@@ -80,7 +80,7 @@ by its target. Other load on the machine lowers the figures.`,
 		if runs < 1 {
 			return usage("%s: --runs %d: want at least 1", cmd.CommandPath(), runs)
 		}
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
 			b, err := measure(cmd, play, runs)
 			if err != nil {
 				return err
@@ -95,29 +95,31 @@ func measure(cmd *cobra.Command, play swarm.Play, runs int) (benchmark, error) {
 	b := benchmark{CPUs: runtime.NumCPU(), Go: runtime.Version(), Runs: runs}
 	for _, t := range targets {
 		recipe := swarm.Recipe{Limits: plan.Limits{Scene: t.scene, Transport: t.transport, Duration: t.virtual}}
-		var all []measured
+		var all []measurement
 		for seed := range uint64(runs) {
-			j, err := play(cmd.Context(), recipe.Draw(seed+1), judge.Options{SmallIsFine: true})
+			j, err := play(cmd.Context(), recipe.Draw(seed+1), judge.Options{AllowSmall: true})
 			if err != nil {
 				return b, err
 			}
 			if j.Verdict != judge.OK {
-				fmt.Fprint(cmd.ErrOrStderr(), swarm.Told(swarm.RunOf(seed+1, j), recipe.Command(seed+1)))
-				return b, came(j.Verdict)
+				fmt.Fprint(cmd.ErrOrStderr(), swarm.Describe(swarm.RunOf(seed+1, j), recipe.Command(seed+1)))
+				return b, errorOf(j.Verdict)
 			}
 			m := figure(j, t.scene)
-			m.Name, m.Target, m.Ratio = t.name, t.least, m.Figure/t.least
+			m.Name = t.name
+			m.Target = t.least
+			m.Ratio = m.Figure / t.least
 			all = append(all, m)
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s, run %d of %d: %.1f %s\n", m.Name, seed+1, runs, m.Figure, m.Unit)
 		}
-		slices.SortFunc(all, func(x, y measured) int { return int(x.Wall - y.Wall) })
+		slices.SortFunc(all, func(x, y measurement) int { return int(x.Wall - y.Wall) })
 		b.Figures = append(b.Figures, all[len(all)/2])
 	}
 	return b, nil
 }
 
-func figure(j *judge.Judged, scene plan.Scene) measured {
-	m := measured{
+func figure(j *judge.Judged, scene plan.Scene) measurement {
+	m := measurement{
 		Unit: "operations/s", Operations: j.Counts.Operations, Virtual: j.Result.World.Virtual, Wall: j.Wall,
 		ByOracle: map[string]float64{},
 	}
@@ -143,6 +145,6 @@ func (b benchmark) write(out io.Writer) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the WIT oracle below %.0f %% of a run\n", 100*mostShare)
+	_, err := fmt.Fprintf(out, "\ntargets: every ratio at least 1, and the WIT oracle below %.0f %% of a run\n", 100*maxShare)
 	return err
 }

@@ -45,8 +45,8 @@ standard input, and reads the recorded events from standard output.`,
 	}
 }
 
-// realRun holds the flags of `lockstep-sim chaos`.
-type realRun struct {
+// chaosRun holds the flags of `lockstep-sim chaos`.
+type chaosRun struct {
 	app       *app
 	seed      uint64
 	duration  time.Duration
@@ -59,7 +59,7 @@ type realRun struct {
 }
 
 func (a *app) chaosCommand() *cobra.Command {
-	r := &realRun{app: a}
+	r := &chaosRun{app: a}
 	cmd := &cobra.Command{
 		Use:   "chaos",
 		Short: "Run a plan on real processes: kill -9, SIGSTOP, bad networks, exchanged disks",
@@ -90,7 +90,7 @@ command therefore stores every failure below --out: the history, the plan and th
 }
 
 // choose returns the plan to run.
-func (r *realRun) choose(cmd *cobra.Command) (plan.Plan, error) {
+func (r *chaosRun) choose(cmd *cobra.Command) (plan.Plan, error) {
 	if err := chooseOne(cmd, "seed", "plan"); err != nil {
 		return plan.Plan{}, err
 	}
@@ -112,7 +112,7 @@ func (r *realRun) choose(cmd *cobra.Command) (plan.Plan, error) {
 	return process.Draw(r.seed, r.duration), nil
 }
 
-func (r *realRun) run(cmd *cobra.Command) error {
+func (r *chaosRun) run(cmd *cobra.Command) error {
 	p, err := r.choose(cmd)
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (r *realRun) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	daemon, err := beside(r.lockstepd, filepath.Join("chaos", "lockstepd"))
+	daemon, err := findProgram(r.lockstepd, filepath.Join("chaos", "lockstepd"))
 	if err != nil {
 		return fmt.Errorf("%w: build it with `make chaos`, or name it with --lockstepd", err)
 	}
@@ -145,7 +145,7 @@ func (r *realRun) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
-	if err := writeReal(out, j); err != nil {
+	if err := writeChaosReport(out, j); err != nil {
 		return err
 	}
 	if j.Verdict != judge.OK {
@@ -154,11 +154,11 @@ func (r *realRun) run(cmd *cobra.Command) error {
 		}
 	}
 	fmt.Fprintf(out, "seed=%d verdict=%v\n", r.seed, j.Verdict)
-	return came(j.Verdict)
+	return errorOf(j.Verdict)
 }
 
 // play runs a plan on real processes and checks the history.
-func (r *realRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*judge.Judged, error) {
+func (r *chaosRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*judge.Judged, error) {
 	w, err := process.New(p, cfg)
 	if err != nil {
 		return nil, err
@@ -181,11 +181,11 @@ func (r *realRun) play(ctx context.Context, p plan.Plan, cfg process.Config) (*j
 	if err != nil {
 		known.Broken = err.Error()
 	}
-	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, SmallIsFine: r.plan != "" && !r.strict}), nil
+	return judge.Judge(played.History, p, known, judge.Options{Mutants: r.mutants, AllowSmall: r.plan != "" && !r.strict}), nil
 }
 
-// writeReal prints which faults fired and what the oracles found.
-func writeReal(w io.Writer, j *judge.Judged) error {
+// writeChaosReport prints which faults fired and what the oracles found.
+func writeChaosReport(w io.Writer, j *judge.Judged) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	r := j.Result.World
 	fmt.Fprintf(w, "\nthe cluster recovered %v after healing, with %d log entries\n", r.Settled.Round(100*time.Millisecond), r.Entries)
@@ -200,7 +200,7 @@ func writeReal(w io.Writer, j *judge.Judged) error {
 }
 
 // keepFailure stores the history, the plan and the logs of a failure, and prints where.
-func (r *realRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
+func (r *chaosRun) keepFailure(w io.Writer, dir string, j *judge.Judged) error {
 	to := filepath.Join(r.out, fmt.Sprintf("seed-%d", r.seed))
 	file := filepath.Join(to, "history.jsonl")
 	if err := errors.Join(

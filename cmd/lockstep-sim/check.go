@@ -20,8 +20,8 @@ import (
 // standardInput is the file name that stands for standard input.
 const standardInput = "-"
 
-// checked is the JSON or YAML output of `lockstep-sim check`.
-type checked struct {
+// checkOutput is the JSON or YAML output of `lockstep-sim check`.
+type checkOutput struct {
 	File string `json:"file"`
 	judge.Report
 	Page string `json:"page,omitempty"`
@@ -95,15 +95,15 @@ func (a *app) check(file, page string, steps int, format *render.Format) error {
 			return err
 		}
 	}
-	result := checked{File: file, Report: j.Report(), Page: page}
+	result := checkOutput{File: file, Report: j.Report(), Page: page}
 	if err := a.show(format, result, func(w io.Writer) error { return result.WriteText(w, name) }); err != nil {
 		return err
 	}
 	if page != "" && *format == render.Table {
 		fmt.Fprintf(a.stdout, "drawn in %s\n", page)
 	}
-	fmt.Fprintf(a.told(format), "verdict=%v\n", j.Verdict)
-	return came(j.Verdict)
+	fmt.Fprintf(a.progress(format), "verdict=%v\n", j.Verdict)
+	return errorOf(j.Verdict)
 }
 
 // readHistory reads the history in a file, or in standard input. It also returns the file's name for messages.

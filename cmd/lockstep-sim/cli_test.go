@@ -69,17 +69,17 @@ func TestExitCodes(t *testing.T) {
 		want int
 	}{
 		{"nothing", nil, 0},
-		{"ok", came(judge.OK), 0},
-		{"safety", came(judge.Safety), 10},
-		{"liveness", came(judge.Liveness), 11},
-		{"crash", came(judge.Crash), 12},
-		{"nondeterminism", came(judge.Nondeterminism), 13},
-		{"vacuous", came(judge.Vacuous), 14},
+		{"ok", errorOf(judge.OK), 0},
+		{"safety", errorOf(judge.Safety), 10},
+		{"liveness", errorOf(judge.Liveness), 11},
+		{"crash", errorOf(judge.Crash), 12},
+		{"nondeterminism", errorOf(judge.Nondeterminism), 13},
+		{"vacuous", errorOf(judge.Vacuous), 14},
 		{"usage", usage("x"), 64},
 		{"bad plan", fmt.Errorf("f: %w", plan.ErrInvalid), 64},
 		{"no file", &fs.PathError{Err: fs.ErrNotExist}, 66},
 		{"interrupted", context.Canceled, 130},
-		{"a mutant lives", fmt.Errorf("%w: readers-pass-writer", errLives), 1},
+		{"a mutant lives", fmt.Errorf("%w: readers-pass-writer", errCheckFailed), 1},
 		{"anything else", errors.New("?"), 1},
 	} {
 		t.Run(c.name, func(t *testing.T) { assert.Equal(t, c.want, report(&bytes.Buffer{}, c.err)) })

@@ -21,7 +21,7 @@ Anything that a line leaves out has its default.`,
   lockstep-sim draw --seed 7 --kinds pause-leader,zombie`,
 		Args: noArguments,
 	}
-	recipe := drawn(cmd)
+	recipe := addRecipeFlags(cmd)
 	var seed uint64
 	cmd.Flags().Uint64Var(&seed, "seed", 0, "generate the plan from this seed")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -50,27 +50,27 @@ failing plan found so far.`,
   lockstep-sim shrink --plan sim-failures/seed-7/shrunk.plan --shrink-for 30m`,
 		Args: noArguments,
 	}
-	src := sourced(cmd)
+	src := addSourceFlags(cmd)
 	cfg := swarm.DefaultConfig(1)
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		o, err := src.one()
+		o, err := src.resolve()
 		if err != nil {
 			return err
 		}
 		cfg.Workers = a.workers
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
-			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Patience: cfg.Patience, SmallIsFine: true}
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: true}
 			_, run, err := swarm.PlayOne(cmd.Context(), play, o.seed, o.plan, opts, false)
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(a.stdout, swarm.Told(run, o.replay))
+			fmt.Fprint(a.stdout, swarm.Describe(run, o.replay))
 			if run.Verdict.Shrinkable() {
-				_, err = swarm.LookInto(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
+				_, err = swarm.Investigate(cmd.Context(), a.deps(play, a.stdout), cfg, o.failure(run, opts))
 			}
 			fmt.Fprintln(a.stdout, run.Line())
-			return cmp.Or(err, came(run.Verdict))
+			return cmp.Or(err, errorOf(run.Verdict))
 		})
 	}
 	return cmd

@@ -33,17 +33,17 @@ type verdictError judge.Verdict
 
 func (e verdictError) Error() string { return "verdict " + judge.Verdict(e).String() }
 
-// came converts a verdict into an error; OK becomes nil.
-func came(v judge.Verdict) error {
+// errorOf converts a verdict into an error; OK becomes nil.
+func errorOf(v judge.Verdict) error {
 	if v == judge.OK {
 		return nil
 	}
 	return verdictError(v)
 }
 
-// errLives is returned when a mutant was not caught, or a plan did not have
+// errCheckFailed is returned when a mutant was not caught, or a plan did not have
 // its expected result.
-var errLives = errors.New("check failed")
+var errCheckFailed = errors.New("check failed")
 
 // report prints the error, unless it was already printed, and returns the exit code.
 func report(w io.Writer, err error) int {

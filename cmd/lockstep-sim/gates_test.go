@@ -46,7 +46,7 @@ func gated(t *testing.T, args ...string) (int, string) {
 	return code, out.String() + errs.String()
 }
 
-// file writes a text to a new file.
+// file writes a string to a new file.
 func file(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
@@ -64,7 +64,7 @@ func parsed(t *testing.T, text string) plan.Plan {
 func TestRunInWhichNothingHappensIsVacuous(t *testing.T) {
 	code, says := gated(t, "run", "--once", "--plan", file(t, t.TempDir(), "quiet.plan", quiet))
 	assert.Equal(t, 14, code, says)
-	assert.Contains(t, says, "no client called anything")
+	assert.Contains(t, says, "no client sent a request")
 	assert.Contains(t, last(says), "verdict=vacuous")
 }
 
@@ -133,7 +133,7 @@ func TestSwarmInWhichTooLittleHappensFails(t *testing.T) {
 // swarmOf runs a swarm of one run with play. It returns the exit code and the output.
 func swarmOf(t *testing.T, play swarm.Play) (int, string) {
 	t.Helper()
-	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, Again: 1}, play)
+	return swarmWith(t, swarm.Config{Seeds: []uint64{1}, Workers: 1, RepeatEvery: 1}, play)
 }
 
 func swarmWith(t *testing.T, cfg swarm.Config, play swarm.Play) (int, string) {
@@ -171,7 +171,7 @@ func TestRunThatComesOutDifferentlyFails(t *testing.T) {
 	var plays atomic.Uint64
 	code, says := swarmOf(t, machine(func(r *host.Run) { r.Seed += plays.Add(1) }).play(t))
 	assert.Equal(t, 13, code, says)
-	assert.Contains(t, says, "played twice it came out with digest")
+	assert.Contains(t, says, "two runs of the same plan differ: digest")
 	assert.Contains(t, last(says), "verdict=nondeterminism")
 }
 
@@ -211,7 +211,7 @@ func (c *cut) Write(p []byte) (int, error) {
 // TestBugsThatLiveFail hunts release-ignores-count in a plan that shows it.
 func TestBugsThatLiveFail(t *testing.T) {
 	bug := slices.DeleteFunc(catalog.All(), func(d catalog.Mutant) bool { return d.Name != "release-ignores-count" })
-	cfg, h := mutants.Config{Bugs: bug, Seeds: []uint64{1}, Workers: 1}, simtest.Host(t)
+	cfg, h := mutants.Config{Mutants: bug, Seeds: []uint64{1}, Workers: 1}, simtest.Host(t)
 	playing := func(text string, change func(o *judge.Options)) swarm.Play {
 		return func(ctx context.Context, drawn plan.Plan, opts judge.Options) (*judge.Judged, error) {
 			change(&opts)

@@ -23,9 +23,9 @@ const (
 
 var errNoGuest = errors.New("the guest program is missing")
 
-// beside returns path or, if that is empty, the path of a file in the directory of this program. It returns an error if
+// findProgram returns path or, if that is empty, the path of a file in the directory of this program. It returns an error if
 // there is no such file.
-func beside(path, file string) (string, error) {
+func findProgram(path, file string) (string, error) {
 	if path == "" {
 		self, err := os.Executable()
 		if err != nil {
@@ -39,7 +39,7 @@ func beside(path, file string) (string, error) {
 
 // host returns a host for the guest program. It compiles the guest unless the cache has it.
 func (a *app) host(ctx context.Context) (*host.Host, error) {
-	path, err := beside(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
+	path, err := findProgram(cmp.Or(a.guest, os.Getenv(guestVariable)), guestFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s; run `make guest`, or name it with --guest or %s", errNoGuest, path, guestVariable)
 	}
@@ -50,20 +50,20 @@ func (a *app) host(ctx context.Context) (*host.Host, error) {
 	return host.New(ctx, code, cmp.Or(a.cache, os.Getenv(cacheVariable), host.CacheDir()))
 }
 
-// playing calls do with a function that runs plans: natively with --native, else in the guest.
-func (a *app) playing(ctx context.Context, do func(play swarm.Play) error) error {
+// withRunner calls do with a function that runs plans: natively with --native, else in the guest.
+func (a *app) withRunner(ctx context.Context, do func(play swarm.Play) error) error {
 	if a.workers < 1 {
 		return usage("lockstep-sim: --workers %d: want at least 1", a.workers)
 	}
 	if a.native != "" {
 		return do(playOn(host.Native{Program: a.native}))
 	}
-	return a.playingExactly(ctx, do)
+	return a.withGuest(ctx, do)
 }
 
-// playingExactly calls do with a function that runs plans in the guest, where every run of a plan
+// withGuest calls do with a function that runs plans in the guest, where every run of a plan
 // has the same result.
-func (a *app) playingExactly(ctx context.Context, do func(play swarm.Play) error) error {
+func (a *app) withGuest(ctx context.Context, do func(play swarm.Play) error) error {
 	h, err := a.host(ctx)
 	if err != nil {
 		return err

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	// mostClasses bounds how many classes of failures a hunt shrinks.
-	mostClasses = 10
-	// mostHunted bounds the seeds of a hunt. The time limit ends a hunt long before.
-	mostHunted = 1 << 20
+	// maxClasses bounds how many classes of failures a hunt shrinks.
+	maxClasses = 10
+	// maxHunted bounds the seeds of a hunt. The time limit ends a hunt long before.
+	maxHunted = 1 << 20
 )
 
 func (a *app) huntCommand() *cobra.Command {
@@ -39,27 +39,30 @@ If you interrupt the hunt, it prints its table.`,
 	format := render.OutputFlag(cmd)
 	var of string
 	cfg := swarm.DefaultConfig(1)
-	cmd.Flags().DurationVar(&cfg.Within, "time", 10*time.Minute, "start no new run after this much real time")
-	cmd.Flags().StringVar(&of, "seeds-of", "", "derive the seeds from this text (default: random seeds)")
+	cmd.Flags().DurationVar(&cfg.TimeLimit, "time", 10*time.Minute, "start no new run after this much real time")
+	cmd.Flags().StringVar(&of, "seeds-of", "", "derive the seeds from this string (default: random seeds)")
 	cmd.Flags().StringSliceVar(&cfg.Mutants, "with-mutant", nil,
 		"switch on these mutants, to see how failures are handled; lockstep-sim mutants list shows them")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if cfg.Within < time.Second {
-			return usage("%s: --time %v: want at least 1s", cmd.CommandPath(), cfg.Within)
+		if cfg.TimeLimit < time.Second {
+			return usage("%s: --time %v: want at least 1s", cmd.CommandPath(), cfg.TimeLimit)
 		}
 		if a.workers < 1 {
 			return usage("%s: --workers %d: want at least 1", cmd.CommandPath(), a.workers)
 		}
-		if err := known(cmd, "with-mutant", cfg.Mutants, mutantNames()); err != nil {
+		if err := checkNames(cmd, "with-mutant", cfg.Mutants, mutantNames()); err != nil {
 			return err
 		}
-		cfg.Workers, cfg.Again, cfg.Shrunk, cfg.Brief = a.workers, 0, mostClasses, true
+		cfg.Workers = a.workers
+		cfg.RepeatEvery = 0
+		cfg.MaxShrunk = maxClasses
+		cfg.Brief = true
 		of = cmp.Or(of, rand.Text())
-		cfg.Seeds = swarm.SeedsOf(of, mostHunted)
-		fmt.Fprintf(a.told(format), "hunting for %v with seeds derived from %q\n", cfg.Within, of)
-		return a.playingExactly(cmd.Context(), func(exact swarm.Play) error {
-			deps, err := a.huntingDeps(cmd.Context(), exact, a.told(format))
+		cfg.Seeds = swarm.SeedsOf(of, maxHunted)
+		fmt.Fprintf(a.progress(format), "hunting for %v with seeds derived from %q\n", cfg.TimeLimit, of)
+		return a.withGuest(cmd.Context(), func(exact swarm.Play) error {
+			deps, err := a.huntingDeps(cmd.Context(), exact, a.progress(format))
 			if err != nil {
 				return err
 			}

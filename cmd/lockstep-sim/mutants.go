@@ -42,19 +42,19 @@ swarm must report the canary, a mutant that acts in one run of a hundred.
 	flags.IntVar(&attempts, "seeds", 300, "maximum number of attempts for each mutant but the canary")
 	flags.StringVar(&seedsOf, "seeds-of", "lockstep", "derive the seeds from this string")
 	flags.Var(&cfg.Transport, "transport", transportHelp+" (default plain)")
-	flags.DurationVar(&cfg.Patience, "patience", 5*time.Minute, "maximum real time of one run")
+	flags.DurationVar(&cfg.Timeout, "run-timeout", 5*time.Minute, "maximum real time of one run")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if attempts < 1 {
 			return usage("%s: --seeds %d: want at least 1", cmd.CommandPath(), attempts)
 		}
 		var err error
-		cfg.Bugs, err = chosen(pattern)
+		cfg.Mutants, err = selectMutants(pattern)
 		if err != nil {
 			return usage("%s: --run: %w", cmd.CommandPath(), err)
 		}
 		cfg.Seeds, cfg.Workers = swarm.SeedsOf(seedsOf, attempts), a.workers
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
-			r, err := huntMutants(cmd.Context(), cfg, swarm.SeedsOf(seedsOf, mutants.CanaryAttempts), play, a.told(format))
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+			r, err := huntMutants(cmd.Context(), cfg, swarm.SeedsOf(seedsOf, mutants.CanaryAttempts), play, a.progress(format))
 			return cmp.Or(a.show(format, r, r.WriteTable), err, verdictOf(r))
 		})
 	}
@@ -64,8 +64,8 @@ swarm must report the canary, a mutant that acts in one run of a hundred.
 // huntMutants hunts the mutants of cfg. The canary, if it is among them, comes last and has its own seeds.
 func huntMutants(ctx context.Context, cfg mutants.Config, canarySeeds []uint64, play swarm.Play, out io.Writer) (mutants.Report, error) {
 	isCanary := func(m catalog.Mutant) bool { return m.Name == catalog.Canary }
-	withCanary := slices.ContainsFunc(cfg.Bugs, isCanary)
-	cfg.Bugs = slices.DeleteFunc(cfg.Bugs, isCanary)
+	withCanary := slices.ContainsFunc(cfg.Mutants, isCanary)
+	cfg.Mutants = slices.DeleteFunc(cfg.Mutants, isCanary)
 	trials, err := mutants.Hunt(ctx, cfg, play, func(t mutants.Trial) { fmt.Fprintln(out, t.Line()) })
 	if err != nil || !withCanary {
 		return mutants.Report{Mutants: trials}, err
@@ -77,14 +77,14 @@ func huntMutants(ctx context.Context, cfg mutants.Config, canarySeeds []uint64, 
 }
 
 func verdictOf(r mutants.Report) error {
-	if alive := r.Alive(); len(alive) > 0 {
-		return fmt.Errorf("%w: not caught: %s", errLives, strings.Join(alive, ", "))
+	if alive := r.Survivors(); len(alive) > 0 {
+		return fmt.Errorf("%w: not caught: %s", errCheckFailed, strings.Join(alive, ", "))
 	}
 	return nil
 }
 
-// chosen returns the mutants to hunt.
-func chosen(pattern string) ([]catalog.Mutant, error) {
+// selectMutants returns the mutants to hunt.
+func selectMutants(pattern string) ([]catalog.Mutant, error) {
 	matches, err := regexp.Compile(pattern)
 	if err != nil {
 		return nil, err

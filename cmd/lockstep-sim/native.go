@@ -22,8 +22,8 @@ const (
 	nativeFile = "world.test"
 	// trialTime is the virtual time of the run that shows whether the native program works.
 	trialTime = time.Second
-	// trialPatience bounds the real time of that run, which takes a fraction of a second.
-	trialPatience = time.Minute
+	// trialTimeout bounds the real time of that run, which takes a fraction of a second.
+	trialTimeout = time.Minute
 )
 
 // huntingDeps returns the dependencies of a hunt. The hunt plays natively, and with exact what it
@@ -42,7 +42,7 @@ func (a *app) huntingDeps(ctx context.Context, exact swarm.Play, out io.Writer) 
 // fastPlay returns a function that runs plans natively. An error says why the native program cannot
 // be used.
 func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
-	program, err := beside(a.native, nativeFile)
+	program, err := findProgram(a.native, nativeFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, errors.New("there is no native program")
 	}
@@ -56,7 +56,7 @@ func (a *app) fastPlay(ctx context.Context) (swarm.Play, error) {
 	play := playOn(host.Native{Program: program})
 	idle := plan.Plan{Seed: 1, Settings: plan.DefaultSettings()} // a cluster without clients
 	idle.Settings.Duration = trialTime
-	j, err := play(ctx, idle, judge.Options{Patience: trialPatience})
+	j, err := play(ctx, idle, judge.Options{Timeout: trialTimeout})
 	if err == nil && j.Verdict == judge.Crash {
 		reason, _, _ := strings.Cut(j.Findings[0].Says, "\n")
 		err = errors.New(reason)

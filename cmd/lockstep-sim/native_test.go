@@ -66,7 +66,7 @@ func TestHuntPlaysInTheGuestWithoutNativeProgram(t *testing.T) {
 			assert.Nil(t, deps.Exact)
 			assert.Contains(t, out.String(), "running in the guest: ")
 			assert.Contains(t, out.String(), c.says)
-			j, err := deps.Play(t.Context(), parsed(t, once), judge.Options{SmallIsFine: true})
+			j, err := deps.Play(t.Context(), parsed(t, once), judge.Options{AllowSmall: true})
 			require.NoError(t, err)
 			assert.Equal(t, judge.OK, j.Verdict, "%v", j.Findings)
 			assert.NotZero(t, j.Digest, "only runs in the guest have a digest")

@@ -40,7 +40,7 @@ once. Check a new plan with --admit, so that unrelated changes will not break it
 	var opts judge.Options
 	var claims, admit bool
 	flags := cmd.Flags()
-	flags.DurationVar(&opts.Patience, "patience", swarm.DefaultConfig(1).Patience, "maximum real time of one run")
+	flags.DurationVar(&opts.Timeout, "run-timeout", swarm.DefaultConfig(1).Timeout, "maximum real time of one run")
 	flags.BoolVar(&claims, "claims", false, "each claim must hold in 1 of 16 schedules")
 	flags.BoolVar(&admit, "admit", false, "each claim must hold in 10 of 20 schedules")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -60,7 +60,7 @@ once. Check a new plan with --admit, so that unrelated changes will not break it
 		if len(plans) == 0 {
 			return usage("%s: none of the plans names a mutant or a coverage mark", cmd.CommandPath())
 		}
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
 			return a.checkPlans(cmd.Context(), plans, func(ctx context.Context, p regression.Plan) (regression.Result, error) {
 				switch {
 				case claims:
@@ -121,7 +121,7 @@ func (a *app) checkPlans(ctx context.Context, plans []regression.Plan, check pla
 	})
 	if err == nil && len(failed) > 0 {
 		slices.Sort(failed)
-		return fmt.Errorf("%w: %d of %d plans: %s", errLives, len(failed), len(plans), strings.Join(failed, ", "))
+		return fmt.Errorf("%w: %d of %d plans: %s", errCheckFailed, len(failed), len(plans), strings.Join(failed, ", "))
 	}
 	return err
 }

@@ -22,7 +22,7 @@ type recipeFlags struct {
 	scene, mutant string
 }
 
-func drawn(cmd *cobra.Command) *recipeFlags {
+func addRecipeFlags(cmd *cobra.Command) *recipeFlags {
 	r := new(recipeFlags)
 	flags, limits := cmd.Flags(), &r.given.Limits
 	flags.Var(&limits.Transport, "transport", transportHelp+" (default: chosen by the seed)")
@@ -53,7 +53,7 @@ func (r *recipeFlags) recipe(cmd *cobra.Command) (swarm.Recipe, error) {
 	for flag, c := range map[string]struct{ words, of []string }{
 		"kinds": {l.Kinds, kindNames()}, "with-mutant": {recipe.Mutants, mutantNames()}, "silent": {recipe.Silent, catalog.Oracles()},
 	} {
-		if err := known(cmd, flag, c.words, c.of); err != nil {
+		if err := checkNames(cmd, flag, c.words, c.of); err != nil {
 			return swarm.Recipe{}, err
 		}
 	}
@@ -95,8 +95,8 @@ func (r *recipeFlags) ofMutant(cmd *cobra.Command) (swarm.Recipe, error) {
 	return recipe, nil
 }
 
-// known returns an error for the first word that is not a known name.
-func known(cmd *cobra.Command, flag string, words, of []string) error {
+// checkNames returns an error for the first word that is not a known name.
+func checkNames(cmd *cobra.Command, flag string, words, of []string) error {
 	for _, w := range words {
 		if !slices.Contains(of, w) {
 			return usage("%s: --%s: unknown name %q%s", cmd.CommandPath(), flag, w, suggest.Ask(w, of))

@@ -102,9 +102,9 @@ func chooseOne(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
-// told returns the writer for progress messages: standard output beside a table, standard error
+// progress returns the writer for progress messages: standard output beside a table, standard error
 // beside JSON or YAML.
-func (a *app) told(f *render.Format) io.Writer {
+func (a *app) progress(f *render.Format) io.Writer {
 	if *f == render.Table {
 		return a.stdout
 	}

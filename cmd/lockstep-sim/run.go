@@ -28,16 +28,16 @@ type source struct {
 	schedule uint64
 }
 
-func sourced(cmd *cobra.Command) *source {
-	s := &source{cmd: cmd, recipe: drawn(cmd)}
+func addSourceFlags(cmd *cobra.Command) *source {
+	s := &source{cmd: cmd, recipe: addRecipeFlags(cmd)}
 	cmd.Flags().Uint64Var(&s.seed, "seed", 0, "generate the plan from this seed")
 	cmd.Flags().StringVar(&s.plan, "plan", "", "read the plan from this file")
 	cmd.Flags().Uint64Var(&s.schedule, "schedule", 0, "run the --plan with this schedule seed instead of its own")
 	return s
 }
 
-// one is a plan with everything needed to run it.
-type one struct {
+// selection is a plan with everything needed to run it.
+type selection struct {
 	swarm.Recipe
 	// seed generated the plan. A plan from a file names its seed.
 	seed uint64
@@ -48,26 +48,26 @@ type one struct {
 	fromFile bool
 }
 
-func (s *source) one() (one, error) {
+func (s *source) resolve() (selection, error) {
 	if err := cmp.Or(chooseOne(s.cmd, "seed", "plan"), chooseOne(s.cmd, "seed", "schedule")); err != nil {
-		return one{}, err
+		return selection{}, err
 	}
 	if !s.cmd.Flags().Changed("seed") && s.plan == "" {
-		return one{}, usage("%s: nothing to run: name a --seed or a --plan", s.cmd.CommandPath())
+		return selection{}, usage("%s: nothing to run: name a --seed or a --plan", s.cmd.CommandPath())
 	}
 	recipe, err := s.recipe.recipe(s.cmd)
 	if err != nil {
-		return one{}, err
+		return selection{}, err
 	}
 	if s.plan == "" {
-		return one{
+		return selection{
 			Recipe: recipe, seed: s.seed, name: fmt.Sprintf("seed-%d", s.seed),
 			plan: recipe.Draw(s.seed), replay: recipe.Command(s.seed),
 		}, nil
 	}
 	p, err := readPlan(s.plan)
 	if err != nil {
-		return one{}, err
+		return selection{}, err
 	}
 	replay := recipe.CommandOf(s.plan)
 	if s.cmd.Flags().Changed("schedule") {
@@ -75,7 +75,7 @@ func (s *source) one() (one, error) {
 		replay += fmt.Sprintf(" --schedule %d", s.schedule)
 	}
 	name := strings.TrimSuffix(filepath.Base(s.plan), filepath.Ext(s.plan))
-	return one{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
+	return selection{Recipe: recipe, seed: p.Seed, name: "plan-" + name, plan: p, replay: replay, fromFile: true}, nil
 }
 
 // readPlan reads a valid plan from a file.
@@ -92,9 +92,9 @@ func readPlan(file string) (plan.Plan, error) {
 }
 
 // failure returns the case of a failed run of the plan.
-func (o one) failure(run swarm.Run, opts judge.Options) swarm.Case {
-	opts.Log, opts.Keep = nil, nil
-	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Finds), Replay: o.replay, Options: opts}
+func (o selection) failure(run swarm.Run, opts judge.Options) swarm.Case {
+	opts.Log, opts.History = nil, nil
+	return swarm.Case{Name: o.name, Plan: o.plan, Class: swarm.ClassOf(run.Verdict, run.Findings), Replay: o.replay, Options: opts}
 }
 
 func (a *app) runCommand() *cobra.Command {
@@ -114,7 +114,7 @@ logs of nodes and clients.`,
   lockstep-sim run --plan sim-failures/seed-7/shrunk.plan --history run.jsonl`,
 		Args: noArguments,
 	}
-	src := sourced(cmd)
+	src := addSourceFlags(cmd)
 	format := render.OutputFlag(cmd)
 	cfg := swarm.DefaultConfig(1)
 	var history string
@@ -126,21 +126,23 @@ logs of nodes and clients.`,
 	flags.BoolVar(&noShrink, "no-shrink", false, "do not shrink and store a failure")
 	failureFlags(cmd, &cfg)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		o, err := src.one()
+		o, err := src.resolve()
 		if err != nil {
 			return err
 		}
-		cfg.Recipe, cfg.Seeds, cfg.Workers = o.Recipe, []uint64{o.seed}, a.workers
+		cfg.Recipe = o.Recipe
+		cfg.Seeds = []uint64{o.seed}
+		cfg.Workers = a.workers
 		if o.fromFile && !flags.Changed("shrink-runs") {
 			cfg.ShrinkRuns = 0
 		}
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
-			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Patience: cfg.Patience, SmallIsFine: o.fromFile}
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+			opts := judge.Options{Mutants: o.Mutants, Silent: o.Silent, Steps: o.Steps, Timeout: cfg.Timeout, AllowSmall: o.fromFile}
 			if log {
 				opts.Log = a.stderr
 			}
 			var kept bytes.Buffer
-			opts.Keep = &kept
+			opts.History = &kept
 			j, run, err := swarm.PlayOne(cmd.Context(), play, o.seed, o.plan, opts, !once)
 			if err == nil && history != "" {
 				err = os.WriteFile(history, kept.Bytes(), 0o644)
@@ -148,11 +150,11 @@ logs of nodes and clients.`,
 			if err != nil {
 				return err
 			}
-			out := a.told(format)
-			fmt.Fprint(out, swarm.Told(run, o.replay))
+			out := a.progress(format)
+			fmt.Fprint(out, swarm.Describe(run, o.replay))
 			var failure *swarm.Failure
 			if run.Verdict.Shrinkable() && !noShrink {
-				f, err := swarm.LookInto(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
+				f, err := swarm.Investigate(cmd.Context(), a.deps(play, out), cfg, o.failure(run, opts))
 				if err != nil {
 					return err
 				}
@@ -164,8 +166,8 @@ logs of nodes and clients.`,
 	return cmd
 }
 
-// ran is the JSON or YAML output for one run.
-type ran struct {
+// runOutput is the JSON or YAML output for one run.
+type runOutput struct {
 	swarm.Run
 	Failure *swarm.Failure    `json:"failure,omitempty"`
 	Faults  []nemesis.Tally   `json:"faults,omitempty"`
@@ -174,7 +176,7 @@ type ran struct {
 }
 
 func (a *app) writeRun(format *render.Format, run swarm.Run, j *judge.Judged, failure *swarm.Failure) error {
-	r := ran{Run: run, Failure: failure, Faults: j.Result.World.Faults, Checks: map[string]uint64{}, Marks: map[string]uint64{}}
+	r := runOutput{Run: run, Failure: failure, Faults: j.Result.World.Faults, Checks: map[string]uint64{}, Marks: map[string]uint64{}}
 	for name, o := range j.Oracles {
 		r.Checks[name] = o.Checks
 	}
@@ -186,12 +188,12 @@ func (a *app) writeRun(format *render.Format, run swarm.Run, j *judge.Judged, fa
 	if err := a.show(format, r, r.writeSummary); err != nil {
 		return err
 	}
-	fmt.Fprintln(a.told(format), run.Line())
-	return came(run.Verdict)
+	fmt.Fprintln(a.progress(format), run.Line())
+	return errorOf(run.Verdict)
 }
 
 // writeSummary prints how much happened in a run.
-func (r ran) writeSummary(w io.Writer) error {
+func (r runOutput) writeSummary(w io.Writer) error {
 	c := r.Counts
 	fmt.Fprintf(w, "    %d grants, %d expiries, %d waits, %d leaderships, %d marks reached\n",
 		c.Grants, c.Expiries, c.Waits, c.Leaderships, len(r.Marks))

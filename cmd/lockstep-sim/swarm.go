@@ -36,7 +36,7 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
   lockstep-sim swarm --with-mutant readers-pass-writer --seeds 5`,
 		Args: noArguments,
 	}
-	recipe := drawn(cmd)
+	recipe := addRecipeFlags(cmd)
 	format := render.OutputFlag(cmd)
 	cfg := swarm.DefaultConfig(1)
 	var seeds struct {
@@ -53,11 +53,11 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 	flags.IntVar(&seeds.count, "seeds", 20, "how many seeds to run")
 	flags.UintSliceVar(&seeds.named, "seed", nil, "run these seeds")
 	flags.Uint64Var(&seeds.from, "from", 0, "run consecutive seeds, starting with this one")
-	flags.StringVar(&seeds.of, "seeds-of", "", "derive the seeds from this text, such as a commit hash")
+	flags.StringVar(&seeds.of, "seeds-of", "", "derive the seeds from this string, such as a commit hash")
 	flags.IntVar(&seeds.extra, "extra-seeds", 0, "with --coverage, run up to this many more seeds while something is not covered")
 	flags.StringSliceVar(&seeds.plans, "except-marks-of", nil, "do not require the marks that the plans in these directories claim to reach")
-	flags.IntVar(&cfg.Again, "again", cfg.Again, "repeat one run in this many; 0: only failing runs")
-	flags.DurationVar(&cfg.Within, "within", 0, "start no new run after this much real time (default: no limit)")
+	flags.IntVar(&cfg.RepeatEvery, "again", cfg.RepeatEvery, "repeat one run in this many; 0: only failing runs")
+	flags.DurationVar(&cfg.TimeLimit, "within", 0, "start no new run after this much real time (default: no limit)")
 	flags.StringVar(&cfg.Histories, "histories", "", "store the history of every run in this directory")
 	flags.BoolVar(&seeds.noGates, "no-gates", false, "do not fail if too little happened in all runs together")
 	flags.BoolVar(&cfg.Coverage, "coverage", false,
@@ -102,8 +102,8 @@ each oracle checked something. If you interrupt the swarm, it prints its table.`
 			cfg.ShrinkRuns = 0
 		}
 		cfg.Workers = a.workers
-		return a.playing(cmd.Context(), func(play swarm.Play) error {
-			return a.playSwarm(cmd, cfg, a.deps(play, a.told(format)), format)
+		return a.withRunner(cmd.Context(), func(play swarm.Play) error {
+			return a.playSwarm(cmd, cfg, a.deps(play, a.progress(format)), format)
 		})
 	}
 	return cmd
@@ -122,7 +122,7 @@ func claimedMarks(cmd *cobra.Command, dirs []string) (marks []string, err error)
 func failureFlags(cmd *cobra.Command, cfg *swarm.Config) {
 	flags := cmd.Flags()
 	flags.StringVar(&cfg.Dir, "out", cfg.Dir, "directory for failures")
-	flags.DurationVar(&cfg.Patience, "patience", cfg.Patience, "maximum real time of one run")
+	flags.DurationVar(&cfg.Timeout, "run-timeout", cfg.Timeout, "maximum real time of one run")
 	flags.IntVar(&cfg.ShrinkRuns, "shrink-runs", cfg.ShrinkRuns, "maximum number of runs to shrink a failure")
 	flags.DurationVar(&cfg.ShrinkFor, "shrink-for", cfg.ShrinkFor, "maximum real time to shrink a failure")
 }
@@ -135,7 +135,7 @@ func (a *app) playSwarm(cmd *cobra.Command, cfg swarm.Config, deps swarm.Deps, f
 	if err := a.show(format, r, r.WriteTable); err != nil {
 		return err
 	}
-	return verdictOfSwarm(cmd.Context(), r, a.told(format))
+	return verdictOfSwarm(cmd.Context(), r, a.progress(format))
 }
 
 // verdictOfSwarm prints the last line of a swarm, which programs parse, and returns the verdict as
@@ -147,13 +147,13 @@ func verdictOfSwarm(ctx context.Context, r *swarm.Report, out io.Writer) error {
 		return ctx.Err()
 	case !found:
 		fmt.Fprintln(out, "VACUOUS: the time was up before a run started")
-		return came(judge.Vacuous)
+		return errorOf(judge.Vacuous)
 	}
 	fmt.Fprintln(out, worst.Line())
 	if r.Interrupted && worst.Verdict == judge.OK {
 		return ctx.Err()
 	}
-	return came(worst.Verdict)
+	return errorOf(worst.Verdict)
 }
 
 // deps returns the dependencies of a swarm.

@@ -76,7 +76,7 @@ func (p *Process) SetRate(rate int64) {
 	defer p.mu.Unlock()
 	p.rate = rate
 	if !p.suspended {
-		p.turn(rate)
+		p.changeRate(rate)
 	}
 }
 
@@ -112,7 +112,7 @@ func (p *Process) Suspend() {
 	if p.suspended {
 		return
 	}
-	p.turn(0)
+	p.changeRate(0)
 	p.suspendedAt, p.suspended = p.world.Now(), true
 }
 
@@ -125,12 +125,12 @@ func (p *Process) Wake() {
 	}
 	p.setting.Ahead += Scale(p.world.Now()-p.suspendedAt, p.rate, Million)
 	p.suspended = false
-	p.turn(p.rate)
+	p.changeRate(p.rate)
 }
 
-// turn changes the rate and rearms all timers. The caller holds mu.
-func (p *Process) turn(rate int64) {
-	p.setting = p.setting.turned(p.world.Now(), rate)
+// changeRate changes the rate and rearms all timers. The caller holds mu.
+func (p *Process) changeRate(rate int64) {
+	p.setting = p.setting.withRate(p.world.Now(), rate)
 	for e := p.timers.Front(); e != nil; e = e.Next() {
 		e.Value.(*timer).arm()
 	}

@@ -19,9 +19,11 @@ type setting struct {
 	Wall time.Duration
 }
 
-// turned returns the setting with a different rate from the true time now on.
-func (s setting) turned(now time.Duration, rate int64) setting {
-	s.Mono, s.Since, s.Rate = s.mono(now), now, rate
+// withRate returns the setting with a different rate from the true time now on.
+func (s setting) withRate(now time.Duration, rate int64) setting {
+	s.Mono = s.mono(now)
+	s.Since = now
+	s.Rate = rate
 	return s
 }
 

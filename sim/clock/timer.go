@@ -94,14 +94,14 @@ func (t *timer) stop() bool {
 func (t *timer) arm() {
 	wait := t.machine.setting.wait(t.machine.world.Now(), t.due)
 	if t.alarm == nil {
-		t.alarm = time.AfterFunc(wait, t.ring) //nolint:forbidigo // the guest's timers are the world's
+		t.alarm = time.AfterFunc(wait, t.expire) //nolint:forbidigo // the guest's timers are the world's
 		return
 	}
 	t.alarm.Reset(wait)
 }
 
-// ring is the callback of the world's timer.
-func (t *timer) ring() {
+// expire is the callback of the world's timer.
+func (t *timer) expire() {
 	if t.gate.Closed() {
 		t.forget()
 		return

@@ -2,7 +2,7 @@ package disk
 
 import "bytes"
 
-// Contents is a copy of a disk's data. The zero Contents is that of a new disk.
+// Contents is a copy of a disk's data. The zero value is an empty disk.
 type Contents struct{ medium *medium }
 
 // Copy copies the visible data, as a file system snapshot does.
@@ -39,7 +39,7 @@ func (d *Disk) on() *medium {
 func (m *medium) copyTo(dev *device) *medium {
 	c := newMedium(dev)
 	for at, file := range m.names.seen {
-		same := &inode{seen: bytes.Clone(file.seen), durable: bytes.Clone(file.seen), room: file.room}
+		same := &inode{seen: bytes.Clone(file.seen), durable: bytes.Clone(file.seen), allocated: file.allocated}
 		c.names.seen[at], c.names.durable[at] = same, same
 	}
 	c.meta.seen, c.meta.durable = m.meta.seen.clone(), m.meta.seen.clone()

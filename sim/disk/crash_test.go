@@ -208,7 +208,7 @@ func openPlain(t *testing.T, b *bed) raft.LogStore {
 		wal.WithMetaStore(&metaStore{medium: m, life: l}))
 	require.NoError(t, err)
 	l.inner.close = w.Close
-	return &logDoor{l, w}
+	return &logWrapper{l, w}
 }
 
 // TestADeletionWaitsForTheNextSegment deletes entries right after the append that filled a segment.

@@ -42,8 +42,8 @@ type Stats struct {
 	Rotten uint64
 }
 
-// calm waits for the end of a stall.
-func (d *device) calm(l *Life) error {
+// waitWhileStalled waits for the end of a stall.
+func (d *device) waitWhileStalled(l *Life) error {
 	for counted := false; ; counted = true {
 		if l.over() {
 			return errEnded
@@ -65,8 +65,8 @@ func (d *device) calm(l *Life) error {
 	}
 }
 
-// rest waits for the given time, and for the end of a stall.
-func (d *device) rest(l *Life, time time.Duration) error {
+// sleep waits for the given time, and for the end of a stall.
+func (d *device) sleep(l *Life, time time.Duration) error {
 	if time > 0 {
 		timer := d.clock.NewTimer(time)
 		select {
@@ -76,19 +76,19 @@ func (d *device) rest(l *Life, time time.Duration) error {
 			return errEnded
 		}
 	}
-	return d.calm(l)
+	return d.waitWhileStalled(l)
 }
 
 // sync waits for the duration of a sync. Then, with mu held, it calls durable to make all data
 // durable that was written before the sync began, or failed if the sync fails.
 func (d *device) sync(l *Life, durable, failed func()) error {
-	if err := d.calm(l); err != nil {
+	if err := d.waitWhileStalled(l); err != nil {
 		return err
 	}
 	d.mu.Lock()
 	time, slow := d.syncTime()
 	d.mu.Unlock()
-	if err := d.rest(l, time); err != nil {
+	if err := d.sleep(l, time); err != nil {
 		return err
 	}
 	d.mu.Lock()
@@ -117,8 +117,8 @@ func (d *device) syncTime() (total time.Duration, slow bool) {
 	return total, d.slow > 0
 }
 
-// take reserves space. The caller holds mu.
-func (d *device) take(more int64) error {
+// reserve reserves space. The caller holds mu.
+func (d *device) reserve(more int64) error {
 	limit := d.limit
 	if c := d.cfg.Capacity; c > 0 && (limit == 0 || c < limit) {
 		limit = c

@@ -87,8 +87,8 @@ func (d *Disk) Crash() {
 	d.on().crash(d.device.crashKind())
 }
 
-// leftBy detaches a life that has ended.
-func (d *Disk) leftBy(l *Life) {
+// detach detaches a life that has ended.
+func (d *Disk) detach(l *Life) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.life == l {

@@ -9,6 +9,6 @@ var (
 	ErrNoSpace = errors.New("disk: no space left")
 	// ErrSync is returned by a write whose sync failed. Any part of the write may be durable.
 	ErrSync = errors.New("disk: input/output error in a sync")
-	// errEnded is returned to calls of an ended process. It never passes the doors.
+	// errEnded is returned to calls of an ended process. It never passes the wrappers.
 	errEnded = errors.New("disk: the process has ended")
 )

@@ -98,7 +98,10 @@ func (d *Disk) OnCrash(kind Crash) {
 func (d *Disk) Restore() {
 	d.device.mu.Lock()
 	defer d.device.mu.Unlock()
-	d.device.slow, d.device.failing, d.device.limit, d.device.kind = 0, false, 0, CrashLoses
+	d.device.slow = 0
+	d.device.failing = false
+	d.device.limit = 0
+	d.device.kind = CrashLoses
 	if d.device.stalled != nil {
 		close(d.device.stalled)
 		d.device.stalled = nil

@@ -44,12 +44,12 @@ func (f *files) Size(dir, name string) (size int64, err error) {
 
 // Create creates a file and reserves space for its full size.
 func (f *files) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	one := &inode{seen: make([]byte, size), room: int64(size)}
+	one := &inode{seen: make([]byte, size), allocated: int64(size)}
 	err := f.do(func() error {
 		if _, err := f.names.find(dir, name); err == nil {
 			return fmt.Errorf("disk: %s/%s: %w", dir, name, fs.ErrExist)
 		}
-		if err := f.take(one.room); err != nil {
+		if err := f.reserve(one.allocated); err != nil {
 			return err
 		}
 		f.names.change(&renaming{dir: dir, is: name, file: one})
@@ -87,7 +87,7 @@ func (f *files) Delete(dir, name string) error {
 			return err
 		}
 		f.names.change(&renaming{dir: dir, was: name})
-		return f.take(-gone.room)
+		return f.reserve(-gone.allocated)
 	})
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (f *files) Rename(dir, from, to string) error {
 			return err
 		}
 		if gone, err := f.names.find(dir, to); err == nil {
-			if err := f.take(-gone.room); err != nil {
+			if err := f.reserve(-gone.allocated); err != nil {
 				return err
 			}
 		}
@@ -128,7 +128,7 @@ func (f *files) SyncDir(dir string) error {
 
 // do accesses the disk, unless the process has ended.
 func (f *files) do(call func() error) error {
-	if err := f.calm(f.life); err != nil {
+	if err := f.waitWhileStalled(f.life); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -167,10 +167,10 @@ func (f *file) ReadAt(p []byte, at int64) (n int, err error) {
 func (f *file) WriteAt(p []byte, at int64) (n int, err error) {
 	err = f.files.do(func() error {
 		short := error(nil)
-		if more := at + int64(len(p)) - f.room; more > 0 {
-			short = f.files.take(more)
+		if more := at + int64(len(p)) - f.allocated; more > 0 {
+			short = f.files.reserve(more)
 			if short == nil {
-				f.room += more
+				f.allocated += more
 			} else {
 				p = p[:max(0, int64(len(p))-more)]
 			}

@@ -14,8 +14,8 @@ const sector = 512
 type inode struct {
 	seen, durable []byte
 	flushes       []*flush
-	// room is the number of bytes that the file occupies.
-	room int64
+	// allocated is the number of bytes that the file occupies.
+	allocated int64
 }
 
 // flush is a set of places of a file that one sync makes durable.
@@ -102,7 +102,7 @@ func (f *inode) tear(one *flush, chance *rand.Rand) (all, kept int) {
 // loseUnsynced resets the visible contents to the durable ones.
 func (f *inode) loseUnsynced() {
 	f.seen, f.flushes = bytes.Clone(f.durable), nil
-	f.room = max(f.room, int64(len(f.seen)))
+	f.allocated = max(f.allocated, int64(len(f.seen)))
 }
 
 // written returns the length of the file without trailing zeros.

@@ -22,8 +22,8 @@ type Life struct {
 
 // Stores returns the stores for raftwire.Open.
 func (l *Life) Stores() raftwire.Stores {
-	log := &logDoor{l, l.inner.Log.(logStore)}
-	return raftwire.Stores{Log: log, Stable: &stableDoor{l, l.inner.Stable}, Snapshots: &snapshotDoor{l, l.inner.Snapshots}}
+	log := &logWrapper{l, l.inner.Log.(logStore)}
+	return raftwire.Stores{Log: log, Stable: &stableWrapper{l, l.inner.Stable}, Snapshots: &snapshotWrapper{l, l.inner.Snapshots}}
 }
 
 // Close ends the life like a clean exit of the process: its writes stay visible. No call may be in
@@ -47,7 +47,7 @@ func (l *Life) adopt(inner lifeStores) {
 	l.inner = inner
 	l.mu.Unlock()
 	if l.over() {
-		l.shut()
+		l.closeStores()
 	}
 }
 
@@ -55,14 +55,14 @@ func (l *Life) adopt(inner lifeStores) {
 func (l *Life) end() {
 	l.once.Do(func() {
 		close(l.ended)
-		l.disk.leftBy(l)
-		l.shut()
+		l.disk.detach(l)
+		l.closeStores()
 	})
 }
 
-// shut closes the stores of an ended life to release their resources. Any writes that this causes
+// closeStores closes the stores of an ended life to release their resources. Any writes that this causes
 // are refused.
-func (l *Life) shut() {
+func (l *Life) closeStores() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.inner.close != nil {

@@ -103,7 +103,7 @@ func (m *medium) tear() {
 func (m *medium) size() int64 {
 	n := m.meta.size()
 	for _, file := range appendFiles(nil, m.names.seen) {
-		n += file.room
+		n += file.allocated
 	}
 	return n
 }

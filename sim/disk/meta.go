@@ -37,10 +37,10 @@ func (i metaImage) clone() metaImage {
 	return i
 }
 
-// metaRoom is the constant size of the file.
-const metaRoom = 32 << 10
+// metaSize is the constant size of the file.
+const metaSize = 32 << 10
 
-func (m *metaFile) size() int64 { return metaRoom }
+func (m *metaFile) size() int64 { return metaSize }
 
 func (m *metaFile) hasValues() bool { return len(m.seen.values) > 0 }
 
@@ -115,7 +115,7 @@ func (m *metaStore) SetStable(key, value []byte) error {
 
 // GetStable returns a value, or nil if the key does not exist.
 func (m *metaStore) GetStable(key []byte) ([]byte, error) {
-	if err := m.calm(m.life); err != nil {
+	if err := m.waitWhileStalled(m.life); err != nil {
 		return nil, err
 	}
 	m.mu.Lock()

@@ -167,10 +167,10 @@ func (s *stream) SetWriteDeadline(t time.Time) error {
 	return s.Stream.SetWriteDeadline(s.gate.deadline(t))
 }
 
-// Park implements transport.Parker. Whoever is woken meets the gate in AcceptStream.
+// Park implements transport.Parker. The woken goroutine passes the gate in AcceptStream.
 func (c *conn) Park(ready func()) bool { return Park(c.Conn, ready) }
 
-// Park implements transport.Parker. Whoever is woken meets the gate in Read.
+// Park implements transport.Parker. The woken goroutine passes the gate in Read.
 func (s *stream) Park(ready func()) bool { return Park(s.Stream, ready) }
 
 // Park parks on a wrapped connection or stream if that is a transport.Parker.

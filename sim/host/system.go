@@ -13,8 +13,8 @@ const (
 	// tick is the virtual time that passes with each reading of the clock, so that a loop that
 	// polls the clock terminates.
 	tick = 100 * time.Nanosecond
-	// dawn is the monotonic clock's reading when a world begins.
-	dawn = time.Second
+	// startTime is the monotonic clock's reading when a world begins.
+	startTime = time.Second
 	// epoch is the wall clock's reading when a world begins, as the time since 1970.
 	epoch = 1_767_225_600 * time.Second
 )
@@ -57,7 +57,7 @@ func (s *system) call(name string, memory []byte, arg []uint64) (errno int32) {
 	switch name {
 	case "clock_time_get":
 		s.elapsed += tick
-		start := dawn
+		start := startTime
 		if arg[0] == 0 {
 			start = epoch
 		}

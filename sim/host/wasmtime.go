@@ -36,7 +36,7 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 	cfg := wasmtime.NewConfig()
 	cfg.SetNativeUnwindInfo(false) // only native debuggers read it
 	c := &compiled{engine: wasmtime.NewEngineWithConfig(cfg)}
-	for i, text := range strings.Split(fmt.Sprintf(clockText, tick, dawn, epoch), "\n\n") {
+	for i, text := range strings.Split(fmt.Sprintf(clockText, tick, startTime, epoch), "\n\n") {
 		c.clock[i] = must(wasmtime.NewModule(c.engine, must(wasmtime.Wat2Wasm(text))))
 	}
 	// The cache has 16 files at most. Each begins with a checksum of the guest and the machine code. Wasmtime itself refuses
@@ -64,7 +64,7 @@ func compile(_ context.Context, guest []byte, cacheDir string) (_ *compiled, err
 func (c *compiled) run(_ context.Context, s *system) (err error) {
 	defer func() {
 		if wrong := recover(); wrong != nil {
-			err = fmt.Errorf("it is no Go program for wasip1: %v", wrong)
+			err = fmt.Errorf("not a Go program for wasip1: %v", wrong)
 		}
 	}()
 	store := wasmtime.NewStore(c.engine)
@@ -120,7 +120,7 @@ func (c *compiled) close() error {
 	return nil
 }
 
-// must is for steps that fail only if clock.wat is wrong, or if the guest is no Go program, from which run recovers.
+// must is for steps that fail only if clock.wat is wrong, or if the guest is not a Go program, from which run recovers.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)

@@ -66,7 +66,7 @@ func (c *compiled) run(ctx context.Context, s *system) error {
 		return err
 	}
 	if module.ExportedFunction("_start") == nil {
-		err = errors.New("it is no Go program for wasip1")
+		err = errors.New("not a Go program for wasip1")
 	}
 	return errors.Join(err, module.Close(ctx))
 }

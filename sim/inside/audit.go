@@ -48,7 +48,7 @@ type dueRecord struct {
 func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	leases, enders := map[uint64]bool{}, endersOfKeys(e)
+	leases, enders := map[uint64]bool{}, keyDeleters(e)
 	for n, c := range e.Commands {
 		if e.Results[n].Kind == history.ResultLeased {
 			leases[e.Results[n].Session] = true
@@ -64,8 +64,8 @@ func (i *Checker) Logged(epoch uint64, e history.Entry) {
 	}
 }
 
-// endersOfKeys returns the principals that delete or overwrite keys in an entry, by the tokens of these keys.
-func endersOfKeys(e history.Entry) map[uint64]*string {
+// keyDeleters returns the principals that delete or overwrite keys in an entry, by the tokens of these keys.
+func keyDeleters(e history.Entry) map[uint64]*string {
 	enders := map[uint64]*string{}
 	for n := range e.Commands {
 		for _, k := range e.Commands[n].Keys.Items() {
@@ -83,7 +83,7 @@ func (i *Checker) Audited(node string, r *audit.Record) {
 	defer i.mu.Unlock()
 	switch {
 	case r.Action == audit.Gap && r.Of == "":
-		i.lacksNothing(node, i.audits.behind(r.After.Index, math.MaxUint32))
+		i.checkComplete(node, i.audits.behind(r.After.Index, math.MaxUint32))
 		i.audits.next[node] = max(i.audits.next[node], i.audits.behind(r.Index, math.MaxUint32))
 	case r.Node == "": // the others are not in the cluster's log
 		i.recordIsTrue(node, r)
@@ -94,7 +94,7 @@ func (i *Checker) Audited(node string, r *audit.Record) {
 func (i *Checker) AuditedThrough(node string, index uint64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.lacksNothing(node, i.audits.behind(index, math.MaxUint32))
+	i.checkComplete(node, i.audits.behind(index, math.MaxUint32))
 }
 
 // behind returns the index in due of the first change after a position.
@@ -108,8 +108,8 @@ func (a *audits) behind(index uint64, n uint32) int {
 	return at
 }
 
-// lacksNothing checks that a node's audit log has the first changes of due, as many as count.
-func (i *Checker) lacksNothing(node string, count int) {
+// checkComplete checks that a node's audit log has the first changes of due, as many as count.
+func (i *Checker) checkComplete(node string, count int) {
 	if next := i.audits.next[node]; next < count {
 		i.found("AUDIT", "NothingIsMissing", "the audit log of %s lacks %d changes and does not say so; the first is: %v",
 			node, count-next, i.audits.due[next].Change)
@@ -129,7 +129,7 @@ func (i *Checker) recordIsTrue(node string, r *audit.Record) {
 		i.found("AUDIT", "RecordsAreInOrder", "%s records a change again, or after later ones: %v", node, d.Change)
 		return
 	}
-	i.lacksNothing(node, at)
+	i.checkComplete(node, at)
 	i.audits.next[node] = at + 1
 	called := slices.Contains(actions[d.Kind], r.Action)
 	if want, forced := endings[d.Reason]; forced && d.Kind == history.ChangeGrantEnded {

@@ -44,7 +44,7 @@ func (i *Checker) Restored(node string, e *engine.Engine) {
 	if e.Index() == 0 {
 		return
 	}
-	i.comesTo(node, e.Index())
+	i.advancesTo(node, e.Index())
 	i.replicasHaveEqualStates(node, e)
 	i.stateIsSound(node, e)
 }
@@ -97,7 +97,7 @@ func (i *Checker) snapshotIsTheState(node string, e *engine.Engine) {
 	case err != nil:
 		i.found("HASH", rule, "the snapshot of %s at index %d cannot be restored: %v", node, e.Index(), err)
 	case back.Digest() != e.Digest():
-		i.found("HASH", rule, "the snapshot of %s at index %d comes back with digest %016x instead of %016x",
+		i.found("HASH", rule, "the snapshot of %s at index %d is restored with digest %016x instead of %016x",
 			node, e.Index(), back.Digest(), e.Digest())
 	}
 }

@@ -130,13 +130,13 @@ func TestOneCatches(t *testing.T) {
 		return &raft.Log{Type: raft.LogConfiguration, Index: index, Term: 1, Data: append(raft.EncodeConfiguration(c), "checksum"...)}
 	}
 	i := New()
-	i.Know([]string{"n1", "n2"})
+	i.SetNodes([]string{"n1", "n2"})
 	log := watched(i, "n1")
 	store(t, log, configuration(1, "n1", "n2"), configuration(2, "n1"))
 	require.Empty(t, i.Report().Findings)
 	store(t, log, configuration(3, "x1", "n1"))
 	require.Len(t, i.Report().Findings, 1)
-	assert.Equal(t, "ONE: LogsStayInTheirCluster: n1 stores a configuration with x1, at 3 of term 1, which is none of the cluster's nodes",
+	assert.Equal(t, "ONE: LogsStayInTheirCluster: n1 stores a configuration with x1, at 3 of term 1, which is not a node of the cluster",
 		i.Report().Findings[0].String())
 	assert.EqualValues(t, 3, i.Report().Checks["ONE"])
 }

@@ -4,9 +4,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Know sets the nodes that may appear in a configuration of the cluster. It must be called before
+// SetNodes sets the nodes that may appear in a configuration of the cluster. It must be called before
 // anything is observed.
-func (i *Checker) Know(nodes []string) {
+func (i *Checker) SetNodes(nodes []string) {
 	i.nodes = make(map[string]bool, len(nodes))
 	for _, name := range nodes {
 		i.nodes[name] = true
@@ -24,7 +24,7 @@ func (i *Checker) ownConfiguration(node string, e *raft.Log) {
 	for _, s := range raft.DecodeConfiguration(e.Data).Servers {
 		if !i.nodes[string(s.ID)] {
 			i.found("ONE", rule,
-				"%s stores a configuration with %s, at %d of term %d, which is none of the cluster's nodes", node, s.ID, e.Index, e.Term)
+				"%s stores a configuration with %s, at %d of term %d, which is not a node of the cluster", node, s.ID, e.Index, e.Term)
 			return
 		}
 	}

@@ -62,7 +62,7 @@ func (i *Checker) ApplyingEntry(node string, index, term, sum uint64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	r := &i.raft
-	i.comesTo(node, index)
+	i.advancesTo(node, index)
 	first, known := r.committed[index]
 	if !known {
 		r.committed[index] = committed{place{index, term}, sum, node}
@@ -76,10 +76,10 @@ func (i *Checker) ApplyingEntry(node string, index, term, sum uint64) {
 	}
 }
 
-// comesTo records the index that a node's state is about to reach.
+// advancesTo records the index that a node's state is about to reach.
 //
 // StateNeverGoesBack: the state that a process serves never moves to an earlier index.
-func (i *Checker) comesTo(node string, index uint64) {
+func (i *Checker) advancesTo(node string, index uint64) {
 	const rule = "StateNeverGoesBack"
 	i.checked("RAFT")
 	if latest := i.raft.states[node]; index < latest {
@@ -152,10 +152,10 @@ func (i *Checker) logsMatch(node string, at place, log map[uint64]place, sum uin
 	i.checked("RAFT")
 	switch {
 	case first.sum != sum:
-		i.found("RAFT", rule, "entry %d of term %d is %016x in the log of %s and %016x in that of %s",
+		i.found("RAFT", rule, "entry %d of term %d has checksum %016x on %s, but %016x on %s",
 			at.index, at.term, sum, node, first.sum, first.node)
 	case known && first.known && first.before != before.term:
-		i.found("RAFT", rule, "before entry %d of term %d stands one of term %d in the log of %s and of term %d in that of %s",
+		i.found("RAFT", rule, "entry %d of term %d follows an entry of term %d on %s, but one of term %d on %s",
 			at.index, at.term, before.term, node, first.before, first.node)
 	}
 	if known && !first.known {

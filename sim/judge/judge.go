@@ -25,14 +25,14 @@ type Options struct {
 	Steps int
 	// Log receives the logs of nodes and clients. It may be nil.
 	Log io.Writer
-	// Keep receives the history as the guest prints it. It may be nil.
-	Keep io.Writer
-	// Patience bounds the real time of the guest. 0 means no limit. A guest that exceeds it counts
+	// History receives the history as the guest prints it. It may be nil.
+	History io.Writer
+	// Timeout bounds the real time of the guest. 0 means no limit. A guest that exceeds it counts
 	// as crashed.
-	Patience time.Duration
-	// SmallIsFine accepts a run that does not do what its plan is about, such as the run of a
+	Timeout time.Duration
+	// AllowSmall accepts a run that does not do what its plan is about, such as the run of a
 	// shrunk or handwritten plan. A run in which nothing happened is vacuous all the same.
-	SmallIsFine bool
+	AllowSmall bool
 }
 
 // Finding is a single finding of an oracle.
@@ -47,7 +47,7 @@ type Judged struct {
 	Plan    plan.Plan
 	Mutants []string
 	Verdict Verdict
-	// Findings lists the oracles' findings, the most informative first, or the program's last words
+	// Findings lists the oracles' findings, the most informative first, or the program's output
 	// after a crash. Undecided searches are listed only if there are no other findings.
 	Findings []Finding
 	// Oracles maps each oracle that ran to its judgement.
@@ -92,7 +92,7 @@ func Judge(log *history.Log, p plan.Plan, known program.RunResult, opts Options)
 		found.Took = time.Since(asked) //nolint:forbidigo // as above
 		j.found(o.Name, found)
 	}
-	j.conclude(opts.SmallIsFine)
+	j.conclude(opts.AllowSmall)
 	j.Wall = time.Since(began) //nolint:forbidigo // as above
 	return j
 }
@@ -123,18 +123,18 @@ func (j *Judged) conclude(small bool) {
 		// An undecided search must not look like a finding.
 		j.Findings = slices.DeleteFunc(j.Findings, func(f Finding) bool { return f.Undecided })
 	}
-	if lack := j.lacks(small); j.Verdict == OK && lack != "" {
+	if lack := j.whyVacuous(small); j.Verdict == OK && lack != "" {
 		j.Verdict = Vacuous
 		j.Findings = append(j.Findings, Finding{Oracle: Program, Says: lack})
 	}
 }
 
-// lacks returns the reason why a run is vacuous, or "". In every meaningful run, clients called
+// whyVacuous returns the reason why a run is vacuous, or "". In every meaningful run, clients called
 // operations and oracles compared something. Unless small is set, the run must also have done what
 // its plan is about: an idle cluster needs no grant, and a calm one no fault. Without a plan, the
 // run must be about locks. Events after the cluster was healed do not count, because every client
 // acquires a lock then.
-func (j *Judged) lacks(small bool) string {
+func (j *Judged) whyVacuous(small bool) string {
 	lines := j.History.Lines
 	var compared uint64
 	var idle []string
@@ -156,10 +156,10 @@ func (j *Judged) lacks(small bool) string {
 	switch {
 	case len(lines) == 0:
 		return "the history is empty"
-	case !j.whole():
-		return "the history has no end: what is missing may hold anything"
+	case !j.complete():
+		return "the history is incomplete"
 	case j.Counts.Operations == 0:
-		return "no client called anything"
+		return "no client sent a request"
 	case compared == 0:
 		return "no oracle compared anything that clients were told"
 	case len(j.Plan.Workers) > 0 && onlyCalls:
@@ -169,22 +169,22 @@ func (j *Judged) lacks(small bool) string {
 	case len(j.Plan.Workers) == 0 && (slices.Contains(idle, catalog.PORC) || slices.Contains(idle, catalog.WIT) && !onlyCalls):
 		return strings.Join(idle, ", ") + " had nothing to judge"
 	case c.Grants == 0 && len(acquires) > 0:
-		return "no lock was granted, though clients were to acquire some"
+		return "no lock was granted, although the plan has acquires"
 	case c.Acts == 0 && slices.ContainsFunc(acquires, func(a *plan.Acquire) bool { return a.Act > 0 }):
-		return "no guarded resource was used, though clients were to use some"
+		return "no guarded resource was used, although the plan has guarded writes"
 	case c.OverHTTP == 0 && j.History.Header().Target == history.TargetProcess &&
 		slices.ContainsFunc(plan.Actions[*plan.Lease](j.Plan), func(a *plan.Lease) bool { return a.HTTP }):
-		return "no lease was granted over HTTP, though callers were to ask for some"
+		return "no lease was granted over HTTP, although the plan asks for some"
 	case c.OverRedis == 0 && j.History.Header().Target == history.TargetProcess && len(plan.Actions[*plan.Keys](j.Plan)) > 0:
-		return "no key was granted at a Redis port, though callers were to ask for some"
+		return "no key was granted at a Redis port, although the plan asks for some"
 	case c.Faults == 0 && len(j.Plan.Faults) > 0:
 		return "no fault happened, though some were planned"
 	}
 	return ""
 }
 
-// whole reports whether the history contains its final phase.
-func (j *Judged) whole() bool {
+// complete reports whether the history contains its final phase.
+func (j *Judged) complete() bool {
 	for _, l := range slices.Backward(j.History.Lines) {
 		if p, is := l.Event.(history.Phase); is {
 			return p.Name == history.PhaseEnd

@@ -37,11 +37,11 @@ func TestThereIsOneWayToAVerdict(t *testing.T) {
 		want        judge.Verdict
 	}{
 		{"a grant", "step c1/w1 acquire keep=10ms\n", judge.Options{}, judge.OK},
-		{"nothing", "", judge.Options{SmallIsFine: true}, judge.Vacuous},
-		{"nobody judges", "step c1/w1 acquire keep=10ms\n", judge.Options{SmallIsFine: true, Silent: catalog.Oracles()}, judge.Vacuous},
+		{"nothing", "", judge.Options{AllowSmall: true}, judge.Vacuous},
+		{"nobody judges", "step c1/w1 acquire keep=10ms\n", judge.Options{AllowSmall: true, Silent: catalog.Oracles()}, judge.Vacuous},
 		{"an idle session", "step c1/w1 open\n", judge.Options{}, judge.OK},
 		{"no lock is granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", judge.Options{}, judge.Vacuous},
-		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", judge.Options{SmallIsFine: true}, judge.OK},
+		{"no lock need be granted", "step c1/w1 open\nstep c1/w1 think=5s acquire\n", judge.Options{AllowSmall: true}, judge.OK},
 		{"no fault comes", "step c1/w1 acquire keep=10ms\nfault 1 at=20s for=1s crash\n", judge.Options{}, judge.Vacuous},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestHistoryWithoutALog(t *testing.T) {
 
 	p, err := plan.Parse(short + "step c1/w1 open\n")
 	require.NoError(t, err)
-	assert.Equal(t, judge.Vacuous, judge.Judge(calls, p, program.RunResult{}, judge.Options{SmallIsFine: true}).Verdict)
+	assert.Equal(t, judge.Vacuous, judge.Judge(calls, p, program.RunResult{}, judge.Options{AllowSmall: true}).Verdict)
 
 	lost := only(history.KindCall, history.KindReturn, history.KindRequest, history.KindAnswer)
 	assert.Equal(t, judge.Safety, stored(lost).Verdict, "requests were answered, and the log has none of them")

@@ -32,9 +32,9 @@ var (
 func Play(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Judged, error) {
 	began := time.Now() //nolint:forbidigo // how long a run takes is measured on the real clock
 	playing := ctx
-	if opts.Patience > 0 {
+	if opts.Timeout > 0 {
 		var cancel context.CancelFunc
-		playing, cancel = context.WithTimeout(ctx, opts.Patience)
+		playing, cancel = context.WithTimeout(ctx, opts.Timeout)
 		defer cancel()
 	}
 	var printed, logged bytes.Buffer
@@ -46,17 +46,17 @@ func Play(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Judged, e
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	text, report := apart(printed.Bytes())
-	if _, err := cmp.Or(opts.Keep, io.Discard).Write(text); err != nil {
-		return nil, fmt.Errorf("judge: keep the history: %w", err)
+	text, report := splitOutput(printed.Bytes())
+	if _, err := cmp.Or(opts.History, io.Discard).Write(text); err != nil {
+		return nil, fmt.Errorf("judge: write the history: %w", err)
 	}
 	log, known, broken := read(text, report)
 	stopped := errors.Is(err, host.ErrStopped)
 	switch {
 	case stopped:
-		known.Broken = fmt.Sprintf("the run took longer than %v", opts.Patience)
+		known.Broken = fmt.Sprintf("the run took longer than %v", opts.Timeout)
 	case err != nil:
-		known.Broken = fmt.Sprintf("%v: %s", err, lastWords(logged.String()))
+		known.Broken = fmt.Sprintf("%v: %s", err, crashMessage(logged.String()))
 	case broken != nil:
 		known.Broken = broken.Error()
 	}
@@ -73,8 +73,8 @@ func Play(ctx context.Context, m Machine, p plan.Plan, opts Options) (*Judged, e
 	}
 }
 
-// apart splits a guest's output into the history and the line with its report.
-func apart(printed []byte) (text, report []byte) {
+// splitOutput splits a guest's output into the history and the line with its report.
+func splitOutput(printed []byte) (text, report []byte) {
 	end := bytes.LastIndex(printed, []byte("\n"+program.ResultWord+" "))
 	if end < 0 {
 		end = bytes.LastIndexByte(printed, '\n')
@@ -100,15 +100,15 @@ func read(text, report []byte) (*history.Log, program.RunResult, error) {
 	return log, known, nil
 }
 
-// lastWords returns the lines of a log that explain why a program ended: everything from its panic
+// crashMessage returns the lines of a log that explain why a program ended: everything from its panic
 // on, or the last lines if there is no panic.
-func lastWords(log string) string {
-	const most = 40
+func crashMessage(log string) string {
+	const limit = 40
 	lines := strings.Split(strings.TrimSuffix(log, "\n"), "\n")
 	for i, line := range lines {
 		if strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") {
-			return strings.Join(lines[i:min(len(lines), i+most)], "\n")
+			return strings.Join(lines[i:min(len(lines), i+limit)], "\n")
 		}
 	}
-	return strings.Join(lines[max(0, len(lines)-most):], "\n")
+	return strings.Join(lines[max(0, len(lines)-limit):], "\n")
 }

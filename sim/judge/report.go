@@ -16,9 +16,9 @@ import (
 type Report struct {
 	Outcome Verdict `json:"outcome"`
 	// Because lists the reasons why the outcome is not OK.
-	Because []string `json:"because,omitempty"`
-	Run     Run      `json:"run"`
-	Oracles []Asked  `json:"oracles"`
+	Because []string       `json:"because,omitempty"`
+	Run     Run            `json:"run"`
+	Oracles []OracleResult `json:"oracles"`
 	// NotJudged lists the guarantees that this history cannot confirm.
 	NotJudged []NotJudged `json:"not_judged,omitempty"`
 }
@@ -33,8 +33,8 @@ type Run struct {
 	Counts
 }
 
-// Asked is an oracle with its judgement.
-type Asked struct {
+// OracleResult is an oracle with its judgement.
+type OracleResult struct {
 	Oracle  string  `json:"oracle"`
 	Claim   string  `json:"claim"`
 	Outcome Verdict `json:"outcome"`
@@ -47,18 +47,18 @@ type NotJudged struct {
 	Why    string `json:"why"`
 }
 
-// notTold explains, by oracle, why a history may contain nothing to check. This does not count
+// notJudgedReasons explains, by oracle, why a history may contain nothing to check. This does not count
 // against the history.
-var notTold = map[string]string{
-	catalog.HASH:   "no two nodes told of their states at one index of the log",
-	catalog.LIVE:   "nobody was healed in the end, or nobody waited for what would become of them",
+var notJudgedReasons = map[string]string{
+	catalog.HASH:   "no two nodes reported their state at the same log index",
+	catalog.LIVE:   "the run has no complete recovery phase",
 	catalog.RIGHTS: "no operator set an access control list",
-	catalog.STEADY: "no simulated cluster was left alone for long enough",
+	catalog.STEADY: "no simulated cluster ran without faults for long enough",
 }
 
 // Report returns the judgement in serializable form.
 func (j *Judged) Report() Report {
-	r := Report{Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Whole: j.whole(), Events: len(j.History.Lines), Counts: j.Counts}}
+	r := Report{Outcome: j.Verdict, Run: Run{Header: j.History.Header(), Whole: j.complete(), Events: len(j.History.Lines), Counts: j.Counts}}
 	r.Run.Plan = "" // long, and already in the history
 	if n := r.Run.Events; n > 0 {
 		r.Run.Lasted = j.History.Lines[n-1].At
@@ -66,13 +66,13 @@ func (j *Judged) Report() Report {
 	names := map[Verdict][]string{}
 	for _, o := range append(oracle.All(), oracle.States) {
 		found, asked := j.Oracles[o.Name]
-		a := Asked{o.Name, o.Claim, worst(found.Findings), found}
+		a := OracleResult{o.Name, o.Claim, worst(found.Findings), found}
 		switch {
 		case !asked:
 			continue
 		case !found.Vacuous():
-		case notTold[a.Oracle] != "":
-			r.NotJudged = append(r.NotJudged, NotJudged{a.Oracle, notTold[a.Oracle]})
+		case notJudgedReasons[a.Oracle] != "":
+			r.NotJudged = append(r.NotJudged, NotJudged{a.Oracle, notJudgedReasons[a.Oracle]})
 			continue
 		default:
 			a.Outcome = Vacuous
@@ -80,13 +80,13 @@ func (j *Judged) Report() Report {
 		r.Oracles = append(r.Oracles, a)
 		names[a.Outcome] = append(names[a.Outcome], a.Oracle)
 	}
-	r.NotJudged = append(r.NotJudged, NotJudged{catalog.RAFT, "a history does not hold what each node's log and vote were"},
-		NotJudged{catalog.AUDIT, "a history does not hold the audit logs"})
+	r.NotJudged = append(r.NotJudged, NotJudged{catalog.RAFT, "a history does not contain the logs and votes of the nodes"},
+		NotJudged{catalog.AUDIT, "a history does not contain the audit logs"})
 	if broken := append(names[Safety], names[Liveness]...); len(broken) > 0 {
-		r.Because = append(r.Because, strings.Join(broken, ", ")+" found broken promises")
+		r.Because = append(r.Because, strings.Join(broken, ", ")+" found violations")
 	}
 	if undecided := names[Undecided]; len(undecided) > 0 {
-		r.Because = append(r.Because, strings.Join(undecided, ", ")+" could not decide in time, which does not count as kept")
+		r.Because = append(r.Because, strings.Join(undecided, ", ")+" could not decide in time, which counts as a failure")
 	}
 	for _, f := range j.Findings {
 		if f.Oracle == Program {
@@ -128,7 +128,7 @@ func (r Run) text(b *strings.Builder, name string) {
 		fmt.Fprintf(b, ", of a run on %s", targets[r.Target])
 	}
 	if !r.Whole {
-		b.WriteString(", without its end")
+		b.WriteString(", incomplete")
 	}
 	fmt.Fprintf(b, "\n%s (%d of unknown outcome), %s, %s, %s, %s, %s, %s (%d refused)\n",
 		number(r.Operations, "operation"), r.Unknown, number(r.Grants, "grant"), number(r.Waits, "wait"), number(r.Expiries, "expiry"),
@@ -143,7 +143,7 @@ var targets = map[string]string{
 	history.TargetProcess: "real processes",
 }
 
-func (a Asked) text(b *strings.Builder) {
+func (a OracleResult) text(b *strings.Builder) {
 	outcome := a.Outcome.String()
 	if a.Broken > 0 {
 		outcome = strings.ToUpper(outcome)

@@ -50,8 +50,14 @@ var readersAndWriters = acquires(func(n int, a *plan.Acquire) {
 // upgraders makes all workers acquire the same two locks shared, and then upgrade.
 var upgraders = acquires(func(n int, a *plan.Acquire) {
 	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-	a.Mode, a.Wait, a.Hold, a.End, a.Owner = plan.Shared, plan.Forever, 0, plan.EndRelease, 0
-	a.Become, a.BecomeWait, a.Timeout = plan.Exclusive, plan.Forever, 0
+	a.Mode = plan.Shared
+	a.Wait = plan.Forever
+	a.Hold = 0
+	a.End = plan.EndRelease
+	a.Owner = 0
+	a.Become = plan.Exclusive
+	a.BecomeWait = plan.Forever
+	a.Timeout = 0
 	a.Keep = max(a.Keep, 200*time.Millisecond)
 })
 
@@ -68,14 +74,17 @@ var extended = acquires(func(n int, a *plan.Acquire) { a.Keep, a.Extend = a.Hold
 // delayed gives every acquire a lock delay.
 var delayed = acquires(func(n int, a *plan.Acquire) { a.Delay = time.Duration(1+n%4) * time.Second })
 
-// impatient makes clients give up acquires when the request may or may not have arrived.
-var impatient = acquires(func(n int, a *plan.Acquire) { a.Timeout = time.Duration(1+n%8) * 40 * time.Millisecond })
+// shortTimeouts makes clients give up acquires when the request may or may not have arrived.
+var shortTimeouts = acquires(func(n int, a *plan.Acquire) { a.Timeout = time.Duration(1+n%8) * 40 * time.Millisecond })
 
 // trying makes all workers try to acquire the same two locks without waiting, and keep them for a
 // moment.
 var trying = acquires(func(n int, a *plan.Acquire) {
 	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-	a.Mode, a.Wait, a.Keep, a.End = plan.Exclusive, 0, 50*time.Millisecond, plan.EndRelease
+	a.Mode = plan.Exclusive
+	a.Wait = 0
+	a.Keep = 50 * time.Millisecond
+	a.End = plan.EndRelease
 })
 
 // listing makes every worker ask for a list after each of its other steps.
@@ -100,25 +109,29 @@ func littleWork(p *plan.Plan) { p.Settings.DuePerEntry, p.Settings.FreedPerEntry
 
 // rareSnapshots lets three voters take a snapshot every few seconds.
 func rareSnapshots(p *plan.Plan) {
-	p.Settings.Voters, p.Settings.SnapshotThreshold, p.Settings.SnapshotInterval = 3, 4, 6*time.Second
+	p.Settings.Voters = 3
+	p.Settings.SnapshotThreshold = 4
+	p.Settings.SnapshotInterval = 6 * time.Second
 }
 
 // twoVersions leaves one of three voters at an earlier version.
 func twoVersions(p *plan.Plan) {
-	p.Settings.Voters, p.Settings.OldVoters, p.Settings.UpgradeAt = 3, 1, time.Hour
+	p.Settings.Voters = 3
+	p.Settings.OldVoters = 1
+	p.Settings.UpgradeAt = time.Hour
 }
 
-// parsed returns the plan in a text.
-func parsed(text string) plan.Plan {
+// mustParse returns the plan in a string.
+func mustParse(text string) plan.Plan {
 	p, err := plan.Parse(text)
 	if err != nil {
-		panic(fmt.Sprintf("mutants: a hint is no plan: %v", err))
+		panic(fmt.Sprintf("mutants: invalid plan: %v", err))
 	}
 	return p
 }
 
 // addLines adds decisions, written as in a plan.
-func addLines(p *plan.Plan, lines string) { *p = parsed(p.String() + lines) }
+func addLines(p *plan.Plan, lines string) { *p = mustParse(p.String() + lines) }
 
 // with adds faults, written as in a plan but without their numbers.
 func with(faults ...string) func(*plan.Plan) {
@@ -152,7 +165,9 @@ func busy(p *plan.Plan) {
 		for j := range w.Steps {
 			w.Steps[j].Think = 25 * time.Millisecond
 			if a, is := w.Steps[j].Do.(*plan.Acquire); is {
-				a.Path, a.Keep, a.Act = "/busy/"+w.Client+"/"+w.Name, 0, 0
+				a.Path = "/busy/" + w.Client + "/" + w.Name
+				a.Keep = 0
+				a.Act = 0
 			}
 		}
 	}
@@ -161,7 +176,10 @@ func busy(p *plan.Plan) {
 
 // longHolds gives every acquire a hold time that outlasts a broken connection.
 var longHolds = acquires(func(_ int, a *plan.Acquire) {
-	a.Hold, a.Keep, a.Act, a.End = 3*time.Second, 6*time.Second, 100*time.Millisecond, plan.EndAbandon
+	a.Hold = 3 * time.Second
+	a.Keep = 6 * time.Second
+	a.Act = 100 * time.Millisecond
+	a.End = plan.EndAbandon
 })
 
 // shared makes all workers of a process use one session.
@@ -214,7 +232,7 @@ func writtenPlan(mutant string) (plan.Plan, bool) {
 	if err != nil {
 		return plan.Plan{}, false
 	}
-	return parsed(string(text)), true
+	return mustParse(string(text)), true
 }
 
 // replaced replaces the drawn plan by another one, except for the seed.

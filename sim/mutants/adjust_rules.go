@@ -7,8 +7,8 @@ import (
 	"lockstep/chaos/plan"
 )
 
-// obeying gives the namespace of contended locks a fixed policy, written as in a plan.
-func obeying(rules string) func(*plan.Plan) {
+// withPolicy gives the namespace of contended locks a fixed policy, written as in a plan.
+func withPolicy(rules string) func(*plan.Plan) {
 	return func(p *plan.Plan) {
 		for i, w := range p.Workers {
 			p.Workers[i].Steps = slices.DeleteFunc(slices.Clone(w.Steps), func(s plan.Step) bool {
@@ -25,15 +25,22 @@ func obeying(rules string) func(*plan.Plan) {
 // other.
 var nested = all(acquires(func(n int, a *plan.Acquire) {
 	paths := []string{"/hot/a", "/hot/a/b/c", "/hot/a/bc", "/hot", "/hot/a/b"}
-	a.Path, a.Permits, a.Of = paths[n%len(paths)], 0, 0
-	a.Mode, a.Wait, a.Keep = plan.Exclusive, time.Second, max(a.Keep, 50*time.Millisecond)
+	a.Path = paths[n%len(paths)]
+	a.Permits = 0
+	a.Of = 0
+	a.Mode = plan.Exclusive
+	a.Wait = time.Second
+	a.Keep = max(a.Keep, 50*time.Millisecond)
 	a.Act = a.Keep / 4
-}), obeying("queue=fifo"))
+}), withPolicy("queue=fifo"))
 
 // counted makes all workers request permits of the same two locks.
 var counted = acquires(func(n int, a *plan.Acquire) {
 	a.Path = []string{"/hot/1", "/hot/2"}[n%2]
-	a.Permits, a.Of, a.Wait, a.Become = 1+n%3, 5, plan.Forever, plan.NoMode
+	a.Permits = 1 + n%3
+	a.Of = 5
+	a.Wait = plan.Forever
+	a.Become = plan.NoMode
 	a.Keep = max(a.Keep, 100*time.Millisecond)
 })
 
@@ -83,7 +90,9 @@ var tryingBelow = acquires(func(n int, a *plan.Acquire) {
 	if n%2 == 1 {
 		a.Path, a.Keep = "/hot/1", 20*time.Millisecond
 	}
-	a.Mode, a.Wait, a.End = plan.Exclusive, 0, plan.EndRelease
+	a.Mode = plan.Exclusive
+	a.Wait = 0
+	a.End = plan.EndRelease
 })
 
 // revoked makes all workers hold the same two locks for a long time and revoke them in between.
@@ -92,8 +101,14 @@ func revoked(yield time.Duration) func(*plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2"}
 	return func(p *plan.Plan) {
 		acquires(func(n int, a *plan.Acquire) {
-			a.Path, a.Mode, a.Wait, a.Timeout = hot[n%2], plan.Exclusive, plan.Forever, 0
-			a.Keep, a.Hold, a.Yield, a.End = time.Second, 0, yield, plan.EndRelease
+			a.Path = hot[n%2]
+			a.Mode = plan.Exclusive
+			a.Wait = plan.Forever
+			a.Timeout = 0
+			a.Keep = time.Second
+			a.Hold = 0
+			a.Yield = yield
+			a.End = plan.EndRelease
 			a.Act = a.Keep / 16
 		})(p)
 		for i := range p.Workers {
@@ -111,18 +126,24 @@ func revoked(yield time.Duration) func(*plan.Plan) {
 var oneOwner = acquires(func(_ int, a *plan.Acquire) { a.Owner = 1 })
 
 // overlapping makes all workers acquire one or two of the same three locks and keep them for a
-// while. Requests for two locks give up after at most twice patience; 0 means never.
-func overlapping(patience time.Duration) func(*plan.Plan) {
+// while. Requests for two locks give up after at most twice timeout; 0 means never.
+func overlapping(timeout time.Duration) func(*plan.Plan) {
 	hot := []string{"/hot/1", "/hot/2", "/hot/3"}
 	return func(p *plan.Plan) {
 		acquires(func(n int, a *plan.Acquire) {
-			a.Path, a.Mode, a.Wait, a.Keep = hot[n%3], plan.Exclusive, plan.Forever, 50*time.Millisecond
+			a.Path = hot[n%3]
+			a.Mode = plan.Exclusive
+			a.Wait = plan.Forever
+			a.Keep = 50 * time.Millisecond
 			a.Permits, a.Of = 0, 0
 		})(p)
 		for n, a := range plan.Actions[*plan.AcquireAll](*p) {
 			a.Locks = []plan.LockRequest{{Path: hot[n%3], Mode: plan.Exclusive}, {Path: hot[(n+1)%3], Mode: plan.Exclusive}}
-			a.Wait, a.Keep, a.Act, a.End = plan.Forever, 100*time.Millisecond, 25*time.Millisecond, plan.EndRelease
-			a.Timeout = patience * time.Duration(1+n%8) / 4
+			a.Wait = plan.Forever
+			a.Keep = 100 * time.Millisecond
+			a.Act = 25 * time.Millisecond
+			a.End = plan.EndRelease
+			a.Timeout = timeout * time.Duration(1+n%8) / 4
 		}
 	}
 }

@@ -21,7 +21,7 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		return r, err
 	}
 	r.Expected = canary.Caught
-	each := swarm.Config{Recipe: RecipeOf(catalog.Canary, 0, cfg.Transport), Workers: cfg.Workers, Patience: cfg.Patience}
+	each := swarm.Config{Recipe: RecipeOf(catalog.Canary, 0, cfg.Transport), Workers: cfg.Workers, Timeout: cfg.Timeout}
 	const batch = 20
 	for seeds := range slices.Chunk(cfg.Seeds, batch) {
 		each.Seeds = seeds
@@ -32,7 +32,7 @@ func Canary(ctx context.Context, cfg Config, deps swarm.Deps) (Trial, error) {
 		r.Seeds += len(report.Runs)
 		r.Took += report.Wall
 		for _, run := range report.Failed() {
-			j := &judge.Judged{Verdict: run.Verdict, Findings: run.Finds}
+			j := &judge.Judged{Verdict: run.Verdict, Findings: run.Findings}
 			if !Caught(j) || !r.isExpected(swarm.Oracles(j.Findings)) {
 				continue // the canary did not cause this failure
 			}

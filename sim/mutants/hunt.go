@@ -16,16 +16,16 @@ import (
 
 // Config says which mutants to hunt, and for how long.
 type Config struct {
-	// Bugs lists the mutants, which are activated one at a time.
-	Bugs []catalog.Mutant
-	// Transport is that of all runs; 0 means plan.Plain.
+	// Mutants lists the mutants, which are activated one at a time.
+	Mutants []catalog.Mutant
+	// Transport is used by all runs; 0 means plan.Plain.
 	Transport plan.Transport
 	// Seeds are tried in this order. Their number is the budget of attempts for each mutant.
 	Seeds []uint64
 	// Workers is the number of mutants that are hunted concurrently, each on its own core.
 	Workers int
-	// Patience bounds the real time of a run. 0 means no limit.
-	Patience time.Duration
+	// Timeout bounds the real time of a run. 0 means no limit.
+	Timeout time.Duration
 }
 
 // Reproducer identifies a run with a mutant.
@@ -73,12 +73,12 @@ type Trial struct {
 }
 
 // Hunt activates one mutant after the other and plays seeds until the mutant is caught, or until
-// the seeds are used up. It calls tell with each result, never concurrently. An error
+// the seeds are used up. It calls report with each result, never concurrently. An error
 // means that a run could not be played at all, or that ctx ended; the results so far are returned
 // with it.
-func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([]Trial, error) {
-	without := &plain{play: play}
-	return swarm.Each(ctx, cfg.Workers, cfg.Bugs, tell, func(ctx context.Context, d catalog.Mutant) (Trial, error) {
+func Hunt(ctx context.Context, cfg Config, play swarm.Play, report func(Trial)) ([]Trial, error) {
+	without := &baseline{play: play}
+	return swarm.Each(ctx, cfg.Workers, cfg.Mutants, report, func(ctx context.Context, d catalog.Mutant) (Trial, error) {
 		return hunt(ctx, cfg, d, without)
 	})
 }
@@ -87,7 +87,7 @@ func Hunt(ctx context.Context, cfg Config, play swarm.Play, tell func(Trial)) ([
 var shortRuns = []time.Duration{2 * time.Second, 6 * time.Second, 6 * time.Second, 14 * time.Second}
 
 // hunt tries seeds until one has caught the mutant.
-func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Trial, error) {
+func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *baseline) (Trial, error) {
 	r := Trial{Reproducer: Reproducer{Mutant: d.Name}, Does: d.Does, Expected: d.Caught}
 	_, written := writtenPlan(d.Name)
 	for i := 0; i < len(cfg.Seeds) && !r.Caught; i++ {
@@ -103,9 +103,9 @@ func hunt(ctx context.Context, cfg Config, d catalog.Mutant, without *plain) (Tr
 }
 
 // try makes one attempt to catch the mutant.
-func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plain) error {
+func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *baseline) error {
 	p := w.recipe(cfg).Draw(w.Seed)
-	opts := judge.Options{Mutants: []string{w.Mutant}, SmallIsFine: true, Patience: cfg.Patience}
+	opts := judge.Options{Mutants: []string{w.Mutant}, AllowSmall: true, Timeout: cfg.Timeout}
 	j, err := without.play(ctx, p, opts)
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (r *Trial) try(ctx context.Context, cfg Config, w Reproducer, without *plai
 	if !Caught(j) {
 		return nil
 	}
-	sound, err := without.findings(ctx, p, judge.Options{SmallIsFine: true, Patience: cfg.Patience})
+	sound, err := without.findings(ctx, p, judge.Options{AllowSmall: true, Timeout: cfg.Timeout})
 	if err != nil {
 		return fmt.Errorf("without the mutant: %w", err)
 	}
@@ -159,16 +159,16 @@ func (r *Trial) isExpected(by []string) bool {
 	return slices.ContainsFunc(by, func(o string) bool { return slices.Contains(r.Expected, o) })
 }
 
-// plain caches the results of plans without mutants. Many mutants are caught with the same seed,
+// baseline caches the results of plans without mutants. Many mutants are caught with the same seed,
 // whose plan is then played without them only once.
-type plain struct {
+type baseline struct {
 	play swarm.Play
 	// runs maps the text of a plan to the function that plays it once.
 	runs sync.Map
 }
 
 // findings returns the findings of the plan's run.
-func (p *plain) findings(ctx context.Context, drawn plan.Plan, opts judge.Options) ([]judge.Finding, error) {
+func (p *baseline) findings(ctx context.Context, drawn plan.Plan, opts judge.Options) ([]judge.Finding, error) {
 	run, _ := p.runs.LoadOrStore(drawn.String(), sync.OnceValues(func() ([]judge.Finding, error) {
 		j, err := p.play(ctx, drawn, opts)
 		if err != nil {

@@ -70,8 +70,8 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	}).play(1, 2, 3)
 	var told []string
 	cfg := Config{
-		Bugs:  describe(t, "retry-counts-again", "release-ignores-count", "readers-pass-writer", "dead-waiters-stay"),
-		Seeds: []uint64{1, 2, 3}, Workers: 2,
+		Mutants: describe(t, "retry-counts-again", "release-ignores-count", "readers-pass-writer", "dead-waiters-stay"),
+		Seeds:   []uint64{1, 2, 3}, Workers: 2,
 	}
 	results, err := Hunt(t.Context(), cfg, play, func(r Trial) { told = append(told, r.Line()) })
 	require.NoError(t, err)
@@ -85,16 +85,16 @@ func TestHuntGoesOnUntilABugIsCaught(t *testing.T) {
 	assert.True(t, first.Caught)
 	assert.Equal(t, 1, first.Seeds)
 	assert.False(t, wrongOracle.Caught, "an oracle that is not to catch it shows nothing of those that are")
-	assert.Contains(t, wrongOracle.Line(), "LIVES (expected: WIT, LIVE, but found by RAFT in seed 1")
+	assert.Contains(t, wrongOracle.Line(), "SURVIVED (expected: WIT, LIVE, but found by RAFT in seed 1")
 	assert.False(t, missed.Caught)
-	assert.Contains(t, missed.Line(), "LIVES")
-	assert.Equal(t, []string{"readers-pass-writer", "dead-waiters-stay"}, Report{Mutants: results}.Alive())
+	assert.Contains(t, missed.Line(), "SURVIVED")
+	assert.Equal(t, []string{"readers-pass-writer", "dead-waiters-stay"}, Report{Mutants: results}.Survivors())
 	assert.Equal(t, "bin/lockstep-sim run --seed 3 --mutant retry-counts-again --time 6s", third.Replay)
 
 	var table bytes.Buffer
 	require.NoError(t, Report{Mutants: results}.WriteTable(&table))
 	assert.Contains(t, table.String(), "2 of 4 mutants caught")
-	assert.Contains(t, table.String(), "NOBODY")
+	assert.Contains(t, table.String(), "NONE")
 }
 
 // A seed that fails without the mutant shows nothing about it.
@@ -108,7 +108,7 @@ func TestSeedThatFailsAnywayCatchesNothing(t *testing.T) {
 		}
 		return nil
 	}).play(1, 2, 3)
-	results, err := Hunt(t.Context(), Config{Bugs: describe(t, "retry-counts-again"), Seeds: []uint64{1, 2, 3}}, play, func(Trial) {})
+	results, err := Hunt(t.Context(), Config{Mutants: describe(t, "retry-counts-again"), Seeds: []uint64{1, 2, 3}}, play, func(Trial) {})
 	require.NoError(t, err)
 	assert.True(t, results[0].Caught)
 	assert.Equal(t, []uint64{1}, results[0].Faulty)
@@ -117,7 +117,7 @@ func TestSeedThatFailsAnywayCatchesNothing(t *testing.T) {
 }
 
 func TestHuntHasAnEnd(t *testing.T) {
-	cfg := Config{Bugs: describe(t, "retry-counts-again"), Seeds: swarm.SeedsFrom(1, 5)}
+	cfg := Config{Mutants: describe(t, "retry-counts-again"), Seeds: swarm.SeedsFrom(1, 5)}
 	results, err := Hunt(t.Context(), cfg, catches(func(string, uint64) []string { return nil }).play(1), func(Trial) {})
 	require.NoError(t, err)
 	assert.Equal(t, 5, results[0].Seeds)

@@ -16,8 +16,8 @@ type Report struct {
 	Canary  *Trial  `json:"canary,omitempty"`
 }
 
-// Alive returns the mutants that were not caught.
-func (r Report) Alive() []string {
+// Survivors returns the mutants that were not caught.
+func (r Report) Survivors() []string {
 	var ids []string
 	for _, m := range r.all() {
 		if !m.Caught {
@@ -44,17 +44,17 @@ func (r Trial) Line() string {
 		note += fmt.Sprintf(" (expected: %s, but found by %s)", strings.Join(r.Expected, ", "), strings.Join(r.Others, "; "))
 	}
 	if !r.Caught {
-		return fmt.Sprintf("%s  LIVES%s after %d seeds, %v: %s", r.Mutant, note, r.Seeds, r.Took.Round(time.Millisecond), r.Does)
+		return fmt.Sprintf("%s  SURVIVED%s after %d seeds, %v: %s", r.Mutant, note, r.Seeds, r.Took.Round(time.Millisecond), r.Does)
 	}
 	return fmt.Sprintf("%s  caught by %s%s in seed %s, after %d seeds, %v: %s",
 		r.Mutant, strings.Join(r.By, ", "), note, r.run(), r.Seeds, r.Took.Round(time.Millisecond), shortened(r.Says))
 }
 
 func shortened(text string) string {
-	const most = 160
+	const limit = 160
 	text, _, _ = strings.Cut(text, "\n")
-	if runes := []rune(text); len(runes) > most {
-		return string(runes[:most]) + "..."
+	if runes := []rune(text); len(runes) > limit {
+		return string(runes[:limit]) + "..."
 	}
 	return text
 }
@@ -64,7 +64,7 @@ func (r Report) WriteTable(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "\nMUTANT\tCAUGHT BY\tEXPECTED\tSEED\tSEEDS\tTOOK\tDOES")
 	for _, m := range r.all() {
-		by, seed := "NOBODY", "-"
+		by, seed := "NONE", "-"
 		if m.Caught {
 			by, seed = strings.Join(m.By, " "), m.run()
 		}
@@ -73,7 +73,7 @@ func (r Report) WriteTable(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	caught := len(r.all()) - len(r.Alive())
+	caught := len(r.all()) - len(r.Survivors())
 	var median, worst time.Duration
 	if n := len(r.Mutants); n > 0 {
 		byTime := slices.SortedFunc(slices.Values(r.Mutants), func(a, b Trial) int { return cmp.Compare(a.Took, b.Took) })

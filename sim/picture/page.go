@@ -27,9 +27,9 @@ var templates = template.Must(template.ParseFS(files, "page/*"))
 // replay command uses. The swarm writes the plan next to the page under the same name.
 const PlanFile = "shrunk.plan"
 
-// mostEvents bounds the events before the finding that the page lists, mostFindings the findings,
-// and mostOrders Porcupine's pages.
-const mostEvents, mostFindings, mostOrders = 200, 50, 4
+// maxEvents bounds the events before the finding that the page lists, maxFindings the findings,
+// and maxOrders Porcupine's pages.
+const maxEvents, maxFindings, maxOrders = 200, 50, 4
 
 // page is the input of the template.
 type page struct {
@@ -61,7 +61,7 @@ func Page(w io.Writer, j *judge.Judged) error {
 	r := newRun(j.History)
 	p := page{
 		Verdict: j.Verdict, Headline: "Nothing was found.", Command: replay(j, r), PlanFile: PlanFile,
-		Findings: slices.Clone(j.Findings[:min(len(j.Findings), mostFindings)]),
+		Findings: slices.Clone(j.Findings[:min(len(j.Findings), maxFindings)]),
 		Plan:     cmp.Or(r.Header().Plan, j.Plan.String()), End: millis(r.end), To: millis(r.end),
 		Facts: fmt.Sprintf("%s, %d events, target %s, seed %d", clock(r.end), len(r.Lines), r.Header().Target, r.Header().Seed),
 	}
@@ -80,13 +80,13 @@ func Page(w io.Writer, j *judge.Judged) error {
 		p.found(r, first)
 	}
 	until := r.shows(first)
-	for _, l := range r.Lines[max(0, int(until)-mostEvents):until] {
-		p.Events = append(p.Events, r.moment(l.Seq, r.say(l.Event), first))
+	for _, l := range r.Lines[max(0, int(until)-maxEvents):until] {
+		p.Events = append(p.Events, r.moment(l.Seq, r.describe(l.Event), first))
 	}
 	p.draw(r, first)
 	for name, order := range (oracle.Porcupine{}).Pages(&r.Log) {
 		p.Unordered, p.Orders = append(p.Unordered, name), append(p.Orders, order)
-		if len(p.Orders) == mostOrders {
+		if len(p.Orders) == maxOrders {
 			break
 		}
 	}

@@ -233,7 +233,7 @@ func big(n int) *judge.Judged {
 // The page of a long run is small enough to open, and its cost grows with the run and not with its
 // square. The processor's time does not depend on what else the machine does.
 func TestPageOfALongRunIsLight(t *testing.T) {
-	const events, mostBytes, more, mostWork = 5_000, 3 << 20, 4, 8
+	const events, maxBytes, more, maxWork = 5_000, 3 << 20, 4, 8
 	var b bytes.Buffer
 	draw := func(events int) time.Duration {
 		j := big(events)
@@ -243,8 +243,8 @@ func TestPageOfALongRunIsLight(t *testing.T) {
 		return worked(t) - before
 	}
 	few, many := draw(events), draw(more*events)
-	require.Less(t, many, mostWork*few)
-	require.Less(t, b.Len(), mostBytes)
+	require.Less(t, many, maxWork*few)
+	require.Less(t, b.Len(), maxBytes)
 }
 
 // worked returns the CPU time that this process has used.
@@ -285,7 +285,7 @@ func FuzzPage(f *testing.F) {
 				Verdict: judge.Safety, History: log,
 				Findings: []judge.Finding{{Oracle: oracle, Says: says, Seqs: []uint64{seq, 1, seq / 2}, After: seq / 3, Liveness: oracle == "LIVE"}},
 			}
-			require.LessOrEqual(t, len(Summary(j)), mostLines)
+			require.LessOrEqual(t, len(Summary(j)), maxLines)
 			require.NoError(t, Page(io.Discard, j))
 		}
 	})

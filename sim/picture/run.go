@@ -66,8 +66,8 @@ func (r *run) session(id uint64) string {
 	return fmt.Sprintf("session %d (%s)", id, strings.Join(r.clients[id], ", "))
 }
 
-// say prints an event or a change, with the names of operations and of the clients of sessions.
-func (r *run) say(event fmt.Stringer) string {
+// describe prints an event or a change, with the names of operations and of the clients of sessions.
+func (r *run) describe(event fmt.Stringer) string {
 	says := event.String()
 	switch e := event.(type) {
 	case history.Call:

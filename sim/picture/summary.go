@@ -12,11 +12,11 @@ import (
 	"lockstep/sim/judge"
 )
 
-// A summary should be readable in a minute. If the run has at least leastLines events, the summary has
+// A summary should be readable in a minute. If the run has at least minLines events, the summary has
 // as many lines, even if some are hardly relevant.
 const (
-	mostLines  = 22
-	leastLines = 8
+	maxLines = 22
+	minLines = 8
 )
 
 // Summary returns the events that explain the first finding, one a line, with their times. It is
@@ -47,7 +47,7 @@ func (r *run) moment(seq uint64, says string, f judge.Finding) moment {
 	return moment{seq, clock(at), millis(at), says, slices.Contains(f.Seqs, seq)}
 }
 
-// named matches the names and numbers that identify the subjects of a text, including log
+// named matches the names and numbers that identify the subjects of a string, including log
 // positions.
 var named = regexp.MustCompile(
 	`\b(?:session|token|floor|term|entry|index|operation) \d+|\bat \d+\.\d+\b|\b(?:request|watch) [^\s:]+|\b[cn]\d+\b|(?:^|[ (])/[^\s,;:()]+`)
@@ -85,7 +85,7 @@ func (r *run) summary(f judge.Finding) []moment {
 	weigh(all, about)
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.worth, a.worth), cmp.Compare(b.Seq, a.Seq)) })
 	n := 0
-	for n < min(len(all), mostLines) && (all[n].worth > 0 || all[n].worth == 0 && n < leastLines) {
+	for n < min(len(all), maxLines) && (all[n].worth > 0 || all[n].worth == 0 && n < minLines) {
 		n++
 	}
 	all = all[:n]
@@ -111,7 +111,7 @@ func (r *run) candidates(f judge.Finding) (all []candidate, about []string) {
 		phase, is := l.Event.(history.Phase)
 		inSafety = inSafety || is && phase.Name == history.PhaseSafety
 		for _, part := range parts(l.Event) {
-			c := candidate{moment: r.moment(l.Seq, r.say(part), f), place: len(all), worth: plain(part, f)}
+			c := candidate{moment: r.moment(l.Seq, r.describe(part), f), place: len(all), worth: baseWeight(part, f)}
 			_, process := part.(history.Process)
 			_, change := part.(history.Change) // an entry has many changes, and few matter
 			if c.worth < 0 && (!c.Found || change) || process && !inSafety {
@@ -169,10 +169,10 @@ func (r *run) shows(f judge.Finding) uint64 {
 	return end
 }
 
-// plain returns the weight of an event regardless of the names in the finding. Faults, leaders,
+// baseWeight returns the weight of an event regardless of the names in the finding. Faults, leaders,
 // heartbeats and lost sessions explain much, and messages little. An event with a negative weight
 // is shown only if the finding names it.
-func plain(event fmt.Stringer, f judge.Finding) float64 {
+func baseWeight(event fmt.Stringer, f judge.Finding) float64 {
 	switch e := event.(type) {
 	case history.Fault, history.Process:
 		return 3

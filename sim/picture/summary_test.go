@@ -24,7 +24,7 @@ func TestStories(t *testing.T) {
 				j := judged(t, script, d.CmdArgs[0].String(), d.Input)
 				lines := Summary(j)
 				require.GreaterOrEqual(t, len(lines), 4)
-				require.LessOrEqual(t, len(lines), mostLines)
+				require.LessOrEqual(t, len(lines), maxLines)
 				return strings.Join(lines, "\n")
 			}
 			t.Fatalf("unknown command %q", d.Cmd)

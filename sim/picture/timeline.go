@@ -123,7 +123,7 @@ func (t *timeline) lane(title, label string) *lane {
 func (t *timeline) begin(key, title, label, kind, says string, event fmt.Stringer) *bar {
 	b := &bar{
 		Kind: kind, From: t.line.At, To: t.run.end, Begin: t.line.Seq, Label: says,
-		Says: t.say(event), Found: slices.Contains(t.found, t.line.Seq),
+		Says: t.describe(event), Found: slices.Contains(t.found, t.line.Seq),
 	}
 	l := t.lane(title, label)
 	l.Bars = append(l.Bars, b)
@@ -135,7 +135,7 @@ func (t *timeline) end(key string, event fmt.Stringer) {
 	if b := t.open[key]; b != nil {
 		b.To, b.End = t.line.At, t.line.Seq
 		if b.Begin != b.End {
-			b.Says += "\n" + t.say(event)
+			b.Says += "\n" + t.describe(event)
 		}
 		b.Found = b.Found || slices.Contains(t.found, b.End)
 		delete(t.open, key)

@@ -13,7 +13,7 @@ import (
 )
 
 // errEndless means that the run exceeded the latest time at which its plan could have ended.
-var errEndless = errors.New("program: the run does not come to its end")
+var errEndless = errors.New("program: the run did not finish")
 
 // runner plays a plan.
 type runner interface {
@@ -40,9 +40,9 @@ func play(w runner, latest time.Duration, log io.Writer) RunResult {
 	select {
 	case e = <-ended:
 	case <-alarm.C:
-		e.err = fmt.Errorf("%w: after %v of virtual time it should long have been over; run it with --log to see who waits for what",
+		e.err = fmt.Errorf("%w: still running after %v of virtual time; use --log to see the goroutine stacks",
 			errEndless, latest)
-		tellStacks(log)
+		dumpStacks(log)
 	}
 	r := RunResult{World: e.Outcome, Marks: probe.Coverage()}
 	if e.err != nil {
@@ -51,10 +51,10 @@ func play(w runner, latest time.Duration, log io.Writer) RunResult {
 	return r
 }
 
-// mostStacks bounds the output of tellStacks, in bytes.
-const mostStacks = 4 << 20
+// maxStacks bounds the output of dumpStacks, in bytes.
+const maxStacks = 4 << 20
 
-func tellStacks(log io.Writer) {
-	stacks := make([]byte, mostStacks)
+func dumpStacks(log io.Writer) {
+	stacks := make([]byte, maxStacks)
 	_, _ = log.Write(stacks[:runtime.Stack(stacks, true /* all */)]) // a failing log must not break the run
 }

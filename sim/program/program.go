@@ -23,7 +23,7 @@ import (
 
 // Deps are the dependencies of Run. All fields are required.
 type Deps struct {
-	// Args are the flags -plant and -silent, each followed by names separated by commas.
+	// Args are the flags -mutants and -silent, each followed by names separated by commas.
 	Args []string
 	// Run reads the plan from Plan and writes the history to History. Log receives the logs of
 	// nodes and clients.
@@ -38,9 +38,9 @@ const buffer = 256 << 10
 // process.
 func Run(d Deps) error {
 	flags := flag.NewFlagSet("world", flag.ContinueOnError)
-	plant := flags.String("mutants", "", "mutants that act, with commas between")
-	silent := flags.String("silent", "", "oracles that are switched off")
-	latest := flags.Duration("latest", 0, "virtual time at which a run must have ended; 0: as its plan has it")
+	plant := flags.String("mutants", "", "comma-separated mutants to activate")
+	silent := flags.String("silent", "", "comma-separated oracles to disable")
+	latest := flags.Duration("latest", 0, "virtual time at which a run must have ended; 0 derives it from the plan")
 	if err := flags.Parse(d.Args); err != nil {
 		return err
 	}

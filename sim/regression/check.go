@@ -33,7 +33,7 @@ func (p Plan) HasClaims() bool { return len(p.Mutants)+len(p.Marks) > 0 }
 
 // Check runs the plan once, without its mutants. The verdict must be OK.
 func (p Plan) Check(ctx context.Context, play swarm.Play, opts judge.Options) (Result, error) {
-	opts.SmallIsFine = true
+	opts.AllowSmall = true
 	j, err := play(ctx, p.Plan, opts)
 	if err != nil || j.Verdict == judge.OK {
 		return Result{Attempts: 1}, err
@@ -42,14 +42,14 @@ func (p Plan) Check(ctx context.Context, play swarm.Play, opts judge.Options) (R
 }
 
 func (p Plan) failure(j *judge.Judged) string {
-	run := strings.TrimSpace(swarm.Told(swarm.RunOf(p.Plan.Seed, j), ""))
+	run := strings.TrimSpace(swarm.Describe(swarm.RunOf(p.Plan.Seed, j), ""))
 	return fmt.Sprintf("the verdict is %v instead of ok with --schedule %d\n%s", j.Verdict, p.Plan.Seed, run)
 }
 
 // CheckClaims runs the plan with one schedule seed after the other, until each claim has held often enough or the budget is spent.
 // A run that fails without a mutant has found a bug, and ends the check.
 func (p Plan) CheckClaims(ctx context.Context, play swarm.Play, opts judge.Options, budget Budget) (Result, error) {
-	opts.Mutants, opts.SmallIsFine = p.Mutants, true
+	opts.Mutants, opts.AllowSmall = p.Mutants, true
 	var r Result
 	t := tally{reached: map[string]int{}}
 	for r.Attempts < budget.Attempts {

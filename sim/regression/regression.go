@@ -140,7 +140,7 @@ func (p *Plan) read(words []string) error {
 
 func (p *Plan) reaches(name string) error {
 	if !slices.ContainsFunc(probe.AllCoverage(), func(m probe.Mark) bool { return m.String() == name }) {
-		return fmt.Errorf("%w: there is no mark %q; lockstep-sim marks lists them", ErrExpectation, name)
+		return fmt.Errorf("%w: unknown mark %q; lockstep-sim marks lists them", ErrExpectation, name)
 	}
 	p.Marks = append(p.Marks, name)
 	return nil

@@ -49,7 +49,7 @@ func Guest(t testing.TB) string {
 	if path := os.Getenv("LOCKSTEP_GUEST"); path != "" {
 		return path
 	}
-	// runtime.Caller does not work here: with -trimpath it returns no folder.
+	// runtime.Caller does not work here: with -trimpath it returns no directory.
 	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	require.NoError(t, err)
 	dir, project := t.TempDir(), strings.TrimSpace(string(root))

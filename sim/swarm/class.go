@@ -41,7 +41,7 @@ func ClassOf(verdict judge.Verdict, finds []judge.Finding) Class {
 	return c
 }
 
-// words returns the first words of a text that do not depend on the run.
+// words returns the first words of a string that do not depend on the run.
 func words(text string) string {
 	for _, mark := range []string{"panic: ", "fatal error: "} {
 		if _, after, found := strings.Cut(text, mark); found {
@@ -66,7 +66,8 @@ func (c Class) has(j *judge.Judged) bool {
 
 // Shrink reduces a failing plan as far as it still fails with the same class.
 func Shrink(ctx context.Context, play Play, p plan.Plan, class Class, opts judge.Options, budget plan.Budget) plan.Plan {
-	opts.SmallIsFine, opts.Log, opts.Keep = true, nil, nil
+	opts.AllowSmall = true
+	opts.Log, opts.History = nil, nil
 	return plan.Shrink(ctx, p, func(ctx context.Context, p plan.Plan) bool {
 		if class.Verdict == judge.Nondeterminism {
 			j, _, err := playTwice(ctx, play, p, opts, true)

@@ -18,14 +18,14 @@ type Config struct {
 	Seeds []uint64
 	// Workers is the number of concurrent runs, each on its own core. It must be at least 1.
 	Workers int
-	// Again is n if every n-th run is played a second time, and 0 if none is. Failed runs always
+	// RepeatEvery is n if every n-th run is played a second time, and 0 if none is. Failed runs always
 	// are.
-	Again int
-	// Within is the real time after which no new run begins. 0 means no limit.
-	Within time.Duration
-	// Patience bounds the real time of a run. 0 means no limit. The default is so long that only a
+	RepeatEvery int
+	// TimeLimit is the real time after which no new run begins. 0 means no limit.
+	TimeLimit time.Duration
+	// Timeout bounds the real time of a run. 0 means no limit. The default is so long that only a
 	// program that never finishes exceeds it: a busy machine must not cause failures.
-	Patience time.Duration
+	Timeout time.Duration
 	// Brief limits the output to failures and a progress line every minute.
 	Brief bool
 	// Gates fails a swarm that lacks coverage which almost every swarm of its size has.
@@ -37,13 +37,13 @@ type Config struct {
 	MinRuns int
 	// OptionalMarks are coverage marks that the swarm need not reach, because written plans do.
 	OptionalMarks []string
-	// Dir is the folder for failures, each of which gets a subfolder. If Dir is empty, no files are
+	// Dir is the directory for failures, each of which gets a subdirectory. If Dir is empty, no files are
 	// written.
 	Dir string
-	// Histories is the folder for the histories of all runs. If it is empty, none are kept.
+	// Histories is the directory for the histories of all runs. If it is empty, none are kept.
 	Histories string
-	// Shrunk is the maximum number of failures to shrink, at most one of each class.
-	Shrunk int
+	// MaxShrunk is the maximum number of failures to shrink, at most one of each class.
+	MaxShrunk int
 	// ShrinkRuns and ShrinkFor bound the shrinking of one failure, in runs and in real time. 0
 	// means no limit.
 	ShrinkRuns int
@@ -53,18 +53,18 @@ type Config struct {
 // DefaultConfig returns a configuration with one worker for each core.
 func DefaultConfig(cores int) Config {
 	return Config{
-		Workers: max(cores, 1), Again: 10, Patience: 10 * time.Minute, Gates: true,
-		Dir: "sim-failures", Shrunk: 3, ShrinkRuns: 2000, ShrinkFor: 5 * time.Minute,
+		Workers: max(cores, 1), RepeatEvery: 10, Timeout: 10 * time.Minute, Gates: true,
+		Dir: "sim-failures", MaxShrunk: 3, ShrinkRuns: 2000, ShrinkFor: 5 * time.Minute,
 	}
 }
 
 // Options returns the options with which each run is played and judged.
 func (c Config) Options() judge.Options {
-	return judge.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Patience: c.Patience}
+	return judge.Options{Mutants: c.Mutants, Silent: c.Silent, Steps: c.Steps, Timeout: c.Timeout}
 }
 
 // ErrConfig is wrapped by the errors of Config.Validate.
-var ErrConfig = errors.New("swarm: the configuration makes no sense")
+var ErrConfig = errors.New("swarm: invalid configuration")
 
 // Validate reports every invalid field.
 func (c Config) Validate() error {
@@ -74,11 +74,11 @@ func (c Config) Validate() error {
 			problems = append(problems, fmt.Errorf("%w: "+format, append([]any{ErrConfig}, args...)...))
 		}
 	}
-	refuse(len(c.Seeds) == 0, "there is no seed")
+	refuse(len(c.Seeds) == 0, "no seeds")
 	refuse(c.Workers < 1, "%d workers", c.Workers)
-	refuse(c.Again < 0, "one run in %d is played again", c.Again)
-	refuse(c.Within < 0 || c.Patience < 0 || c.ShrinkFor < 0, "a negative time")
-	refuse(c.Shrunk < 0 || c.ShrinkRuns < 0, "a negative number of runs")
+	refuse(c.RepeatEvery < 0, "RepeatEvery %d is negative", c.RepeatEvery)
+	refuse(c.TimeLimit < 0 || c.Timeout < 0 || c.ShrinkFor < 0, "a negative time")
+	refuse(c.MaxShrunk < 0 || c.ShrinkRuns < 0, "a negative number of runs")
 	return errors.Join(problems...)
 }
 

@@ -54,22 +54,22 @@ type Case struct {
 	Options judge.Options
 }
 
-// lookInto investigates the first failures of each class.
-func (s *swarm) lookInto(ctx context.Context) {
+// investigate investigates the first failures of each class.
+func (s *swarm) investigate(ctx context.Context) {
 	first := s.firstOfEachClass()
 	if s.cfg.Brief && s.cfg.ShrinkRuns > 0 && len(first) > 0 {
 		fmt.Fprintf(s.deps.Out,
-			"\nthe time for playing is over; now each of %d kinds of failure is looked into, which takes some minutes each\n", len(first))
+			"\ntime is up; investigating %d kinds of failure, which takes a few minutes each\n", len(first))
 	}
 	for _, run := range first {
 		if ctx.Err() != nil {
 			return
 		}
 		deps, c := s.deps, Case{
-			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Draw(run.Seed), Class: ClassOf(run.Verdict, run.Finds),
+			Name: fmt.Sprintf("seed-%d", run.Seed), Plan: s.cfg.Draw(run.Seed), Class: ClassOf(run.Verdict, run.Findings),
 			Replay: s.cfg.Command(run.Seed), Options: s.cfg.Options(),
 		}
-		if run.once() { // the run cannot be repeated exactly
+		if run.unrepeatableFailure() { // the run cannot be repeated exactly
 			if s.cfg.ShrinkRuns == 0 {
 				continue
 			}
@@ -80,7 +80,7 @@ func (s *swarm) lookInto(ctx context.Context) {
 			c.Name += "-reproduced"
 			c.Replay = s.cfg.CommandOf(filepath.Join(s.cfg.Dir, c.Name, DrawnFile))
 		}
-		f, err := LookInto(ctx, deps, s.cfg, c)
+		f, err := Investigate(ctx, deps, s.cfg, c)
 		f.Seed = run.Seed
 		if err != nil {
 			fmt.Fprintf(s.deps.Out, "    %v\n", err)
@@ -93,17 +93,17 @@ func (s *swarm) lookInto(ctx context.Context) {
 func (s *swarm) firstOfEachClass() (first []Run) {
 	var seen []Class
 	for _, run := range s.report.Failed() {
-		class := ClassOf(run.Verdict, run.Finds)
-		if class.Verdict.Shrinkable() && len(seen) < s.cfg.Shrunk && !slices.Contains(seen, class) {
+		class := ClassOf(run.Verdict, run.Findings)
+		if class.Verdict.Shrinkable() && len(seen) < s.cfg.MaxShrunk && !slices.Contains(seen, class) {
 			first, seen = append(first, run), append(seen, class)
 		}
 	}
 	return first
 }
 
-// LookInto shrinks a failing plan, plays the result once more, writes the files of the failure, and
+// Investigate shrinks a failing plan, plays the result once more, writes the files of the failure, and
 // returns the failure with its summary. The error reports files that could not be written.
-func LookInto(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, error) {
+func Investigate(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, error) {
 	f := Failure{Class: c.Class, Replay: c.Replay, Decisions: len(c.Plan.Decisions())}
 	small := c.Plan
 	if cfg.ShrinkRuns > 0 {
@@ -112,9 +112,9 @@ func LookInto(ctx context.Context, deps Deps, cfg Config, c Case) (Failure, erro
 	}
 	f.Left = len(small.Decisions())
 	opts := c.Options
-	opts.SmallIsFine = opts.SmallIsFine || f.Left < f.Decisions
+	opts.AllowSmall = opts.AllowSmall || f.Left < f.Decisions
 	var history bytes.Buffer
-	opts.Keep = &history
+	opts.History = &history
 	j, err := deps.Play(ctx, small, opts)
 	if err != nil {
 		return f, err
@@ -143,20 +143,20 @@ func shrink(ctx context.Context, deps Deps, cfg Config, c Case, f *Failure) plan
 	told := deps.Now()
 	budget := plan.Budget{Runs: cfg.ShrinkRuns, Parallel: cfg.Workers, Progress: func(p plan.Progress) {
 		f.Runs = p.Runs
-		if now := deps.Now(); now.Sub(told) >= shrinkTold {
+		if now := deps.Now(); now.Sub(told) >= shrinkProgressInterval {
 			told = now
 			fmt.Fprintf(deps.Out, "    %d decisions left after %d runs\n", p.Decisions, p.Runs)
 		}
 	}}
 	small := Shrink(shrinking, deps.Play, c.Plan, c.Class, c.Options, budget)
 	if shrinking.Err() != nil && ctx.Err() == nil {
-		fmt.Fprintf(deps.Out, "    it might get smaller: %v were over; --shrink-for allows more\n", cfg.ShrinkFor)
+		fmt.Fprintf(deps.Out, "    stopped shrinking after %v; use --shrink-for to allow more time\n", cfg.ShrinkFor)
 	}
 	return small
 }
 
-// shrinkTold is the interval between two progress reports while shrinking.
-const shrinkTold = 5 * time.Second
+// shrinkProgressInterval is the interval between two progress reports while shrinking.
+const shrinkProgressInterval = 5 * time.Second
 
 // String describes the failure.
 func (f Failure) String() string {
@@ -175,9 +175,9 @@ func (f Failure) String() string {
 		smallest := DrawnFile
 		if f.shrunk() {
 			smallest = ShrunkFile
-			fmt.Fprintf(&b, "    what is left:  %s\n", f.Small)
+			fmt.Fprintf(&b, "    shrunk plan:   %s\n", f.Small)
 		}
-		fmt.Fprintf(&b, "    look at it:    %s\n", filepath.Join(f.Dir, PictureFile))
+		fmt.Fprintf(&b, "    timeline:      %s\n", filepath.Join(f.Dir, PictureFile))
 		fmt.Fprintf(&b, "    keep it:       cp %s sim/testdata/plans/WHAT_HAPPENS.plan\n", filepath.Join(f.Dir, smallest))
 	}
 	return b.String()
@@ -205,7 +205,7 @@ func (f Failure) write(deps Deps, drawn, small plan.Plan, history []byte, j *jud
 		err = cmp.Or(err, os.WriteFile(filepath.Join(f.Dir, name), text, 0o644))
 	}
 	if err != nil {
-		return fmt.Errorf("swarm: write the failure down: %w", err)
+		return fmt.Errorf("swarm: save the failure: %w", err)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"lockstep/sim/mutants/catalog"
 )
 
-// The numbers of runs from which on missing coverage counts as a failure. A kind of fault is
+// The minimum numbers of runs for which missing coverage counts as a failure. A kind of fault is
 // injected in at least one of ten runs in which it is possible, so the chance that it never is in
 // two hundred runs is one in a billion. Smaller swarms, such as those of every commit, must not
 // fail by bad luck.
@@ -18,19 +18,19 @@ const (
 	enoughForKinds = 200
 	enoughForShare = 300
 	enoughForMarks = 300
-	// leastShare is the minimum fraction of possible runs in which a kind must be injected.
-	leastShare = 0.05
+	// minShare is the minimum fraction of possible runs in which a kind must be injected.
+	minShare = 0.05
 )
 
-// lacks describes missing coverage. Config.Gates requires what a swarm of this size reaches by
+// missingCoverage describes missing coverage. Config.Gates requires what a swarm of this size reaches by
 // chance, Config.Coverage requires everything.
-func (r *Report) lacks(cfg Config) []string {
+func (r *Report) missingCoverage(cfg Config) []string {
 	var lacks []string
 	say := func(format string, args ...any) { lacks = append(lacks, fmt.Sprintf(format, args...)) }
 	if cfg.Gates {
-		r.fewAmounts(cfg, say)
+		r.checkCounts(cfg, say)
 	}
-	r.fewFaults(cfg, say)
+	r.checkFaults(cfg, say)
 	mixed := cfg.mixed() && !cfg.Limits.Calm
 	missing := slices.DeleteFunc(r.Unreached(), func(mark string) bool { return slices.Contains(cfg.OptionalMarks, mark) })
 	if len(missing) > 0 && (cfg.Coverage || mixed && len(r.Runs) >= enoughForMarks) {
@@ -42,8 +42,8 @@ func (r *Report) lacks(cfg Config) []string {
 	return lacks
 }
 
-// fewAmounts reports the counts that are too low over all runs.
-func (r *Report) fewAmounts(cfg Config, say func(format string, args ...any)) {
+// checkCounts reports the counts that are too low over all runs.
+func (r *Report) checkCounts(cfg Config, say func(format string, args ...any)) {
 	if len(r.Runs) >= enoughForAll && cfg.mixed() {
 		for _, c := range []struct {
 			what  string
@@ -65,13 +65,13 @@ func (r *Report) fewAmounts(cfg Config, say func(format string, args ...any)) {
 		}
 	}
 	if cfg.Limits.Scene == plan.SceneRatesBeyond && (r.Counts.Overlaps == 0 || r.Counts.Stale == 0) {
-		say("with clocks beyond the bound %d validity overlapped and %d late writes were refused: nothing shows that the bound matters",
+		say("with clocks beyond the bound %d validity periods overlapped and %d late writes were refused: nothing shows that the bound matters",
 			r.Counts.Overlaps, r.Counts.Stale)
 	}
 }
 
-// fewFaults reports the kinds of faults that were injected never or too seldom.
-func (r *Report) fewFaults(cfg Config, say func(format string, args ...any)) {
+// checkFaults reports the kinds of faults that were injected never or too seldom.
+func (r *Report) checkFaults(cfg Config, say func(format string, args ...any)) {
 	if cfg.Coverage && len(r.Kinds) == 0 {
 		say("no kind of fault was possible in any run")
 	}
@@ -79,9 +79,9 @@ func (r *Report) fewFaults(cfg Config, say func(format string, args ...any)) {
 		switch {
 		case k.Fired == 0 && (cfg.Coverage && k.Possible > 0 || k.Possible >= enoughForKinds):
 			say("the fault %s never fired, though it was possible in %d runs", k.Kind, k.Possible)
-		case k.Possible >= enoughForShare && k.Share() < leastShare:
+		case k.Possible >= enoughForShare && k.Share() < minShare:
 			say("the fault %s fired in %d of the %d runs in which it was possible, which is less than %.0f %%",
-				k.Kind, k.Fired, k.Possible, 100*leastShare)
+				k.Kind, k.Fired, k.Possible, 100*minShare)
 		}
 	}
 }

@@ -23,12 +23,12 @@ import (
 func TestSeedIsOneExecution(t *testing.T) {
 	recipe := Recipe{Limits: plan.Limits{Duration: 2 * time.Second, MaxClients: 2, MaxRate: 20}}
 	digests := func(seeds []uint64) map[uint64]Digest {
-		r, err := PlayAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, Again: 3},
+		r, err := PlayAll(t.Context(), Config{Recipe: recipe, Seeds: seeds, Workers: 2, RepeatEvery: 3},
 			Deps{Play: simtest.Play(t), Now: clockwork.NewRealClock().Now})
 		require.NoError(t, err)
 		all := map[uint64]Digest{}
 		for _, run := range r.Runs {
-			assert.NotEqual(t, "nondeterminism", run.Verdict.String(), "%v", run.Finds)
+			assert.NotEqual(t, "nondeterminism", run.Verdict.String(), "%v", run.Findings)
 			assert.Positive(t, run.Counts.Operations)
 			all[run.Seed] = run.Digest
 		}
@@ -74,5 +74,5 @@ func TestEndlessRunEnds(t *testing.T) {
 	assert.InDelta(t, 5, o.Virtual.Seconds(), 1)
 	_, says, found := strings.Cut(printed.String(), "\n"+program.ResultWord+" ")
 	require.True(t, found)
-	assert.Contains(t, says, "the run does not come to its end: after 5s of virtual time")
+	assert.Contains(t, says, "the run did not finish: still running after 5s of virtual time")
 }

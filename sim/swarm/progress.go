@@ -11,32 +11,33 @@ import (
 // findingsShown bounds the findings that are printed for a run. The report has all of them.
 const findingsShown = 3
 
-// tellEvery is the interval between the progress lines of a brief swarm.
-const tellEvery = time.Minute
+// progressInterval is the interval between the progress lines of a brief swarm.
+const progressInterval = time.Minute
 
-// tell prints the result of a run. The caller holds mu.
-func (s *swarm) tell(run Run) {
+// printProgress prints the result of a run. The caller holds mu.
+func (s *swarm) printProgress(run Run) {
 	if s.cfg.Brief && run.Verdict == judge.OK {
-		if now := s.deps.Now(); now.Sub(s.told) >= tellEvery {
-			s.told = now
+		if now := s.deps.Now(); now.Sub(s.lastProgress) >= progressInterval {
+			s.lastProgress = now
 			fmt.Fprintf(s.deps.Out, "%6s  %s runs, %s operations, %d failed\n",
-				span(now.Sub(s.began).Round(time.Second)), number(len(s.report.Runs)), number(s.report.Counts.Operations), len(s.report.Failed()))
+				formatDuration(now.Sub(s.began).Round(time.Second)),
+				number(len(s.report.Runs)), number(s.report.Counts.Operations), len(s.report.Failed()))
 		}
 		return
 	}
 	if total := len(s.cfg.Seeds); !s.cfg.Brief {
 		fmt.Fprintf(s.deps.Out, "[%*d/%d] ", len(fmt.Sprint(total)), len(s.report.Runs), total)
 	}
-	fmt.Fprint(s.deps.Out, Told(run, s.cfg.Command(run.Seed)))
+	fmt.Fprint(s.deps.Out, Describe(run, s.cfg.Command(run.Seed)))
 }
 
-// Told describes a run on one line. If the run failed, the first findings and the command that
+// Describe describes a run on one line. If the run failed, the first findings and the command that
 // replays it follow.
-func Told(run Run, replay string) string {
+func Describe(run Run, replay string) string {
 	if run.Verdict == judge.OK {
 		return inOneLine(run) + "\n"
 	}
-	text := inOneLine(run) + "\n" + told(run.Finds)
+	text := inOneLine(run) + "\n" + formatFindings(run.Findings)
 	if replay != "" {
 		text += "    replay it: " + replay + "\n"
 	}
@@ -49,11 +50,11 @@ func inOneLine(run Run) string {
 		twice = "  played twice"
 	}
 	return fmt.Sprintf("seed=%-13d %-12s %-8v %6s ops %3d faults %8s virtual %7s wall%s", run.Seed, run.Digest.short(), run.Verdict,
-		number(run.Counts.Operations), run.Counts.Faults, span(run.Virtual), span(run.Wall), twice)
+		number(run.Counts.Operations), run.Counts.Faults, formatDuration(run.Virtual), formatDuration(run.Wall), twice)
 }
 
-// told returns the first findings, one a line.
-func told(finds []judge.Finding) string {
+// formatFindings returns the first findings, one a line.
+func formatFindings(finds []judge.Finding) string {
 	var b strings.Builder
 	for i, f := range finds {
 		if i == findingsShown {
@@ -65,8 +66,8 @@ func told(finds []judge.Finding) string {
 	return b.String()
 }
 
-// span formats a duration with about three digits.
-func span(d time.Duration) string {
+// formatDuration formats a duration with about three digits.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
 		return d.Round(time.Millisecond).String()

@@ -84,7 +84,7 @@ func TestSpan(t *testing.T) {
 		12 * time.Millisecond: "12ms", 1500 * time.Millisecond: "1.5s", time.Minute: "1m", 80 * time.Second: "1m20s",
 		2 * time.Hour: "2h0m", 125*time.Minute + time.Second: "2h5m",
 	} {
-		assert.Equal(t, want, span(d))
+		assert.Equal(t, want, formatDuration(d))
 	}
 	assert.Equal(t, "1,234,567", number(1234567))
 	assert.Equal(t, "123", number(123))

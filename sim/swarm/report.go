@@ -95,7 +95,7 @@ func newReport(cfg Config) *Report {
 
 // add adds a run to the counts. i is the position of its seed.
 func (r *Report) add(i int, run Run, j *judge.Judged, cfg Config) {
-	run.place = i
+	run.index = i
 	r.Runs = append(r.Runs, run)
 	if run.Twice {
 		r.Twice++
@@ -163,7 +163,7 @@ func tallyOf[T any](of map[string]*T, name string, fresh T) *T {
 func (r *Report) finish(cfg Config, interrupted bool) {
 	r.Interrupted = interrupted
 	r.Kinds, r.Marks, r.Oracles, r.Lacks = nil, nil, nil, nil
-	slices.SortFunc(r.Runs, func(a, b Run) int { return cmp.Compare(a.place, b.place) })
+	slices.SortFunc(r.Runs, func(a, b Run) int { return cmp.Compare(a.index, b.index) })
 	for _, k := range fault.Kinds() {
 		if t := r.kinds[k.Name]; t != nil {
 			r.Kinds = append(r.Kinds, *t)
@@ -176,7 +176,7 @@ func (r *Report) finish(cfg Config, interrupted bool) {
 		r.Oracles = append(r.Oracles, *r.checks[name])
 	}
 	if (cfg.Gates || cfg.Coverage) && !interrupted {
-		r.Lacks = r.lacks(cfg)
+		r.Lacks = r.missingCoverage(cfg)
 	}
 }
 

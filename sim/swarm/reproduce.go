@@ -31,7 +31,7 @@ var errReproduced = errors.New("swarm: reproduced")
 // Deps.Play. It returns the way to play and the plan to play. The way is nil if the
 // failure did not recur.
 func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, plan.Plan) {
-	fmt.Fprintf(s.deps.Out, "\n%v: looking for a play in which it comes back\n", class)
+	fmt.Fprintf(s.deps.Out, "\n%v: trying to reproduce the failure\n", class)
 	if s.deps.Exact != nil {
 		if found, _ := s.firstToFail(ctx, s.deps.Exact, p, class, exactPlays, true); found != nil {
 			return s.deps.Exact, *found
@@ -40,22 +40,22 @@ func (s *swarm) reproduce(ctx context.Context, p plan.Plan, class Class) (Play, 
 	found, plays := s.firstToFail(ctx, s.deps.Play, p, class, fastPlays, false)
 	if found == nil {
 		if ctx.Err() == nil {
-			fmt.Fprintf(s.deps.Out, "    it did not come back; what was recorded of it is kept\n")
+			fmt.Fprintf(s.deps.Out, "    not reproduced; the original history was saved\n")
 		}
 		return nil, p
 	}
-	fmt.Fprintf(s.deps.Out, "    it came back after %d plays, none of which can be repeated exactly\n", plays)
-	return patient(s.deps.Play, class, min(2*plays, fastPlays)), p
+	fmt.Fprintf(s.deps.Out, "    reproduced after %d native runs, which cannot be repeated exactly\n", plays)
+	return retrying(s.deps.Play, class, min(2*plays, fastPlays)), p
 }
 
-// firstToFail plays a plan up to most times and returns the first run that fails in the same way,
+// firstToFail plays a plan up to limit times and returns the first run that fails in the same way,
 // with the number of runs that it took. With reseed, each run has its own seed, except that the
 // first one keeps the plan's.
-func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, most int, reseed bool) (*plan.Plan, int) {
-	found := make([]*plan.Plan, most)
+func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class Class, limit int, reseed bool) (*plan.Plan, int) {
+	found := make([]*plan.Plan, limit)
 	playing, ctx := errgroup.WithContext(ctx)
 	playing.SetLimit(s.cfg.Workers)
-	for i := range most {
+	for i := range limit {
 		playing.Go(func() error {
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -65,7 +65,7 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 				p.Seed += uint64(i)
 			}
 			opts := s.cfg.Options()
-			opts.SmallIsFine = true
+			opts.AllowSmall = true
 			j, err := play(ctx, p, opts)
 			if err != nil || !class.has(j) {
 				return err
@@ -78,19 +78,19 @@ func (s *swarm) firstToFail(ctx context.Context, play Play, p plan.Plan, class C
 	if i := slices.IndexFunc(found, func(p *plan.Plan) bool { return p != nil }); i >= 0 {
 		return found[i], i + 1
 	}
-	return nil, most
+	return nil, limit
 }
 
-// patient returns a Play that plays a plan up to most times, until it fails with class. It keeps
+// retrying returns a Play that plays a plan up to limit times, until it fails with class. It keeps
 // only the last run's history.
-func patient(play Play, class Class, most int) Play {
+func retrying(play Play, class Class, limit int) Play {
 	return func(ctx context.Context, p plan.Plan, opts judge.Options) (*judge.Judged, error) {
-		keep := cmp.Or(opts.Keep, io.Discard)
+		keep := cmp.Or(opts.History, io.Discard)
 		for n := 1; ; n++ {
 			var history bytes.Buffer
-			opts.Keep = &history
+			opts.History = &history
 			j, err := play(ctx, p, opts)
-			if err == nil && !class.has(j) && n < most {
+			if err == nil && !class.has(j) && n < limit {
 				continue
 			}
 			_, kept := keep.Write(history.Bytes())

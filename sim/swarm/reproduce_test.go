@@ -26,7 +26,7 @@ func hunted(t *testing.T, fast, exact *world) (*Report, string, string) {
 	dir := t.TempDir()
 	cfg := Config{
 		Recipe: Recipe{Limits: plan.Limits{Kinds: []string{"crash", "pause"}}, Mutants: []string{"readers-pass-writer"}},
-		Seeds:  SeedsFrom(1, 1), Workers: 2, Dir: dir, Shrunk: 1, ShrinkRuns: 3000,
+		Seeds:  SeedsFrom(1, 1), Workers: 2, Dir: dir, MaxShrunk: 1, ShrinkRuns: 3000,
 	}
 	deps := Deps{Play: fast.play, Now: clockwork.NewRealClock().Now, Out: new(bytes.Buffer)}
 	if exact != nil {
@@ -73,7 +73,7 @@ func TestFailureIsReproducedExactly(t *testing.T) {
 }
 
 // A failure that recurs only in some runs is shrunk by playing each plan several times.
-func TestFailureIsReproducedWithPatience(t *testing.T) {
+func TestFailureIsReproducedWithRetries(t *testing.T) {
 	fast := newWorld(func(j *judge.Judged, play int) {
 		j.Digest = [32]byte{}
 		if play%3 == 1 && crashes(j.Plan) {

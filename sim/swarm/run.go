@@ -11,18 +11,18 @@ import (
 
 // Run is the result of one seed.
 type Run struct {
-	Seed    uint64          `json:"seed"`
-	Digest  Digest          `json:"digest"`
-	Verdict judge.Verdict   `json:"verdict"`
-	Finds   []judge.Finding `json:"findings,omitempty"`
-	Counts  judge.Counts    `json:"counts"`
+	Seed     uint64          `json:"seed"`
+	Digest   Digest          `json:"digest"`
+	Verdict  judge.Verdict   `json:"verdict"`
+	Findings []judge.Finding `json:"findings,omitempty"`
+	Counts   judge.Counts    `json:"counts"`
 	// Virtual is the virtual time that passed in the run, Wall the real time that it took.
 	Virtual time.Duration `json:"virtual_ns"`
 	Wall    time.Duration `json:"wall_ns"`
 	// Twice is set if the seed was played a second time.
 	Twice bool `json:"twice,omitzero"`
-	// place is the position of the seed in the swarm.
-	place int
+	// index is the position of the seed in the swarm.
+	index int
 }
 
 // Digest is the hash of a guest's output.
@@ -43,8 +43,8 @@ func (d Digest) short() string { return fmt.Sprintf("%.12s", d) }
 // MarshalText implements encoding.TextMarshaler.
 func (d Digest) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// once reports whether the run failed and cannot be repeated exactly.
-func (r Run) once() bool {
+// unrepeatableFailure reports whether the run failed and cannot be repeated exactly.
+func (r Run) unrepeatableFailure() bool {
 	return r.Digest == (Digest{}) && r.Verdict.Shrinkable()
 }
 
@@ -56,7 +56,7 @@ func (r Run) Line() string {
 // RunOf summarizes a judged run.
 func RunOf(seed uint64, j *judge.Judged) Run {
 	return Run{
-		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Finds: j.Findings, Counts: j.Counts,
+		Seed: seed, Digest: j.Digest, Verdict: j.Verdict, Findings: j.Findings, Counts: j.Counts,
 		Virtual: j.Result.World.Virtual, Wall: j.Wall,
 	}
 }
@@ -67,7 +67,7 @@ func differ(a, b *judge.Judged) string {
 	if a.Stopped || b.Stopped || a.Digest == (Digest{}) || a.Digest == b.Digest && a.Verdict == b.Verdict {
 		return ""
 	}
-	says := fmt.Sprintf("played twice it came out with digest %s (%v), then %s (%v)",
+	says := fmt.Sprintf("two runs of the same plan differ: digest %s (%v), then %s (%v)",
 		Digest(a.Digest).short(), a.Verdict, Digest(b.Digest).short(), b.Verdict)
 	for i, l := range a.History.Lines {
 		if i >= len(b.History.Lines) {
@@ -81,7 +81,7 @@ func differ(a, b *judge.Judged) string {
 	if len(b.History.Lines) > len(a.History.Lines) {
 		return fmt.Sprintf("%s; the first history ends after event %d", says, len(a.History.Lines))
 	}
-	return says + "; the histories are the same, but not what the guest says of itself"
+	return says + "; the histories are equal, but the guest's results differ"
 }
 
 func printed(line any) string {
@@ -89,9 +89,9 @@ func printed(line any) string {
 	if err != nil {
 		return err.Error()
 	}
-	const most = 300
-	if len(text) > most {
-		text = append(text[:most:most], "..."...)
+	const limit = 300
+	if len(text) > limit {
+		text = append(text[:limit:limit], "..."...)
 	}
 	return string(text)
 }

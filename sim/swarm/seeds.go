@@ -18,7 +18,7 @@ func SeedsFrom(first uint64, n int) []uint64 {
 	return seeds
 }
 
-// SeedsOf derives n seeds from a text, such as a commit hash. Equal texts yield equal seeds.
+// SeedsOf derives n seeds from a string, such as a commit hash. Equal texts yield equal seeds.
 func SeedsOf(text string, n int) []uint64 {
 	sum := sha256.Sum256([]byte(text))
 	r := rand.New(rand.NewChaCha8(sum))

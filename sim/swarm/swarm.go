@@ -26,10 +26,10 @@ type swarm struct {
 	cfg  Config
 	deps Deps
 
-	began  time.Time
-	told   time.Time // time of the last progress line of a brief swarm
-	mu     sync.Mutex
-	report *Report
+	began        time.Time
+	lastProgress time.Time // time of the last progress line of a brief swarm
+	mu           sync.Mutex
+	report       *Report
 }
 
 // PlayAll plays all seeds, then investigates the failures. If ctx ends, PlayAll immediately returns the
@@ -41,7 +41,7 @@ func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 	}
 	deps.Out = cmp.Or(deps.Out, io.Discard)
 	s := &swarm{cfg: cfg, deps: deps, report: newReport(cfg), began: deps.Now()}
-	s.told = s.began
+	s.lastProgress = s.began
 	workers, playing := errgroup.WithContext(ctx)
 	var taken atomic.Int64
 	for range min(s.cfg.Workers, len(s.cfg.Seeds)) {
@@ -61,14 +61,14 @@ func PlayAll(ctx context.Context, cfg Config, deps Deps) (*Report, error) {
 		return s.report, err
 	}
 	if ctx.Err() == nil {
-		s.lookInto(ctx)
+		s.investigate(ctx)
 	}
 	return s.report, nil
 }
 
 // done reports whether the swarm ends before the seed at position i: its time is up, or further runs are not needed.
 func (s *swarm) done(i int) bool {
-	if s.cfg.Within > 0 && s.deps.Now().Sub(s.began) >= s.cfg.Within {
+	if s.cfg.TimeLimit > 0 && s.deps.Now().Sub(s.began) >= s.cfg.TimeLimit {
 		return true
 	}
 	if s.cfg.MinRuns == 0 || i < s.cfg.MinRuns {
@@ -85,10 +85,10 @@ func (s *swarm) done(i int) bool {
 func (s *swarm) seed(ctx context.Context, i int) error {
 	seed := s.cfg.Seeds[i]
 	p := s.cfg.Draw(seed)
-	twice := s.cfg.Again > 0 && i%s.cfg.Again == 0
+	twice := s.cfg.RepeatEvery > 0 && i%s.cfg.RepeatEvery == 0
 	opts := s.cfg.Options()
 	var history bytes.Buffer
-	opts.Keep = &history
+	opts.History = &history
 	j, run, err := PlayOne(ctx, s.deps.Play, seed, p, opts, twice)
 	if err == nil && s.cfg.Histories != "" {
 		file := filepath.Join(s.cfg.Histories, fmt.Sprintf("seed-%d.jsonl", seed))
@@ -100,17 +100,17 @@ func (s *swarm) seed(ctx context.Context, i int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.report.add(i, run, j, s.cfg)
-	s.tell(run)
-	if run.once() {
-		return s.writeDown(run, p, history.Bytes(), j)
+	s.printProgress(run)
+	if run.unrepeatableFailure() {
+		return s.saveFailure(run, p, history.Bytes(), j)
 	}
 	return nil
 }
 
-// writeDown saves a failed run that may never fail again, without shrinking it.
-func (s *swarm) writeDown(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
+// saveFailure saves a failed run that may never fail again, without shrinking it.
+func (s *swarm) saveFailure(run Run, p plan.Plan, history []byte, j *judge.Judged) (err error) {
 	n := len(p.Decisions())
-	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Finds), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
+	f := Failure{Seed: run.Seed, Class: ClassOf(run.Verdict, run.Findings), Replay: s.cfg.Command(run.Seed), Decisions: n, Left: n}
 	if s.deps.Summary != nil {
 		f.Summary = s.deps.Summary(j)
 	}
@@ -145,7 +145,7 @@ func playTwice(ctx context.Context, play Play, p plan.Plan, opts judge.Options, 
 	if j.Stopped || j.Digest == (Digest{}) || !always && j.Verdict == judge.OK {
 		return j, false, nil
 	}
-	opts.Keep, opts.Log = nil, nil
+	opts.History, opts.Log = nil, nil
 	again, err := play(ctx, p, opts)
 	if err != nil {
 		return nil, false, err
@@ -159,7 +159,7 @@ func playTwice(ctx context.Context, play Play, p plan.Plan, opts judge.Options, 
 
 // Each calls work for all items, for at most workers of them at a time, and returns the results in the order of the items. It calls tell
 // with each result, never concurrently. The first error ends the context of all work, and is returned with the results so far.
-func Each[T, R any](ctx context.Context, workers int, items []T, tell func(R), work func(context.Context, T) (R, error)) ([]R, error) {
+func Each[T, R any](ctx context.Context, workers int, items []T, report func(R), work func(context.Context, T) (R, error)) ([]R, error) {
 	done := map[int]R{}
 	var telling sync.Mutex
 	working, ctx := errgroup.WithContext(ctx)
@@ -171,7 +171,7 @@ func Each[T, R any](ctx context.Context, workers int, items []T, tell func(R), w
 				telling.Lock()
 				defer telling.Unlock()
 				done[i] = r
-				tell(r)
+				report(r)
 			}
 			return err
 		})

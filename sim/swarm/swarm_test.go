@@ -72,8 +72,8 @@ func (w *world) play(ctx context.Context, p plan.Plan, opts judge.Options) (*jud
 	if w.comes != nil {
 		w.comes(j, n)
 	}
-	if opts.Keep != nil {
-		_, _ = io.WriteString(opts.Keep, "history\n")
+	if opts.History != nil {
+		_, _ = io.WriteString(opts.History, "history\n")
 	}
 	return j, nil
 }
@@ -98,7 +98,7 @@ func runSwarm(t *testing.T, cfg Config, w *world) (*Report, string) {
 
 func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 	w := newWorld(nil)
-	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 20), Again: 10}, w)
+	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 20), RepeatEvery: 10}, w)
 	require.Len(t, r.Runs, 20)
 	for i, run := range r.Runs {
 		assert.Equal(t, uint64(i+1), run.Seed, "runs come in the order of their seeds")
@@ -123,7 +123,7 @@ func TestEverySeedIsPlayedAndSomeTwice(t *testing.T) {
 
 func TestHistoriesAreKept(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "histories")
-	runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Again: 1, Histories: dir}, newWorld(nil))
+	runSwarm(t, Config{Seeds: SeedsFrom(1, 3), RepeatEvery: 1, Histories: dir}, newWorld(nil))
 	for _, seed := range []string{"1", "2", "3"} {
 		text, err := os.ReadFile(filepath.Join(dir, "seed-"+seed+".jsonl"))
 		require.NoError(t, err)
@@ -136,7 +136,7 @@ func TestDifferentSecondRunIsAFailure(t *testing.T) {
 		j.History.Lines = []history.Line{{Seq: 1, Event: history.Role{Node: "n1", Term: uint64(play)}}}
 		j.Digest[0] = byte(play)
 	})
-	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Again: 1}, w)
+	r, out := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
 	assert.Equal(t, judge.Nondeterminism, worst.Verdict)
 	assert.Len(t, r.Failed(), 3)
@@ -150,7 +150,7 @@ func TestStoppedRunsAreNotCompared(t *testing.T) {
 		j.Digest[0], j.Stopped = byte(play), true
 		fails(j, judge.Crash, judge.Program, "took too long")
 	})
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 1), Again: 1}, w)
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 1), RepeatEvery: 1}, w)
 	worst, _ := r.Worst()
 	assert.Equal(t, judge.Crash, worst.Verdict)
 }
@@ -188,7 +188,7 @@ func TestFailureIsShrunkAndWrittenDown(t *testing.T) {
 	})
 	cfg := Config{
 		Recipe: Recipe{Limits: plan.Limits{Kinds: []string{"pause-leader", "crash"}}},
-		Seeds:  SeedsFrom(1, 3), Dir: dir, Shrunk: 2, ShrinkRuns: 5000,
+		Seeds:  SeedsFrom(1, 3), Dir: dir, MaxShrunk: 2, ShrinkRuns: 5000,
 	}
 	r, out := runSwarm(t, cfg, w)
 	require.Len(t, r.Failed(), 3)
@@ -221,7 +221,7 @@ func TestWhatHasNoDigestIsWrittenDownAsItWas(t *testing.T) {
 			fails(j, judge.Safety, catalog.WIT, "the log says otherwise")
 		}
 	})
-	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Dir: dir, Shrunk: 2, ShrinkRuns: 5000}, w)
+	r, _ := runSwarm(t, Config{Seeds: SeedsFrom(1, 3), Dir: dir, MaxShrunk: 2, ShrinkRuns: 5000}, w)
 	require.Len(t, r.Failures, 1)
 	assert.Equal(t, filepath.Join(dir, "seed-2"), r.Failures[0].Dir)
 	for name, text := range map[string]string{HistoryFile: "history\n", PictureFile: "<html>", SummaryFile: "Once upon a time.\n"} {
@@ -319,7 +319,7 @@ func TestRareFaultFailsTheSwarm(t *testing.T) {
 	r := &Report{Runs: make([]Run, 5), Kinds: []KindTally{
 		{Kind: "rare", Possible: 400, Fired: 19}, {Kind: "often", Possible: 400, Fired: 20}, {Kind: "young", Possible: 50, Fired: 0},
 	}}
-	lacks := r.lacks(Config{})
+	lacks := r.missingCoverage(Config{})
 	require.Len(t, lacks, 1)
 	assert.Contains(t, lacks[0], "the fault rare fired in 19 of the 400 runs")
 }
@@ -354,7 +354,7 @@ func TestPlayThatBreaksEndsTheSwarm(t *testing.T) {
 func TestNoRunBeginsAfterTheTime(t *testing.T) {
 	now := time.Unix(0, 0)
 	w := newWorld(func(*judge.Judged, int) { now = now.Add(time.Second) })
-	r, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, Within: 3 * time.Second},
+	r, err := PlayAll(t.Context(), Config{Seeds: SeedsFrom(1, 50), Workers: 1, TimeLimit: 3 * time.Second},
 		Deps{Now: func() time.Time { return now }, Play: w.play})
 	require.NoError(t, err)
 	assert.Len(t, r.Runs, 3)
@@ -367,7 +367,7 @@ func TestConfigIsRefused(t *testing.T) {
 	require.NoError(t, good.Validate())
 	for name, spoil := range map[string]func(*Config){
 		"no seed": func(c *Config) { c.Seeds = nil }, "no worker": func(c *Config) { c.Workers = 0 },
-		"negative again": func(c *Config) { c.Again = -1 }, "negative time": func(c *Config) { c.Within = -1 },
+		"negative again": func(c *Config) { c.RepeatEvery = -1 }, "negative time": func(c *Config) { c.TimeLimit = -1 },
 		"negative runs": func(c *Config) { c.ShrinkRuns = -1 },
 	} {
 		t.Run(name, func(t *testing.T) {

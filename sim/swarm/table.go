@@ -38,9 +38,9 @@ func (r *Report) writeRuns(b *strings.Builder) {
 	c := r.Counts
 	t := columns{}
 	t.add("seeds", played, "failed", number(len(r.Failed())))
-	t.add("played twice", number(r.Twice), "virtual time", span(r.Virtual))
-	t.add("real time", span(r.Elapsed), "virtual for each real second of a core", fmt.Sprintf("%.0f s", ratio(r.Virtual, r.Wall)))
-	t.add("operations", number(c.Operations), "for each real second of a core", perSecond(c.Operations, r.Wall))
+	t.add("played twice", number(r.Twice), "virtual time", formatDuration(r.Virtual))
+	t.add("real time", formatDuration(r.Elapsed), "virtual time per core-second", fmt.Sprintf("%.0f s", ratio(r.Virtual, r.Wall)))
+	t.add("operations", number(c.Operations), "per core-second", perSecond(c.Operations, r.Wall))
 	t.add("of unknown outcome", number(c.Unknown), "waits", number(c.Waits))
 	t.add("grants", number(c.Grants), "expiries", number(c.Expiries))
 	t.add("leader changes", number(max(c.Leaderships-len(r.Runs), 0)), "events watched", number(c.Watched))
@@ -64,9 +64,9 @@ func (r *Report) writeOracles(b *strings.Builder) {
 	for _, o := range r.Oracles {
 		slowest, seed := "-", "-"
 		if o.Slowest > 0 {
-			slowest, seed = span(o.Slowest), fmt.Sprint(o.SlowestSeed)
+			slowest, seed = formatDuration(o.Slowest), fmt.Sprint(o.SlowestSeed)
 		}
-		t.add(o.Oracle, number(o.Checks), number(o.Findings), span(o.Took), percent(ratio(o.Took, r.Wall)), slowest, seed)
+		t.add(o.Oracle, number(o.Checks), number(o.Findings), formatDuration(o.Took), percent(ratio(o.Took, r.Wall)), slowest, seed)
 	}
 	t.section(b, false, true, true, true, true, true, true)
 }
@@ -77,7 +77,7 @@ func (r *Report) writeMarks(b *strings.Builder) {
 	}
 	missing := r.Unreached()
 	fmt.Fprintf(b, "\nmarks reached: %d of %d\n", len(r.Marks)-len(missing), len(r.Marks))
-	if len(missing) > mostMissing {
+	if len(missing) > maxMissing {
 		b.WriteString("  a few hundred runs reach all; -o json names those that are missing\n")
 		return
 	}
@@ -86,9 +86,9 @@ func (r *Report) writeMarks(b *strings.Builder) {
 	}
 }
 
-// mostMissing bounds how many unreached coverage marks are named. After a few runs most are
+// maxMissing bounds how many unreached coverage marks are named. After a few runs most are
 // unreached, and the list would be too long to read.
-const mostMissing = 15
+const maxMissing = 15
 
 func (r *Report) writeFailed(b *strings.Builder) {
 	dirs := map[uint64]string{}
@@ -97,7 +97,7 @@ func (r *Report) writeFailed(b *strings.Builder) {
 	}
 	t := columns{{"FAILED SEED", "VERDICT", "BY", "WRITTEN DOWN IN"}}
 	for _, run := range r.Failed() {
-		t.add(fmt.Sprint(run.Seed), run.Verdict.String(), strings.Join(Oracles(run.Finds), " "), cmp.Or(dirs[run.Seed], "-"))
+		t.add(fmt.Sprint(run.Seed), run.Verdict.String(), strings.Join(Oracles(run.Findings), " "), cmp.Or(dirs[run.Seed], "-"))
 	}
 	t.section(b, false, false, false, false)
 	b.WriteString("\n")

@@ -39,7 +39,7 @@ func (s *applied) Applied(e *engine.Engine, a *replica.Applied) {
 			Name: s.node.name, As: history.PartApplies, Cluster: s.node.clusterID(), Term: a.Entry.Term, Index: index,
 		})
 	})
-	if s.node.stranger {
+	if s.node.intruder {
 		return
 	}
 	if lag := time.Duration(s.node.lag.Load()); lag > 0 {
@@ -93,7 +93,7 @@ func (w *World) oldMembers(asked *nodes.Node) (names []string) {
 
 // Restored implements replica.Sink.
 func (s *applied) Restored(e *engine.Engine) {
-	if s.gate.Closed() || s.node.stranger {
+	if s.gate.Closed() || s.node.intruder {
 		return
 	}
 	s.node.world.deps.Inside.Restored(s.node.name, e)
@@ -104,7 +104,7 @@ func (s *applied) Restored(e *engine.Engine) {
 
 // stores wraps the stores so that the world sees what the process writes.
 func (s *applied) stores(stores raftwire.Stores) raftwire.Stores {
-	if !s.node.stranger {
+	if !s.node.intruder {
 		stores = s.node.world.deps.Inside.Stores(s.node.name, stores)
 		stores.Log = &leaderLog{stores.Log, s.node}
 	}

@@ -40,7 +40,7 @@ func (n *node) openAudit(g *gate.Gate) *auditLog {
 func (l *auditLog) Applied(e *engine.Engine, a *replica.Applied) {
 	l.Collector.Applied(e, a)
 	n, w := l.node, l.node.world
-	if n.stranger || w.Now() < l.written+auditLinger {
+	if n.intruder || w.Now() < l.written+auditLinger {
 		return
 	}
 	l.batch, l.written = l.Take(l.batch, false /* last */), w.Now()

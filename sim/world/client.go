@@ -54,7 +54,9 @@ func (w *World) StartClient(name string, resume bool) error {
 	c.incarnation++
 	g := gate.New()
 	ctx, cancel := context.WithCancelCause(context.Background())
-	c.gate, c.cancel, c.done = g, cancel, false
+	c.gate = g
+	c.cancel = cancel
+	c.done = false
 	c.orders, c.undelivered = make(chan fault.Order, maxOrders), nil
 	w.deps.Record.Record(history.Process{Name: name, Fate: history.ProcessStarted, Principal: c.principal})
 	cfg := workload.Config{Plan: w.plan, Client: name, Incarnation: int(c.incarnation), Resume: resume}
@@ -96,7 +98,7 @@ func (c *process) run(ctx context.Context, g *gate.Gate, host transport.Network,
 	if err != nil {
 		reason = err.Error()
 	}
-	w.tell(c.name, history.ProcessStopped, reason)
+	w.recordProcess(c.name, history.ProcessStopped, reason)
 	c.end()
 }
 
@@ -114,7 +116,7 @@ func (c *process) open(ctx context.Context, g *gate.Gate, net transport.Network,
 
 // end closes the gates and stops the goroutines behind them. The caller holds world.mu.
 func (c *process) end() {
-	c.vanish()
+	c.kill()
 	cancel := c.cancel
 	c.cancel, c.orders, c.undelivered = nil, nil, nil
 	go cancel(errStopped)

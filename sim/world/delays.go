@@ -10,24 +10,24 @@ import (
 // interleave between runs.
 type delays struct {
 	share int
-	most  time.Duration
+	limit time.Duration
 
 	mu     sync.Mutex
 	chance *rand.Rand
 }
 
 // here sleeps with the configured probability.
-func (d *delays) here() { d.draw(d.share, d.most) }
+func (d *delays) here() { d.draw(d.share, d.limit) }
 
-// draw sleeps for less than most, with a probability of share in a million.
-func (d *delays) draw(share int, most time.Duration) {
-	if share == 0 || most == 0 {
+// draw sleeps for less than limit, with a probability of share in a million.
+func (d *delays) draw(share int, limit time.Duration) {
+	if share == 0 || limit == 0 {
 		return
 	}
 	d.mu.Lock()
 	var wait time.Duration
 	if d.chance.IntN(million) < share {
-		wait = time.Duration(d.chance.Int64N(int64(most)))
+		wait = time.Duration(d.chance.Int64N(int64(limit)))
 	}
 	d.mu.Unlock()
 	if wait > 0 {

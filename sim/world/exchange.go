@@ -78,7 +78,7 @@ func (w *World) Replace(ctx context.Context, name string) error {
 	return err
 }
 
-// Intrude starts a process of a stranger.
+// Intrude starts a process of an intruder.
 func (w *World) Intrude(s fault.Intruder) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -86,14 +86,18 @@ func (w *World) Intrude(s fault.Intruder) error {
 	if err != nil {
 		return err
 	}
-	n.id, n.members, n.lies = s.Name, s.Members, s.Lies
+	n.id = s.Name
+	n.members = s.Members
+	n.stolenKey = s.Lies
 	holds, contents := history.HoldsNothing, disk.Contents{}
 	if s.CopyOf != "" {
 		original, err := w.node(s.CopyOf)
 		if err != nil {
 			return err
 		}
-		n.id, holds, contents = s.CopyOf, history.HoldsCopy, original.disk.Copy()
+		n.id = s.CopyOf
+		holds = history.HoldsCopy
+		contents = original.disk.Copy()
 	}
 	if s.Restored {
 		contents, err = w.restoreAgain(n, s)
@@ -102,7 +106,7 @@ func (w *World) Intrude(s fault.Intruder) error {
 		}
 		holds = history.HoldsOwn
 	}
-	if err := w.net.hosts[s.Name].become(simnet.AsNode(n.id)); err != nil {
+	if err := w.net.hosts[s.Name].setIdentity(simnet.AsNode(n.id)); err != nil {
 		return err
 	}
 	if w.ownCluster(s) {
@@ -113,23 +117,23 @@ func (w *World) Intrude(s fault.Intruder) error {
 	return nil
 }
 
-// ownCluster reports whether a stranger may form a cluster, which it may only do with other
-// strangers.
+// ownCluster reports whether an intruder may form a cluster, which it may only do with other
+// intruders.
 func (w *World) ownCluster(s fault.Intruder) bool {
 	for _, name := range s.Members {
-		if n, err := w.node(name); err != nil || !n.stranger {
+		if n, err := w.node(name); err != nil || !n.intruder {
 			return false
 		}
 	}
 	return len(s.Members) > 0
 }
 
-// Expel ends the process of a stranger.
+// Expel ends the process of an intruder.
 func (w *World) Expel(name string) error { return w.Crash(name, fault.UnsyncedKept) }
 
-// Annex asks a stranger that leads its own cluster to add a node of this cluster.
-func (w *World) Annex(ctx context.Context, stranger, name string) error {
-	return w.ask(ctx, stranger, func(ctx context.Context, leader *nodes.Node) error {
+// Annex asks an intruder that leads its own cluster to add a node of this cluster.
+func (w *World) Annex(ctx context.Context, intruder, name string) error {
+	return w.ask(ctx, intruder, func(ctx context.Context, leader *nodes.Node) error {
 		return leader.Add(ctx, name, w.address(name))
 	})
 }

@@ -38,7 +38,7 @@ func (m *machine) pause(how fault.Pausing) {
 		m.clocks.Suspend()
 		m.suspended = true
 	}
-	m.world.tell(m.name, history.ProcessPaused, "")
+	m.world.recordProcess(m.name, history.ProcessPaused, "")
 }
 
 // resume resumes the process. The caller holds world.mu.
@@ -47,7 +47,7 @@ func (m *machine) resume() {
 		return
 	}
 	m.wake()
-	m.world.tell(m.name, history.ProcessResumed, "")
+	m.world.recordProcess(m.name, history.ProcessResumed, "")
 	m.world.net.tcp.Resume(m.name)
 	m.world.net.udp.Resume(m.name)
 	m.gate.Resume()
@@ -60,9 +60,9 @@ func (m *machine) wake() {
 	}
 }
 
-// vanish ends the process like a kill: none of its later actions has an effect. The caller holds
+// kill ends the process like a kill: none of its later actions has an effect. The caller holds
 // world.mu.
-func (m *machine) vanish() {
+func (m *machine) kill() {
 	m.wake()
 	m.gate.Close()
 	if m.world.plan.Settings.HangUp {

@@ -11,7 +11,7 @@ import (
 )
 
 // errNoLeader means that there is no leader to ask.
-var errNoLeader = errors.New("world: no node is leading")
+var errNoLeader = errors.New("world: no leader")
 
 // AddNonvoter implements fault.Membership.
 func (w *World) AddNonvoter(ctx context.Context, name string) error {
@@ -48,8 +48,8 @@ func (w *World) Promote(ctx context.Context, name string) error {
 // Remove implements fault.Membership.
 func (w *World) Remove(ctx context.Context, name string) error {
 	// The request may come long after its fault, and end a leadership.
-	w.tell(w.operator.name, history.ProcessStarted, "removes "+name)
-	defer w.tell(w.operator.name, history.ProcessStopped, "")
+	w.recordProcess(w.operator.name, history.ProcessStarted, "removes "+name)
+	defer w.recordProcess(w.operator.name, history.ProcessStopped, "")
 	_, err := w.change(ctx, func(ctx context.Context, a *admin.Client) ([]admin.MemberInfo, error) {
 		return a.RemoveMember(ctx, name)
 	})

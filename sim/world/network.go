@@ -29,7 +29,7 @@ type network struct {
 	// mu guards chance, and the values to which worse points.
 	mu     sync.Mutex
 	chance *rand.Rand
-	worse  map[way]*fault.LinkQuality
+	worse  map[direction]*fault.LinkQuality
 }
 
 func (n *network) build(p plan.Plan) (err error) {
@@ -42,7 +42,9 @@ func (n *network) build(p plan.Plan) (err error) {
 	n.udp = datagrams.New(deps(0), udp)
 	n.tcp = simnet.NewWith(deps(1), simnet.Config{Latency: s.Latency, SocketBuffer: socketBuffer(s), TCP: tcpConfig(s)})
 	n.chance = random.New(p.Seed, random.ForNetwork, 2)
-	n.hosts, n.names, n.worse = map[string]*host{}, map[string]string{}, map[way]*fault.LinkQuality{}
+	n.hosts = map[string]*host{}
+	n.names = map[string]string{}
+	n.worse = map[direction]*fault.LinkQuality{}
 	if s.Transport != plan.Plain {
 		n.authority, err = certs.NewAuthority(clusterName, validity())
 	}
@@ -59,24 +61,28 @@ func (w *World) join(name string, who simnet.Identity, clocks *clock.Process) er
 	h.address, h.tcp = at+port, w.net.tcp.Add(simnet.Machine{Name: name, Address: at, Clock: clocks.Ungated()})
 	w.net.hosts[name], w.net.names[at] = h, name
 	for _, other := range append(w.hosts(), name) {
-		for _, one := range []way{{name, other}, {other, name}} {
+		for _, one := range []direction{{name, other}, {other, name}} {
 			w.net.worse[one] = new(fault.LinkQuality)
 			w.setLink(one, fault.LinkQuality{})
 		}
 	}
-	return h.become(who)
+	return h.setIdentity(who)
 }
 
 // Cut implements fault.Network.
-func (w *World) Cut(from, to string) error { return w.setCut(way{from, to}, true, simnet.Links.Cut) }
+func (w *World) Cut(from, to string) error {
+	return w.setCut(direction{from, to}, true, simnet.Links.Cut)
+}
 
 // Join implements fault.Network.
-func (w *World) Join(from, to string) error { return w.setCut(way{from, to}, false, simnet.Links.Join) }
+func (w *World) Join(from, to string) error {
+	return w.setCut(direction{from, to}, false, simnet.Links.Join)
+}
 
-// way is one direction of a link.
-type way struct{ from, to string }
+// direction is one direction of a link.
+type direction struct{ from, to string }
 
-func (w *World) setCut(one way, cut bool, apply func(of simnet.Links, from, to string)) error {
+func (w *World) setCut(one direction, cut bool, apply func(of simnet.Links, from, to string)) error {
 	if err := w.know(one.from, one.to); err != nil {
 		return err
 	}
@@ -92,7 +98,7 @@ func (w *World) setCut(one way, cut bool, apply func(of simnet.Links, from, to s
 func (w *World) apart(a, b string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.cuts[way{a, b}] || w.cuts[way{b, a}]
+	return w.cuts[direction{a, b}] || w.cuts[direction{b, a}]
 }
 
 // SetLink implements fault.Network. It degrades one direction of a link relative to the settings.
@@ -100,11 +106,11 @@ func (w *World) SetLink(from, to string, worse fault.LinkQuality) error {
 	if err := w.know(from, to); err != nil {
 		return err
 	}
-	w.setLink(way{from, to}, worse)
+	w.setLink(direction{from, to}, worse)
 	return nil
 }
 
-func (w *World) setLink(one way, worse fault.LinkQuality) {
+func (w *World) setLink(one direction, worse fault.LinkQuality) {
 	w.net.tcp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoTCP))
 	w.net.udp.SetLink(one.from, one.to, quality(w.plan.Settings, worse, worse.NoUDP))
 	w.net.mu.Lock()

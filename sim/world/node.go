@@ -29,8 +29,8 @@ type node struct {
 	// which they are to form a cluster.
 	id      string
 	members []string
-	// stranger marks a node outside the cluster. lies means that somebody else uses its key.
-	stranger, lies bool
+	// intruder marks a node outside the cluster. stolenKey means that somebody else uses its key.
+	intruder, stolenKey bool
 	// number gives each node its own random streams.
 	number uint64
 	// lag is the time that the engine takes for each entry.
@@ -75,12 +75,14 @@ func (w *World) newNode(name string, number uint64) (*node, error) {
 func (n *node) start() {
 	g := gate.New()
 	n.gate, n.stopping = g, false
-	n.applied, n.takesPart, n.left = 0, false, history.Left{}
+	n.applied = 0
+	n.takesPart = false
+	n.left = history.Left{}
 	n.incarnation++
 	ctx, stop := context.WithCancelCause(context.Background())
 	n.stop = stop
-	n.world.tell(n.name, history.ProcessStarted, "")
-	if n.foreign && !n.stranger {
+	n.world.recordProcess(n.name, history.ProcessStarted, "")
+	if n.foreign && !n.intruder {
 		n.foreign = false
 		n.world.nemesis.Happened(fault.EventOtherDisk, "")
 	}
@@ -90,8 +92,8 @@ func (n *node) start() {
 // run executes one process.
 func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, incarnation uint64) {
 	w := n.world
-	if n.lies {
-		(&liar{node: n, net: net}).lie(ctx)
+	if n.stolenKey {
+		(&impostor{node: n, net: net}).run(ctx)
 		return
 	}
 	halt := func(reason string) {
@@ -106,11 +108,11 @@ func (n *node) run(ctx context.Context, g *gate.Gate, net transport.Network, inc
 	}
 	life, err := n.disk.Open(disk.Process{Pass: pass})
 	if err != nil {
-		halt("the disk cannot be opened: " + err.Error())
+		halt("cannot open the disk: " + err.Error())
 	}
 	process, err := n.build(g, net, life.Stores(), logger, incarnation, halt)
 	if err != nil {
-		halt("the node cannot be made: " + err.Error())
+		halt("cannot create the node: " + err.Error())
 	}
 	if !n.installed(g, process, life) {
 		return
@@ -168,15 +170,15 @@ func (n *node) exit(g *gate.Gate, fate history.ProcessFate, reason string) {
 	n.world.mu.Lock()
 	defer n.world.mu.Unlock()
 	if n.gate == g {
-		n.world.tell(n.name, fate, reason)
+		n.world.recordProcess(n.name, fate, reason)
 		n.end(disk.CrashKeeps)
 	}
 }
 
 // end closes the gates and stops the goroutines behind them. The caller holds world.mu.
 func (n *node) end(unsynced disk.Crash) {
-	n.look()
-	n.vanish()
+	n.refresh()
+	n.kill()
 	n.disk.OnCrash(unsynced)
 	n.disk.Crash()
 	stop := n.stop

@@ -27,7 +27,7 @@ func (w *World) Crash(name string, unsynced fault.Unsynced) error {
 	if err != nil || m.gate == nil {
 		return err
 	}
-	w.tell(name, history.ProcessCrashed, "")
+	w.recordProcess(name, history.ProcessCrashed, "")
 	if n, err := w.node(name); err == nil {
 		n.end(crashes[unsynced])
 	}
@@ -54,7 +54,7 @@ func (w *World) Start(name string) error {
 		if !n.stopping {
 			return nil
 		}
-		w.tell(name, history.ProcessCrashed, "was stopping")
+		w.recordProcess(name, history.ProcessCrashed, "was stopping")
 		n.end(disk.CrashKeeps)
 	}
 	n.start()

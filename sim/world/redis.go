@@ -38,7 +38,7 @@ func (n *node) serveRedis(ctx context.Context, g *gate.Gate, process *nodes.Node
 	}
 	go func() {
 		for socket, err := listener.Accept(); err == nil; socket, err = listener.Accept() {
-			server.Serve(&visitor{Conn: g.Socket(socket, w.delays.here), world: w})
+			server.Serve(&redisConn{Conn: g.Socket(socket, w.delays.here), world: w})
 		}
 	}()
 	later, stop := context.WithCancelCause(context.WithoutCancel(ctx))
@@ -64,14 +64,14 @@ func (c *process) dialRedis(g *gate.Gate) func(context.Context, string) (net.Con
 	}
 }
 
-// visitor is a redis.Conn without TLS. The address of a client stands for its certificate.
-type visitor struct {
+// redisConn is a redis.Conn without TLS. The address of a client stands for its certificate.
+type redisConn struct {
 	net.Conn
 	world          *World
 	reading, ended atomic.Bool
 }
 
-func (v *visitor) Certified() (transport.Peer, error) {
+func (v *redisConn) Certified() (transport.Peer, error) {
 	host, _, _ := strings.Cut(v.RemoteAddr().String(), ":")
 	c, err := v.world.client(v.world.net.names[host])
 	if err != nil {
@@ -80,10 +80,10 @@ func (v *visitor) Certified() (transport.Peer, error) {
 	return transport.Peer{Principal: c.principal, Address: host, Transport: transport.TCP}, nil
 }
 
-func (*visitor) MarkAuthenticated() {}
-func (*visitor) Report(error)       {}
+func (*redisConn) MarkAuthenticated() {}
+func (*redisConn) Report(error)       {}
 
-func (v *visitor) Read(p []byte) (int, error) {
+func (v *redisConn) Read(p []byte) (int, error) {
 	v.reading.Store(true)
 	defer v.reading.Store(false)
 	if v.ended.Load() {
@@ -93,7 +93,7 @@ func (v *visitor) Read(p []byte) (int, error) {
 }
 
 // SetReadDeadline ends all reads at once. Simulated sockets have no deadlines, and the gateway sets one only to end a connection.
-func (v *visitor) SetReadDeadline(time.Time) error {
+func (v *redisConn) SetReadDeadline(time.Time) error {
 	if v.ended.Store(true); v.reading.Load() {
 		return v.Close()
 	}

@@ -30,7 +30,7 @@ func (w *World) Restore(r fault.Restoration) error {
 	}
 	for _, n := range w.nodes {
 		if n.gate != nil {
-			w.tell(n.name, history.ProcessCrashed, "the cluster is restored")
+			w.recordProcess(n.name, history.ProcessCrashed, "the cluster is restored")
 			n.end(disk.CrashKeeps)
 		}
 	}
@@ -38,7 +38,7 @@ func (w *World) Restore(r fault.Restoration) error {
 	if err != nil {
 		return err
 	}
-	first, begun, err := w.begins(one, state, w.addresses(r.Members))
+	first, begun, err := w.newEpochDisk(one, state, w.addresses(r.Members))
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (r rest) Applied(_ *engine.Engine, a *replica.Applied) {
 // Restored implements replica.Sink.
 func (rest) Restored(*engine.Engine) {}
 
-// restoreAgain returns the disk contents with which a stranger begins an epoch from the last backup. The caller holds
+// restoreAgain returns the disk contents with which an intruder begins an epoch from the last backup. The caller holds
 // world.mu.
 func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 	var state epoch.State
@@ -171,13 +171,13 @@ func (w *World) restoreAgain(n *node, s fault.Intruder) (disk.Contents, error) {
 	state.Saved = w.saved
 	members := w.addresses(s.Members)
 	members[n.id] = w.address(n.name)
-	first, _, err := w.begins(n, state, members)
+	first, _, err := w.newEpochDisk(n, state, members)
 	return first, err
 }
 
-// begins returns the disk contents with which a node begins the next epoch. members maps nodes to their addresses. The
+// newEpochDisk returns the disk contents with which a node begins the next epoch. members maps nodes to their addresses. The
 // caller holds world.mu.
-func (w *World) begins(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
+func (w *World) newEpochDisk(n *node, s epoch.State, members map[string]string) (first disk.Contents, begun epoch.Begun, err error) {
 	cfg := epoch.Config{
 		Cluster: clusterName, Node: n.id, Members: members, Now: n.wall(),
 		Rand: random.New(w.plan.Seed, random.ForDisks, offlineDisks+uint64(w.Now())+s.Index),

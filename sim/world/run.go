@@ -12,8 +12,8 @@ import (
 const (
 	// beginWithin bounds the wait for the first leader.
 	beginWithin = 2 * time.Minute
-	// look is the interval at which the world checks whether the run has settled.
-	look = 100 * time.Millisecond
+	// pollInterval is the interval at which the world checks whether the run has settled.
+	pollInterval = 100 * time.Millisecond
 	// spare is the margin of Latest beyond the sum of all waits.
 	spare = time.Minute
 )
@@ -48,13 +48,13 @@ func (w *World) begin(ctx context.Context) error {
 		if w.Now() > beginWithin {
 			return nemesis.ErrNoInitialLeader
 		}
-		if err := w.Wait(ctx, w.Now()+look); err != nil {
+		if err := w.Wait(ctx, w.Now()+pollInterval); err != nil {
 			return err
 		}
 	}
 	for _, n := range w.plan.Settings.Nodes() {
 		if n.Role == plan.Nonvoter {
-			if err := w.adds(ctx, n.Name); err != nil {
+			if err := w.addNode(ctx, n.Name); err != nil {
 				return err
 			}
 		}
@@ -67,13 +67,13 @@ func (w *World) begin(ctx context.Context) error {
 	return nil
 }
 
-// adds adds a node. The operator may first ask one that waits to be added itself.
-func (w *World) adds(ctx context.Context, name string) error {
+// addNode adds a node. The operator may first ask one that waits to be added itself.
+func (w *World) addNode(ctx context.Context, name string) error {
 	joining, cancel := context.WithTimeout(ctx, beginWithin)
 	defer cancel()
 	for {
 		err := w.AddNonvoter(joining, name)
-		if err == nil || w.Wait(joining, w.Now()+look) != nil {
+		if err == nil || w.Wait(joining, w.Now()+pollInterval) != nil {
 			return err
 		}
 	}
@@ -83,22 +83,24 @@ func (w *World) adds(ctx context.Context, name string) error {
 // other clients have been cleared. It gives up after LiveWithin.
 func (w *World) settle(ctx context.Context, o *nemesis.Outcome) error {
 	close(w.healed)
-	for patience := w.Now() + w.plan.Settings.LiveWithin; ; {
+	for deadline := w.Now() + w.plan.Settings.LiveWithin; ; {
 		unfinished, running := o.Core.Unfinished(w.Clients())
-		o.Unfinished, o.Behind, o.Left = unfinished, o.Core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart), w.left(running)
-		if o.Quiet() || w.Now() >= patience {
-			w.tellHowFar()
+		o.Unfinished = unfinished
+		o.Behind = o.Core.Behind(w.Nodes(), w.lastEntry(), w.Leader(), w.apart)
+		o.Left = w.leftovers(running)
+		if o.Quiet() || w.Now() >= deadline {
+			w.recordProgress()
 			return nil
 		}
-		if err := w.Wait(ctx, min(w.Now()+look, patience)); err != nil {
+		if err := w.Wait(ctx, min(w.Now()+pollInterval, deadline)); err != nil {
 			return err
 		}
 	}
 }
 
-// left returns what remains in the leader's state after all clients have stopped. It returns
+// leftovers returns what remains in the leader's state after all clients have stopped. It returns
 // nothing while a client runs, because that client's session is still alive.
-func (w *World) left(running bool) history.Left {
+func (w *World) leftovers(running bool) history.Left {
 	n, err := w.node(w.Leader())
 	if running || err != nil {
 		return history.Left{}
@@ -108,8 +110,8 @@ func (w *World) left(running bool) history.Left {
 	return n.left
 }
 
-// tellHowFar records the progress of each node.
-func (w *World) tellHowFar() {
+// recordProgress records the progress of each node.
+func (w *World) recordProgress() {
 	for _, n := range w.Nodes() {
 		if n.Running && !n.Paused {
 			w.deps.Record.Record(history.Applied{Node: n.Name, Index: n.Applied})

@@ -45,7 +45,7 @@ func limits(s plan.Settings) engine.Limits {
 	}
 }
 
-// HistoryLimits returns the limits of an engine as a history has them.
+// HistoryLimits returns the limits of an engine in the format of histories.
 func HistoryLimits(l engine.Limits) history.Limits {
 	return history.Limits{
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
@@ -60,7 +60,10 @@ func HistoryLimits(l engine.Limits) history.Limits {
 func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	s := w.plan.Settings
 	cfg := nodes.DefaultConfig()
-	cfg.Node, cfg.Cluster, cfg.Epoch, cfg.Version = name, clusterName, firstEpoch, "sim"
+	cfg.Node = name
+	cfg.Cluster = clusterName
+	cfg.Epoch = firstEpoch
+	cfg.Version = "sim"
 	cfg.Listen, cfg.Address = w.address(name), w.address(name)
 	cfg.HeartbeatTimeout = onClock(s.HeartbeatTimeout, rate)
 	cfg.ElectionTimeout = max(onClock(s.ElectionTimeout(), rate), cfg.HeartbeatTimeout)
@@ -72,8 +75,12 @@ func (w *World) nodeConfig(name string, rate int64) nodes.Config {
 	cfg.Limits = limits(s)
 	cfg.Batches.Queue, cfg.Batches.BatchCommands = s.ProposalQueue, s.BatchCommands
 	cfg.Batches.BatchBytes, cfg.Batches.Linger = s.BatchBytes, s.BatchLinger
-	cfg.Rounds.Linger, cfg.Rounds.RetryInterval, cfg.Rounds.Timeout = s.RoundLinger, s.RoundAgain, s.RoundTimeout
-	cfg.Watches.Events, cfg.Watches.Bytes, cfg.Watches.Watches = s.WatchEvents, s.WatchBytes, s.WatchesPerStream
+	cfg.Rounds.Linger = s.RoundLinger
+	cfg.Rounds.RetryInterval = s.RoundAgain
+	cfg.Rounds.Timeout = s.RoundTimeout
+	cfg.Watches.Events = s.WatchEvents
+	cfg.Watches.Bytes = s.WatchBytes
+	cfg.Watches.Watches = s.WatchesPerStream
 	cfg.Shares[share.Connections], cfg.StopTimeout = int64(s.MaxConnections), s.StopTimeout
 	return cfg
 }

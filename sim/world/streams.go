@@ -20,73 +20,73 @@ const breakPause = 500 * time.Microsecond
 
 var errBroken = fmt.Errorf("%w by a fault", transport.ErrReset)
 
-// meddling injects the faults of single streams above any transport. No network can reset or delay one encrypted stream. But
-// the users of streams must bear a reset at any byte, and a stream that a later one overtakes.
-type meddling struct {
+// faultyNetwork injects the faults of single streams above any transport. No network can reset or delay one encrypted stream. But
+// the users of streams must tolerate a reset at any byte, and a stream that a later one overtakes.
+type faultyNetwork struct {
 	transport.Network
 	net  *network
 	host string
 }
 
-func (m *meddling) Listen(address string) (transport.Listener, error) {
+func (m *faultyNetwork) Listen(address string) (transport.Listener, error) {
 	l, err := m.Network.Listen(address)
 	if err != nil {
 		return nil, err
 	}
-	return meddledListener{l, m}, nil
+	return faultyListener{l, m}, nil
 }
 
-func (m *meddling) Dial(ctx context.Context, address string) (transport.Conn, error) {
+func (m *faultyNetwork) Dial(ctx context.Context, address string) (transport.Conn, error) {
 	return m.conn(m.Network.Dial(ctx, address))
 }
 
-func (m *meddling) conn(c transport.Conn, err error) (transport.Conn, error) {
+func (m *faultyNetwork) conn(c transport.Conn, err error) (transport.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
 	peer, _, _ := strings.Cut(c.Peer().Address, ":")
-	return &meddledConn{c, m.net, m.net.worse[way{m.host, m.net.names[peer]}]}, nil
+	return &faultyConn{c, m.net, m.net.worse[direction{m.host, m.net.names[peer]}]}, nil
 }
 
-type meddledListener struct {
+type faultyListener struct {
 	transport.Listener
-	of *meddling
+	of *faultyNetwork
 }
 
-func (l meddledListener) Accept(ctx context.Context) (transport.Conn, error) {
+func (l faultyListener) Accept(ctx context.Context) (transport.Conn, error) {
 	return l.of.conn(l.Listener.Accept(ctx))
 }
 
-type meddledConn struct {
+type faultyConn struct {
 	transport.Conn
 	net   *network
 	worse *fault.LinkQuality // of the way to the peer
 }
 
-func (c *meddledConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
+func (c *faultyConn) OpenStream(ctx context.Context, purpose transport.Purpose) (transport.Stream, error) {
 	return c.stream(c.Conn.OpenStream(ctx, purpose))
 }
 
-func (c *meddledConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
+func (c *faultyConn) AcceptStream(ctx context.Context) (transport.Stream, error) {
 	return c.stream(c.Conn.AcceptStream(ctx))
 }
 
-func (c *meddledConn) stream(s transport.Stream, err error) (transport.Stream, error) {
+func (c *faultyConn) stream(s transport.Stream, err error) (transport.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	if most := c.worse.BulkLag; most > 0 && s.Purpose() == transport.PurposeBulk {
-		s = &lateStream{Stream: s, lag: time.Duration(c.net.chance.Int64N(int64(most)) + 1)}
+	if limit := c.worse.BulkLag; limit > 0 && s.Purpose() == transport.PurposeBulk {
+		s = &lateStream{Stream: s, lag: time.Duration(c.net.chance.Int64N(int64(limit)) + 1)}
 	}
-	return &brittleStream{s, c}, nil
+	return &resettingStream{s, c}, nil
 }
 
-func (c *meddledConn) Park(ready func()) bool { return gate.Park(c.Conn, ready) }
+func (c *faultyConn) Park(ready func()) bool { return gate.Park(c.Conn, ready) }
 
 // breaks draws whether a write breaks its stream, and after how many of its bytes.
-func (c *meddledConn) breaks(size int) (int, bool) {
+func (c *faultyConn) breaks(size int) (int, bool) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if c.worse.Reset == 0 || c.net.chance.IntN(million) >= c.worse.Reset {
@@ -95,15 +95,15 @@ func (c *meddledConn) breaks(size int) (int, bool) {
 	return c.net.chance.IntN(size + 1), true
 }
 
-// brittleStream may be reset in the middle of a write.
-type brittleStream struct {
+// resettingStream may be reset in the middle of a write.
+type resettingStream struct {
 	transport.Stream
-	conn *meddledConn
+	conn *faultyConn
 }
 
-func (s *brittleStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
+func (s *resettingStream) Park(ready func()) bool { return gate.Park(s.Stream, ready) }
 
-func (s *brittleStream) Write(p []byte) (int, error) {
+func (s *resettingStream) Write(p []byte) (int, error) {
 	after, breaks := s.conn.breaks(len(p))
 	if !breaks {
 		return s.Stream.Write(p)

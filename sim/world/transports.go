@@ -34,9 +34,9 @@ type host struct {
 	present     io.Closer
 }
 
-// become sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
+// setIdentity sets the identity of future processes on the machine. Certificates are checked against true time, because runs do not
 // test the effect of wrong wall clocks on certificates.
-func (h *host) become(who simnet.Identity) error {
+func (h *host) setIdentity(who simnet.Identity) error {
 	authority := h.world.net.authority
 	if authority == nil {
 		h.tcp.Become(who)
@@ -60,7 +60,7 @@ func (h *host) become(who simnet.Identity) error {
 
 // enter creates the network of a new process. The caller holds world.mu.
 func (h *host) enter() transport.Network {
-	return &meddling{Network: h.transport(), net: &h.world.net, host: h.tcp.Name()}
+	return &faultyNetwork{Network: h.transport(), net: &h.world.net, host: h.tcp.Name()}
 }
 
 func (h *host) transport() transport.Network {
@@ -79,7 +79,7 @@ func (h *host) transport() transport.Network {
 		choice.Deps{Auth: security, UDP: h.udp.Sockets, TCP: h.tcp.Sockets()},
 	)
 	if err != nil {
-		panic("world: the settings make no transport: " + err.Error()) // the bounds of the settings prevent this
+		panic("world: invalid transport settings: " + err.Error()) // the bounds of the settings prevent this
 	}
 	h.present = net
 	return clock.OnClock(net, h.clocks.Ungated()) // quic-go runs on true time
@@ -112,11 +112,11 @@ func trueWall() time.Time {
 // socketBuffer gives the runs with small windows sockets that often take only a part of a write. They still carry a byte each
 // microsecond over a healthy link.
 func socketBuffer(s plan.Settings) int {
-	const smallWindow, leastBuffer = 16 << 10, 256
+	const smallWindow, minBuffer = 16 << 10, 256
 	if s.StreamWindow > smallWindow {
 		return 4 * s.StreamWindow
 	}
-	return leastBuffer + int((s.Latency + s.Jitter).Microseconds())
+	return minBuffer + int((s.Latency + s.Jitter).Microseconds())
 }
 
 func tcpConfig(s plan.Settings) tcp.Config {

@@ -28,7 +28,7 @@ func (w *World) Nodes() []fault.NodeState {
 	defer w.mu.Unlock()
 	states := make([]fault.NodeState, 0, len(w.nodes))
 	for _, n := range w.nodes {
-		n.look()
+		n.refresh()
 	}
 	for _, n := range w.nodes {
 		voter, member := w.configuration[n.name]
@@ -51,12 +51,12 @@ func (w *World) Clients() []fault.ClientState {
 	return states
 }
 
-// look updates n.last, if the node can answer. The caller holds world.mu.
-func (n *node) look() {
+// refresh updates n.last, if the node can answer. The caller holds world.mu.
+func (n *node) refresh() {
 	n.last.Name, n.last.Applied = n.name, n.applied // a process that starts has applied nothing
 	n.last.Running, n.last.TakesPart = n.gate != nil, n.gate != nil && n.takesPart
 	n.last.Paused = n.gate != nil && n.gate.Paused()
-	if n.process == nil || n.last.Paused || n.stranger {
+	if n.process == nil || n.last.Paused || n.intruder {
 		return
 	}
 	raft, leading := n.process.RaftStatus()

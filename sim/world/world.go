@@ -58,15 +58,15 @@ type World struct {
 	// it from the applied entries, or asks on a goroutine that may never return (World.ask).
 	mu    sync.Mutex
 	nodes []*node
-	// strangers are nodes outside the cluster.
-	strangers []*node
+	// intruders are nodes outside the cluster.
+	intruders []*node
 	clients   []*process
 	// operator changes the members and the access control list.
 	operator *operator
 	// configuration is the latest one that any running node knew.
 	configuration map[string]bool // node -> voter
 	// cuts are the one-way links that are cut.
-	cuts map[way]bool
+	cuts map[direction]bool
 	// backup is the disk with the state from which the last epoch began, and saved when that state was saved.
 	backup disk.Contents
 	saved  time.Time
@@ -84,8 +84,8 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 	w := &World{
 		plan: p, deps: deps,
 		resources: workload.NewGuarded(), healed: make(chan struct{}),
-		delays:        delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, most: p.Settings.DelayMost},
-		configuration: make(map[string]bool), cuts: make(map[way]bool),
+		delays:        delays{chance: random.New(p.Seed, random.ForDelays, 0), share: p.Settings.DelayShare, limit: p.Settings.DelayMost},
+		configuration: make(map[string]bool), cuts: make(map[direction]bool),
 	}
 	w.nemesis = nemesis.New(p, w, deps.Record)
 	probe.Listen(probe.ConfirmAsked, func() { w.nemesis.Happened(fault.EventQuorumCheck, "") })
@@ -108,14 +108,14 @@ func New(p plan.Plan, deps Deps) (*World, error) {
 			made.members = p.Cluster().Voters
 		}
 	}
-	deps.Inside.Know(names)
+	deps.Inside.SetNodes(names)
 	for i, name := range p.Intruders() {
 		made, err := w.newNode(name, uint64(len(w.nodes)+i))
 		if err != nil {
 			return nil, err
 		}
-		made.stranger = true
-		w.strangers = append(w.strangers, made)
+		made.intruder = true
+		w.intruders = append(w.intruders, made)
 	}
 	for i, name := range p.Clients() {
 		made, err := w.newClient(name, fault.PrincipalOf(name, p.Settings.Principals), uint64(i))
@@ -152,7 +152,7 @@ func (w *World) Wait(ctx context.Context, until time.Duration) error {
 }
 
 func (w *World) node(name string) (*node, error) {
-	for _, n := range slices.Concat(w.nodes, w.strangers) {
+	for _, n := range slices.Concat(w.nodes, w.intruders) {
 		if n.name == name {
 			return n, nil
 		}
@@ -171,7 +171,7 @@ func (w *World) client(name string) (*process, error) {
 // hosts returns the names of all machines.
 func (w *World) hosts() []string {
 	var names []string
-	for _, n := range slices.Concat(w.nodes, w.strangers) {
+	for _, n := range slices.Concat(w.nodes, w.intruders) {
 		names = append(names, n.name)
 	}
 	for _, c := range w.clients {
@@ -180,7 +180,7 @@ func (w *World) hosts() []string {
 	return names
 }
 
-// tell records that a process started or ended.
-func (w *World) tell(name string, fate history.ProcessFate, reason string) {
+// recordProcess records that a process started or ended.
+func (w *World) recordProcess(name string, fate history.ProcessFate, reason string) {
 	w.deps.Record.Record(history.Process{Name: name, Fate: fate, Reason: reason})
 }

@@ -1,7 +1,7 @@
 // Package catalog holds the mutants: faults that somebody could make in the code, and
 // that an oracle or a test must catch. Each is a file NAME.patch, which says in plain
 // words what goes wrong, what a run needs for it to show, and who must catch it. Below
-// that stands how the code changes:
+// that comes the change to the code:
 //
 //	--- engine/grant.go Engine.endGrant
 //	 	context
@@ -61,13 +61,13 @@ type Mutant struct {
 	Name string `json:"name"`
 	// Does says what goes wrong.
 	Does string `json:"does"`
-	// Needs is what a run must bring about for the mutant to show.
+	// Needs says what must happen in a run to reveal the mutant.
 	Needs string `json:"needs"`
 	// Caught lists the oracles of which at least one must catch the mutant. It is empty if Test catches what no
 	// oracle can see.
 	Caught []string `json:"caught_by"`
 	// Test names the package and the test that catch a mutant which random runs hardly
-	// ever bring about. Such a mutant is not hunted. It is empty for all others.
+	// ever reveal. Such a mutant is not hunted. It is empty for all others.
 	Test string `json:"test,omitempty"`
 
 	bodies []body
@@ -149,11 +149,11 @@ func parse(name, text string) (Mutant, error) {
 	}
 	for _, oracle := range m.Caught {
 		if !slices.Contains(Oracles(), oracle) {
-			return wrong("%q is no oracle; there are %v", oracle, Oracles())
+			return wrong("unknown oracle %q; want one of %v", oracle, Oracles())
 		}
 	}
 	if m.Does == "" || m.Needs == "" || len(m.Caught) == 0 && m.Test == "" {
-		return wrong("it must say what goes wrong, what it needs, and which oracles or test catch it")
+		return wrong("the header needs a description, a Needs line, and a Caught by or Test line")
 	}
 	for line := range strings.Lines(changes) {
 		if err := m.add(line); err != nil {
@@ -188,7 +188,7 @@ func (m *Mutant) add(line string) error {
 		return nil
 	}
 	if len(m.bodies) == 0 {
-		return fmt.Errorf("%q stands before the first function", line)
+		return fmt.Errorf("%q comes before the first function", line)
 	}
 	last := &m.bodies[len(m.bodies)-1]
 	h := &last.hunks[len(last.hunks)-1]
@@ -203,7 +203,7 @@ func (m *Mutant) add(line string) error {
 	case '+':
 		h.new += line[1:]
 	default:
-		return fmt.Errorf("a line begins with none of space, -, + and @: %q", line)
+		return fmt.Errorf("a line must begin with a space, -, + or @: %q", line)
 	}
 	return nil
 }

@@ -113,7 +113,9 @@ func weave(file string, source []byte, changes []inFile) ([]byte, error) {
 		if f == nil {
 			return nil, fmt.Errorf("%s.patch: %s has no function %s", c.mutant, file, c.function)
 		}
-		begin, open, end := set.Position(f.Pos()).Offset, set.Position(f.Body.Lbrace).Offset+1, set.Position(f.End()).Offset
+		begin := set.Position(f.Pos()).Offset
+		open := set.Position(f.Body.Lbrace).Offset + 1
+		end := set.Position(f.End()).Offset
 		signature := string(source[begin:open])
 		changed, err := c.apply(string(source[begin:end]) + "\n")
 		if err != nil {
@@ -142,9 +144,9 @@ func (b *body) apply(function string) (string, error) {
 	for _, h := range b.hunks {
 		switch n := strings.Count("\n"+function, "\n"+h.old); {
 		case h.old == "" || h.old == h.new:
-			return "", fmt.Errorf("a change of %s has no old text, or leaves everything as it is", b.function)
+			return "", fmt.Errorf("a change of %s has no context or changes nothing", b.function)
 		case n != 1:
-			return "", fmt.Errorf("%s has this text %d times, and not once; adapt the mutant to the code:\n%s", b.function, n, h.old)
+			return "", fmt.Errorf("%s contains this text %d times instead of once; adapt the mutant to the code:\n%s", b.function, n, h.old)
 		}
 		function = strings.TrimPrefix(strings.Replace("\n"+function, "\n"+h.old, "\n"+h.new, 1), "\n")
 	}

@@ -13,10 +13,10 @@ import (
 )
 
 func main() {
-	out := flag.String("out", "bin/mutants", "folder for the changed files and overlay.json")
+	out := flag.String("out", "bin/mutants", "directory for the changed files and overlay.json")
 	runtime := flag.String("runtime", "",
 		"also let waiting for a mutex count as idle in the runtime below this GOROOT, for the native simulator")
-	test := flag.Bool("test", false, "then run the tests that must catch what random runs hardly ever bring about")
+	test := flag.Bool("test", false, "then check that each mutant that names a test is caught by it")
 	flag.Parse()
 	err := run(*out, *runtime)
 	if err == nil && *test {

@@ -10,9 +10,9 @@ import (
 	"lockstep/sim/mutants/catalog"
 )
 
-// asleep matches the line of the runtime's table isIdleInSynctest after which the new lines are
+// idleTableLine matches the line of the runtime's table isIdleInSynctest after which the new lines are
 // inserted.
-var asleep = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
+var idleTableLine = regexp.MustCompile(`(?m)^\twaitReasonSleep: +true,\n`)
 
 // idleMutexes replaces the runtime's table of the states in which a goroutine counts as idle. In
 // the native simulator, time advances when all goroutines are idle. A paused simulated process or a
@@ -24,10 +24,10 @@ func idleMutexes(o catalog.Overlay, goroot, out string) error {
 	if err != nil {
 		return err
 	}
-	at := asleep.FindIndex(source)
+	at := idleTableLine.FindIndex(source)
 	if at == nil {
 		return fmt.Errorf("%s has no line that matches %v: this version of Go keeps its table elsewhere; "+
-			"the simulator works without the native program, more slowly (leave out --native)", file, asleep)
+			"the simulator works without the native program, more slowly (leave out --native)", file, idleTableLine)
 	}
 	more := ""
 	for _, reason := range []string{"SyncMutexLock", "SyncRWMutexRLock", "SyncRWMutexLock", "SyncWaitGroupWait"} {

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 )
 
-var errStub = errors.New("bbolt: not in the simulated world")
+var errStub = errors.New("bbolt: not available in the simulation")
 
 // Options is the type of Open's argument.
 type Options struct{}

@@ -10,5 +10,5 @@ import (
 
 // Preallocate always returns an error.
 func Preallocate(*os.File, int64, bool) error {
-	return errors.New("fileutil: not in the simulated world")
+	return errors.New("fileutil: not available in the simulation")
 }

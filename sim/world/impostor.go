@@ -11,41 +11,41 @@ import (
 	"lockstep/transport"
 )
 
-// lieEvery is the pause between two attempts of a liar, and lieWithin how long it waits for an answer.
+// attackInterval is the pause between two attempts of an impostor, and attackTimeout how long it waits for an answer.
 const (
-	lieEvery  = 50 * time.Millisecond
-	lieWithin = 5 * time.Second
+	attackInterval = 50 * time.Millisecond
+	attackTimeout  = 5 * time.Second
 )
 
-// liar uses the key of a node that is no member.
-type liar struct {
+// impostor uses the key of a node that is not a member.
+type impostor struct {
 	*node
 	net  transport.Network
 	conn transport.Conn
 }
 
-// lie goes from node to node, until ctx ends.
-func (l *liar) lie(ctx context.Context) {
+// run goes from node to node, until ctx ends.
+func (l *impostor) run(ctx context.Context) {
 	for round := 0; ; round++ {
 		for _, target := range l.world.nodes {
-			attempt, cancel := context.WithTimeout(ctx, lieWithin)
-			l.persuade(attempt, target.name, round > 0)
-			l.leave()
+			attempt, cancel := context.WithTimeout(ctx, attackTimeout)
+			l.attack(attempt, target.name, round > 0)
+			l.disconnect()
 			cancel()
 		}
-		if l.world.Wait(ctx, l.world.Now()+lieEvery) != nil {
+		if l.world.Wait(ctx, l.world.Now()+attackInterval) != nil {
 			return
 		}
 	}
 }
 
-// persuade claims to have the newest log, in which only the liar and the other node are members. Then it asks for
+// attack claims to have the newest log, in which only the impostor and the other node are members. Then it asks for
 // what nodes give only to each other. If it threatens, it also claims that the other node's disk has forgotten something,
 // for which a node would halt.
-func (l *liar) persuade(ctx context.Context, target string, threatens bool) {
+func (l *impostor) attack(ctx context.Context, target string, threatens bool) {
 	const newest = math.MaxUint64 / 2
 	peer := lockstepv1.Hello_KIND_PEER
-	who := l.says(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: new(lockstepv1.Introduction)})
+	who := l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: new(lockstepv1.Introduction)})
 	disk := who.GetIntroduction().GetDisk()
 	claim := &lockstepv1.Introduction{
 		Disk: "stolen", ClusterId: who.GetClusterId(), Start: 1, Process: 1, Term: newest, LastTerm: newest, LastIndex: newest,
@@ -57,7 +57,7 @@ func (l *liar) persuade(ctx context.Context, target string, threatens bool) {
 	if threatens {
 		claim.Memory = &lockstepv1.DiskMemory{Disk: disk, Start: newest, Process: 1, Term: newest, Index: newest}
 	}
-	l.says(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: claim})
+	l.sendHello(ctx, target, transport.PurposeHeartbeat, &lockstepv1.Hello{Kind: peer, Introduction: claim})
 	for _, wants := range []struct {
 		as      history.PartsAs
 		purpose transport.Purpose
@@ -68,15 +68,15 @@ func (l *liar) persuade(ctx context.Context, target string, threatens bool) {
 			Kind: lockstepv1.Hello_KIND_RELAY, RelayedPrincipal: l.world.operator.name, RelayedConnection: 1,
 		}},
 	} {
-		if answer := l.says(ctx, target, wants.purpose, wants.hello); answer != nil {
+		if answer := l.sendHello(ctx, target, wants.purpose, wants.hello); answer != nil {
 			l.world.deps.Record.Record(history.Part{Name: l.name, As: wants.as, Cluster: answer.GetClusterId()})
 		}
 	}
 }
 
-// says sends a Hello and returns the answer, or nil if it is a refusal. Nodes close the connection after they have
+// sendHello sends a Hello and returns the answer, or nil if it is a refusal. Nodes close the connection after they have
 // refused a node, so the next Hello gets another one.
-func (l *liar) says(ctx context.Context, target string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
+func (l *impostor) sendHello(ctx context.Context, target string, purpose transport.Purpose, hello *lockstepv1.Hello) *lockstepv1.Welcome {
 	if l.conn == nil {
 		conn, err := l.net.Dial(ctx, l.world.address(target))
 		if err != nil {
@@ -84,18 +84,22 @@ func (l *liar) says(ctx context.Context, target string, purpose transport.Purpos
 		}
 		l.conn = conn
 	}
-	hello.Version, hello.Cluster, hello.Epoch, hello.FromNode, hello.ToNode = peers.Version, clusterName, firstEpoch, l.id, target
+	hello.Version = peers.Version
+	hello.Cluster = clusterName
+	hello.Epoch = firstEpoch
+	hello.FromNode = l.id
+	hello.ToNode = target
 	welcome, err := peers.SayHello(ctx, l.conn, purpose, hello)
 	if err != nil || welcome.GetProblem() != nil {
-		l.leave()
+		l.disconnect()
 		return nil
 	}
 	return welcome
 }
 
-func (l *liar) leave() {
+func (l *impostor) disconnect() {
 	if l.conn != nil {
-		l.conn.Close("no luck here")
+		l.conn.Close("attempt finished")
 		l.conn = nil
 	}
 }

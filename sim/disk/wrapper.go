@@ -1,0 +1,141 @@
+package disk
+
+import (
+	"io"
+
+	"github.com/hashicorp/raft"
+)
+
+// The wrappers guard the stores of a process. After the process has ended, code inside the wrappers gets
+// errEnded, so that it releases its locks and writes nothing. At the wrapper the calling goroutine
+// then ends.
+
+var (
+	_ raft.LogStore          = (*logWrapper)(nil)
+	_ raft.MonotonicLogStore = (*logWrapper)(nil)
+	_ raft.StableStore       = (*stableWrapper)(nil)
+	_ raft.SnapshotStore     = (*snapshotWrapper)(nil)
+	_ raft.SnapshotSink      = (*sinkWrapper)(nil)
+)
+
+// logStore is the log behind a wrapper.
+type logStore interface {
+	raft.LogStore
+	raft.MonotonicLogStore
+}
+
+// through executes a call of the process.
+func through[T any](l *Life, call func() (T, error)) (T, error) {
+	l.check()
+	value, err := call()
+	l.check()
+	return value, err
+}
+
+func (l *Life) do(call func() error) error {
+	l.check()
+	err := call()
+	l.check()
+	return err
+}
+
+type logWrapper struct {
+	life  *Life
+	inner logStore
+}
+
+func (d *logWrapper) IsMonotonic() bool           { return d.inner.IsMonotonic() }
+func (d *logWrapper) FirstIndex() (uint64, error) { return through(d.life, d.inner.FirstIndex) }
+func (d *logWrapper) LastIndex() (uint64, error)  { return through(d.life, d.inner.LastIndex) }
+
+func (d *logWrapper) GetLog(index uint64, e *raft.Log) error {
+	return d.life.do(func() error { return d.inner.GetLog(index, e) })
+}
+
+func (d *logWrapper) StoreLog(e *raft.Log) error {
+	return d.life.do(func() error { return d.inner.StoreLog(e) })
+}
+
+func (d *logWrapper) StoreLogs(entries []*raft.Log) error {
+	return d.life.do(func() error { return d.inner.StoreLogs(entries) })
+}
+
+func (d *logWrapper) DeleteRange(first, last uint64) error {
+	return d.life.do(func() error { return d.inner.DeleteRange(first, last) })
+}
+
+type stableWrapper struct {
+	life  *Life
+	inner raft.StableStore
+}
+
+func (d *stableWrapper) Set(key, value []byte) error {
+	return d.life.do(func() error { return d.inner.Set(key, value) })
+}
+
+func (d *stableWrapper) Get(key []byte) ([]byte, error) {
+	return through(d.life, func() ([]byte, error) { return d.inner.Get(key) })
+}
+
+func (d *stableWrapper) SetUint64(key []byte, value uint64) error {
+	return d.life.do(func() error { return d.inner.SetUint64(key, value) })
+}
+
+func (d *stableWrapper) GetUint64(key []byte) (uint64, error) {
+	return through(d.life, func() (uint64, error) { return d.inner.GetUint64(key) })
+}
+
+type snapshotWrapper struct {
+	life  *Life
+	inner raft.SnapshotStore
+}
+
+func (d *snapshotWrapper) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, trans raft.Transport,
+) (raft.SnapshotSink, error) {
+	return through(d.life, func() (raft.SnapshotSink, error) {
+		sink, err := d.inner.Create(version, index, term, configuration, configurationIndex, trans)
+		if err != nil {
+			return nil, err
+		}
+		return &sinkWrapper{d.life, sink}, nil
+	})
+}
+
+func (d *snapshotWrapper) List() ([]*raft.SnapshotMeta, error) {
+	return through(d.life, d.inner.List)
+}
+
+func (d *snapshotWrapper) Open(id string) (meta *raft.SnapshotMeta, data io.ReadCloser, err error) {
+	d.life.check()
+	meta, data, err = d.inner.Open(id)
+	d.life.check()
+	if err != nil {
+		return nil, nil, err
+	}
+	return meta, &readerWrapper{d.life, data}, nil
+}
+
+type sinkWrapper struct {
+	life  *Life
+	inner raft.SnapshotSink
+}
+
+func (d *sinkWrapper) ID() string    { return d.inner.ID() }
+func (d *sinkWrapper) Close() error  { return d.life.do(d.inner.Close) }
+func (d *sinkWrapper) Cancel() error { return d.life.do(d.inner.Cancel) }
+
+func (d *sinkWrapper) Write(p []byte) (int, error) {
+	return through(d.life, func() (int, error) { return d.inner.Write(p) })
+}
+
+type readerWrapper struct {
+	life  *Life
+	inner io.ReadCloser
+}
+
+func (d *readerWrapper) Close() error { return d.life.do(d.inner.Close) }
+
+func (d *readerWrapper) Read(p []byte) (int, error) {
+	return through(d.life, func() (int, error) { return d.inner.Read(p) })
+}
