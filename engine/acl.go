@@ -14,7 +14,7 @@ import (
 //lockstep:command 21
 type SetACL struct {
 	Request
-	// List has changes in the place of passwords. A password that it does not name stays as it is, so a client that knows
+	// List.Passwords holds changes, and not the full set. A password that it does not name stays as it is, so a client that knows
 	// nothing of passwords neither drops one nor brings one back.
 	List rights.List
 	// Version is the version of the list that the caller has changed.
@@ -151,7 +151,7 @@ func (e *Engine) forbidden(s *session, c Command) Result {
 	case *Cancel, *RevocationSeen, *Shorten, *Leave, *EndSession:
 		return nil
 	default:
-		bug("command %T is no request", c)
+		bug("command %T is not a request", c)
 	}
 	if of.May(verb, path) {
 		return nil
@@ -189,7 +189,7 @@ func (e *Engine) mayWait(s *session, w *waiter) bool {
 }
 
 // review ends the waits of requests whose principals have lost their rights, in log order, as far as
-// the entry's portion allows. Until it reaches a request, settle ends the wait instead of granting it.
+// the entry's budget allows. Until it reaches a request, settle ends the wait instead of granting it.
 func (e *Engine) review() {
 	if e.acl == nil || e.acl.review.next == 0 {
 		return

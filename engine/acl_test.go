@@ -13,7 +13,7 @@ import (
 // granted in the meantime.
 func TestReviewOfRightsTakesSeveralEntries(t *testing.T) {
 	e := New(DefaultConfig(1))
-	e.portions.moves = 64
+	e.budgets.moves = 64
 	sequence := map[SessionID]uint64{}
 	header := func(id SessionID) Request {
 		sequence[id]++

@@ -41,7 +41,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 			return e.refuse(ReasonConversion)
 		}
 	}
-	if refusal := e.unsuited(s, w); refusal != nil {
+	if refusal := e.checkRules(s, w); refusal != nil {
 		return refusal
 	}
 	w.age = e.ageOf(s, c.Owner)
@@ -62,7 +62,7 @@ func (e *Engine) acquire(s *session, c *Acquire) Result {
 	if at >= 0 && c.Wait == NoWait {
 		return e.held(w)
 	}
-	if refusal := e.roomFor(s, w, at >= 0 /* waits */); refusal != nil {
+	if refusal := e.checkCapacity(s, w, at >= 0 /* waits */); refusal != nil {
 		return refusal
 	}
 	if at >= 0 {
@@ -134,9 +134,9 @@ func (e *Engine) reenter(s *session, l *lock, g *grant, want *LockRequest) Resul
 	return e.present(l, g)
 }
 
-// unsuited refuses requests that the state of a lock or the rules of its namespace forbid, whether
+// checkRules refuses requests that the state of a lock or the rules of its namespace forbid, whether
 // or not the lock is free.
-func (e *Engine) unsuited(s *session, w *waiter) Result {
+func (e *Engine) checkRules(s *session, w *waiter) Result {
 	for i := range w.requested {
 		want := &w.requested[i]
 		if l, found := e.findLock(want.Path); found && l.requests() > 0 && l.of != want.Of {
@@ -160,7 +160,7 @@ func (e *Engine) keyOf(w *waiter, wait Waiting) queue.Key {
 	return e.keyFor(w, w.arrival(e.index, e.time, e.lastWaiter+1))
 }
 
-// keyFor computes a key by the present rules.
+// keyFor computes a key by the current rules.
 func (e *Engine) keyFor(w *waiter, a queue.Arrival) queue.Key {
 	r, policy := e.orderOf(w)
 	return policy.Key(a, r.Step, r.Seed)
@@ -206,7 +206,7 @@ func (e *Engine) holderInTheWay(w *waiter) (first *Grant) {
 // for the owners ahead.
 func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 	scheme := e.rulesOf(w.path()).Scheme
-	if scheme == WaitDie && e.metElder(w) {
+	if scheme == WaitDie && e.blockedByOlder(w) {
 		probe.Reached(probe.EngineLetAnElderGoFirst)
 		e.keepAge(s, w.owner, w.age)
 		refusal := e.refuse(ReasonDied)
@@ -220,12 +220,12 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 		return e.answerInstead(&q, nil)
 	}
 	if scheme.detects() {
-		links, sure := e.breakDeadlock(&q, searchAtOnce)
+		links, sure := e.breakDeadlock(&q, searchInline)
 		if _, waits := e.waiting.Get(q.id); !waits {
 			return e.answerInstead(&q, links)
 		}
 		if !sure {
-			e.doubt(s, &q)
+			e.deferCheck(s, &q)
 		}
 	}
 	l, _ := e.findLock(q.path())
@@ -235,7 +235,9 @@ func (e *Engine) wait(s *session, w *waiter, at int, wait Waiting) Result {
 // enqueue starts the wait of a request and assigns its WaiterID.
 func (e *Engine) enqueue(s *session, w *waiter, at int, wait Waiting) {
 	e.lastWaiter++
-	w.id, w.sinceTime, w.deadline = e.lastWaiter, e.time, 0
+	w.id = e.lastWaiter
+	w.sinceTime = e.time
+	w.deadline = 0
 	if wait != WaitForever {
 		w.deadline = logtime.Add(e.time, time.Duration(wait))
 	}

@@ -24,7 +24,7 @@ func (e *Engine) ageOf(s *session, owner OwnerID) uint64 {
 }
 
 // keepAge remembers the age of an owner that had to yield. If a session has too many of them, the one that
-// yielded longest ago starts anew. s must be touched.
+// yielded longest ago starts again. s must be touched.
 func (e *Engine) keepAge(s *session, owner OwnerID, age uint64) {
 	s.forgetAge(owner)
 	if len(s.ages) == AgesKept {

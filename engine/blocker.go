@@ -20,7 +20,7 @@ type blocker struct {
 // yields the holders by token and then the requests ahead; after that the holders below the wanted
 // locks, by path. It omits lock delays, which have no owner and pass by themselves.
 //
-// It takes one look for each item that it visits, and stops when the entry has none left.
+// It spends one search step on each item that it visits, and stops when the entry has none left.
 func (e *Engine) obstacles(w *waiter, yield func(blocker) bool) {
 	s, _ := e.sessions.Get(w.session)
 	for _, p := range w.places {
@@ -46,7 +46,7 @@ func (e *Engine) obstacles(w *waiter, yield func(blocker) bool) {
 
 func (e *Engine) holdersInTheWay(l *lock, w *waiter, m Mode, yield func(blocker) bool) bool {
 	for g := range l.holders.all() {
-		if !e.look() {
+		if !e.spendStep() {
 			return false
 		}
 		own := g.session != 0 && g.session == w.session && g.owner == w.owner
@@ -73,7 +73,7 @@ func (e *Engine) inTheWayOf(l *lock, s *session, w *waiter, m Mode) mode.Set {
 func (e *Engine) aheadInTheWay(l *lock, w *waiter, modes mode.Set, yield func(blocker) bool) bool {
 	for other := range modes.All() {
 		for ahead := range l.line.waiters.InMode(other, w.key) {
-			if !e.look() || !yield(blocker{lock: l, ahead: ahead}) {
+			if !e.spendStep() || !yield(blocker{lock: l, ahead: ahead}) {
 				return false
 			}
 		}
@@ -95,7 +95,7 @@ func (e *Engine) belowInTheWay(w *waiter, want *LockRequest, yield func(blocker)
 		if !within(path, want.Path) {
 			break
 		}
-		if !e.look() {
+		if !e.spendStep() {
 			return false
 		}
 		for g := range l.holders.all() {
@@ -132,8 +132,8 @@ func (o blocker) seniority() seniority {
 	return o.ahead.seniority()
 }
 
-// metElder reports whether a request is blocked by an older owner that prevails over its own.
-func (e *Engine) metElder(w *waiter) bool {
+// blockedByOlder reports whether a request is blocked by an older owner that prevails over its own.
+func (e *Engine) blockedByOlder(w *waiter) bool {
 	met := false
 	e.obstacles(w, func(o blocker) bool {
 		met = o.seniority().compare(w.seniority()) < 0 && e.prevails(o.seniority().session, w.session, o.lock.path)

@@ -125,7 +125,7 @@ func (r *Request) checkHeader() string {
 
 func (c *OpenSession) check() string {
 	if len(c.Outers) > MaxOuters {
-		return fmt.Sprintf("the session runs inside of %d owners, at most %d are allowed", len(c.Outers), MaxOuters)
+		return fmt.Sprintf("the session is nested in %d owners, at most %d are allowed", len(c.Outers), MaxOuters)
 	}
 	return firstOf(
 		checkTTL(c.TTL, c.Grace),
@@ -193,11 +193,11 @@ func (c *Acquire) checkLocks() string {
 func (w *LockRequest) check() string {
 	switch {
 	case !w.Mode.Valid():
-		return fmt.Sprintf("there is no mode %d", uint8(w.Mode))
+		return fmt.Sprintf("unknown mode %d", uint8(w.Mode))
 	case w.Mode != mode.Permit && (w.Permits != 0 || w.Of != 0):
 		return "only a counting lock has permits: ask for it without a mode"
 	case w.Mode == mode.Permit && (w.Permits == 0 || w.Permits > w.Of || w.Of > MaxPermits):
-		return fmt.Sprintf("%d permits of %d are asked for: want at least one, and at most %d in all", w.Permits, w.Of, MaxPermits)
+		return fmt.Sprintf("%d of %d permits requested: want at least one, and at most %d in all", w.Permits, w.Of, MaxPermits)
 	default:
 		return checkPath(w.Path)
 	}
@@ -206,13 +206,13 @@ func (w *LockRequest) check() string {
 func (c *SetRules) check() string {
 	switch {
 	case c.Hierarchy > Unset:
-		return fmt.Sprintf("there is no switch %d", uint8(c.Hierarchy))
+		return fmt.Sprintf("unknown hierarchy setting %d", uint8(c.Hierarchy))
 	case c.Hierarchy == Unset && *c != SetRules{Request: c.Request, Path: c.Path, Hierarchy: Unset}:
-		return "rules are removed and set at once: do one after the other"
+		return "cannot remove and set rules at once: do one after the other"
 	case c.Policy != 0 && !c.Policy.Valid():
-		return fmt.Sprintf("there is no policy %d", uint8(c.Policy))
+		return fmt.Sprintf("unknown policy %d", uint8(c.Policy))
 	case c.Scheme != 0 && !c.Scheme.Valid():
-		return fmt.Sprintf("there is no deadlock scheme %d", uint8(c.Scheme))
+		return fmt.Sprintf("unknown deadlock scheme %d", uint8(c.Scheme))
 	case c.Hierarchy == 0 && c.Policy == 0 && c.Scheme == 0 && c.Step == 0 && c.Seed == 0:
 		return "no rule is given: name at least one"
 	}
@@ -239,7 +239,7 @@ func (c *Convert) check() string {
 	case c.Owner == 0:
 		return "no owner is given"
 	case !c.Mode.Valid() || c.Mode == mode.Permit:
-		return fmt.Sprintf("there is no mode %d to convert to", uint8(c.Mode))
+		return fmt.Sprintf("cannot convert to unknown mode %d", uint8(c.Mode))
 	case c.Token == 0:
 		return "no token is given"
 	}

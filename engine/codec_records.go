@@ -22,14 +22,14 @@ const (
 
 // recordCounts holds the number of records of each kind that follow the header of a snapshot.
 type recordCounts struct {
-	acl                                              bool
-	left, sessions, locks, waiters, doubts, receipts uint64
+	acl                                                     bool
+	left, sessions, locks, waiters, pendingChecks, receipts uint64
 }
 
 func (st *state) recordCounts() recordCounts {
 	return recordCounts{
 		acl: st.acl != nil, left: uint64(st.left.Len()), sessions: uint64(st.sessions.Len()), locks: uint64(st.locks.Len()),
-		waiters: uint64(st.waiting.Len()), doubts: uint64(st.doubts.Len()), receipts: uint64(st.receipts.Len()),
+		waiters: uint64(st.waiting.Len()), pendingChecks: uint64(st.pendingChecks.Len()), receipts: uint64(st.receipts.Len()),
 	}
 }
 
@@ -50,8 +50,8 @@ func (x codec) header(st *state, n *recordCounts) codec {
 		s := &st.deadlocks[i]
 		x = x.position(&s.Position).logTime(&s.Time).uint32(&s.Length).links(&s.Links)
 	}
-	x = x.waiter(&st.doubted.next).waiter(&st.doubted.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
-	return x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.doubts).uint(&n.receipts)
+	x = x.waiter(&st.recheck.next).waiter(&st.recheck.again).waiter(&st.requeued.next).waiter(&st.requeued.again)
+	return x.bool(&n.acl).uint(&n.left).uint(&n.sessions).uint(&n.locks).uint(&n.waiters).uint(&n.pendingChecks).uint(&n.receipts)
 }
 
 func (x codec) allRules(st *state) codec {
@@ -170,7 +170,10 @@ func (x codec) sessionRecord(s *session) codec {
 
 func (x codec) leaseRecord(s *session) codec {
 	if !x.writes() {
-		s.incarnation, s.state, s.client, s.lease = 1, SessionAlive, &Client{Lease: true}, new(lease)
+		s.incarnation = 1
+		s.state = SessionAlive
+		s.client = &Client{Lease: true}
+		s.lease = new(lease)
 	}
 	x = x.hash(&s.secretHash).string(&s.client.Principal).string(&s.client.Label).span(&s.ttl, MaxKeyHold)
 	x = x.position(&s.opened).logTime(&s.openedTime).position(&s.grantsChanged)

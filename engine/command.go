@@ -81,7 +81,7 @@ type OpenSession struct {
 	Grace      time.Duration
 	Principal  string
 	Label      string
-	// Outers names the owners inside of which the session's process runs. Those that do not exist, or belong to
+	// Outers lists the owners in which the session is nested. Those that do not exist, or belong to
 	// another principal, are ignored.
 	Outers []Outer
 }
@@ -216,11 +216,11 @@ type Switch uint8
 
 // The values of a Switch.
 const (
-	AsItIs Switch = 0
-	On     Switch = 1
-	Off    Switch = 2
-	// Unset removes all rules of a path, so that those apply which apply around it. The rules of a
-	// namespace go with those of its locks. No other rule may be named beside it.
+	Unchanged Switch = 0
+	On        Switch = 1
+	Off       Switch = 2
+	// Unset removes the rules of a path, which then inherits them again. For a namespace, it also removes the rules of its
+	// locks. The command must set no other rule.
 	Unset Switch = 3
 )
 
@@ -234,7 +234,7 @@ type Revoke struct {
 	Path  string
 	Token Token
 	Now   bool
-	// Reason is the operator's reason, for people.
+	// Reason is the operator's reason, for humans.
 	Reason string
 }
 

@@ -9,7 +9,7 @@ import (
 	"lockstep/internal/probe"
 )
 
-// convert changes the mode of an existing grant. A mode that the present one covers applies at
+// convert changes the mode of an existing grant. A mode that the current one covers applies at
 // once. Otherwise the request goes ahead of all requests for new grants.
 //
 // Every conversion creates a new token, whether it adds or removes rights. If a weakened grant kept
@@ -80,13 +80,13 @@ func (e *Engine) strengthen(s *session, l *lock, g *grant, c *Convert) Result {
 		refusal.Holder = &holder
 		return refusal
 	}
-	if refusal := e.roomFor(s, w, true /* waits */); refusal != nil {
+	if refusal := e.checkCapacity(s, w, true /* waits */); refusal != nil {
 		return refusal
 	}
 	return e.wait(s, w, at, c.Wait)
 }
 
-// present returns the answer for the present state of the grant.
+// present returns the answer for the current state of the grant.
 func (e *Engine) present(l *lock, g *grant) Result {
 	answer := &Granted{Grant: l.holder(g), Position: e.position()}
 	if g.terms().until != 0 {
@@ -98,7 +98,7 @@ func (e *Engine) present(l *lock, g *grant) Result {
 // upgradeConflict returns the first holder whose conversion waits for grant g to end, while g's own
 // conversion w would wait for that holder; or nil.
 //
-// A holder over which w prevails does not count, as long as the entry has enough looks for all such
+// A holder over which w prevails does not count, as long as the entry has enough search steps for all such
 // holders, because wound asks each of them.
 func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 	id := WaiterID(0)
@@ -108,7 +108,7 @@ func (e *Engine) upgradeConflict(l *lock, g *grant, w *waiter) (first *grant) {
 				break
 			}
 			other, _ := l.holders.get(v.convert)
-			if !e.yields(w.seniority(), blocker{lock: l, grant: other}) || !e.lookFor(looksPerWound) ||
+			if !e.yields(w.seniority(), blocker{lock: l, grant: other}) || !e.spendSteps(stepsPerWound) ||
 				!e.prevails(w.session, other.session, l.path) {
 				first, id = other, v.id
 				break
@@ -185,10 +185,16 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	if next.first == 0 {
 		next.first = g.token
 	}
-	g.mode, g.token, g.floor, g.sinceTime, next.waiter = m, token, ev.Floor, e.time, 0
+	g.mode = m
+	g.token = token
+	g.floor = ev.Floor
+	g.sinceTime = e.time
+	next.waiter = 0
 	if w != nil {
 		next.waiter = w.id
-		ev.Waiter, ev.Sequence, ev.Since = w.id, w.sequence, w.sinceTime
+		ev.Waiter = w.id
+		ev.Sequence = w.sequence
+		ev.Since = w.sinceTime
 	}
 	g.setTerms(next)
 	g.setSince(e.emit(ev))
@@ -199,6 +205,6 @@ func (e *Engine) swap(s *session, l *lock, t Token, m Mode, w *waiter) Token {
 	}
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
-	e.doubtInside(s, g.owner)
+	e.deferNestedChecks(s, g.owner)
 	return token
 }

@@ -107,7 +107,7 @@ func (g *graph) victim(way []int32) (victim int32) {
 		g.nodes[g.edges[k].from].at = int32(i + 1)
 	}
 	furthest := int32(1)
-	var look []int32
+	var stack []int32
 	for _, k := range way {
 		from := g.edges[k].from
 		if n := &g.nodes[from]; n.waiter != nil && furthest <= n.at {
@@ -115,9 +115,9 @@ func (g *graph) victim(way []int32) (victim int32) {
 				victim = from
 			}
 		}
-		for look = append(look, from); len(look) > 0; {
-			at := look[len(look)-1]
-			look = look[:len(look)-1]
+		for stack = append(stack, from); len(stack) > 0; {
+			at := stack[len(stack)-1]
+			stack = stack[:len(stack)-1]
 			for k := g.nodes[at].out; k != 0; k = g.edges[k].nextOut {
 				switch to := &g.nodes[g.edges[k].to]; {
 				case g.edges[k].to == 0:
@@ -126,7 +126,7 @@ func (g *graph) victim(way []int32) (victim int32) {
 					furthest = max(furthest, to.at)
 				case !to.served && !to.seen:
 					to.seen = true
-					look = append(look, g.edges[k].to)
+					stack = append(stack, g.edges[k].to)
 				}
 			}
 		}
@@ -134,8 +134,8 @@ func (g *graph) victim(way []int32) (victim int32) {
 	return victim
 }
 
-// spell describes a cycle, starting with the victim.
-func (g *graph) spell(way []int32, victim int32) (links []Link, length uint32) {
+// describe describes a cycle, starting with the victim.
+func (g *graph) describe(way []int32, victim int32) (links []Link, length uint32) {
 	first := slices.IndexFunc(way, func(k int32) bool { return g.edges[k].from == victim })
 	for _, k := range slices.Concat(way[first:], way[:first]) {
 		if n := &g.nodes[g.edges[k].from]; n.waiter != nil {

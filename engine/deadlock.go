@@ -29,51 +29,51 @@ type Deadlock struct {
 	Length uint32
 }
 
-// search says how many looks a search for a deadlock may take, and what happens if they do not suffice.
+// search says how many search steps a search for a deadlock may take, and what happens if they do not suffice.
 type search uint8
 
 const (
-	// searchAtOnce is for a request that may just have closed a cycle. It takes a glance, and leaves the rest to searchWhole.
-	searchAtOnce search = 1
-	// searchWhole takes a whole portion. Then it refuses the request, whether or not it found a cycle. That breaks
+	// searchInline is for a request that may just have closed a cycle. It has a small budget, and leaves the rest to searchFull.
+	searchInline search = 1
+	// searchFull takes a whole budget. Then it refuses the request, whether or not it found a cycle. That breaks
 	// every cycle that the request may be on.
-	searchWhole search = 2
-	// searchAfterRules takes half a glance. Then the request keeps waiting unless a cycle was found: it has done nothing.
+	searchFull search = 2
+	// searchAfterRules has half the budget of searchInline. Then the request keeps waiting unless a cycle was found: it has done nothing.
 	searchAfterRules search = 3
 )
 
-// glances is the number of glances in a portion of looks.
-const glances = 8
+// inlineSearches is the number of inline searches that fit into an entry's budget.
+const inlineSearches = 8
 
 // breakDeadlock checks whether a request is on a cycle of requests that wait for each other and
 // could not be served even if all other owners released everything. If so, it refuses one of them:
 // the youngest whose refusal alone breaks every cycle through w. links describes one of these
 // cycles, starting with the victim.
 //
-// If the search has not decided and got fewer looks than it may take, breakDeadlock returns sure = false. The request must
+// If the search has not decided and got fewer search steps than it may take, breakDeadlock returns sure = false. The request must
 // then be examined again in a later entry.
 func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) {
-	portion := e.portions.looks
+	budget := e.budgets.searchSteps
 	switch how {
-	case searchAtOnce:
-		if e.limits.NoGlances {
+	case searchInline:
+		if e.limits.DeferSearches {
 			return nil, false
 		}
-		portion /= glances
+		budget /= inlineSearches
 	case searchAfterRules:
-		portion /= 2 * glances
-	case searchWhole:
+		budget /= 2 * inlineSearches
+	case searchFull:
 	}
-	rest := max(0, e.looks-portion)
-	e.looks -= rest
-	enough := e.looks == portion && how != searchAtOnce
+	rest := max(0, e.searchSteps-budget)
+	e.searchSteps -= rest
+	enough := e.searchSteps == budget && how != searchInline
 	if !e.awaited(w) {
-		e.looks += rest
+		e.searchSteps += rest
 		return nil, true
 	}
 	g := e.graphOf(w)
-	whole := e.looks > 0
-	e.looks += rest
+	whole := e.searchSteps > 0
+	e.searchSteps += rest
 	if !whole && !enough {
 		return nil, false
 	}
@@ -87,7 +87,7 @@ func (e *Engine) breakDeadlock(w *waiter, how search) (links []Link, sure bool) 
 		if whole {
 			victim = g.victim(way)
 		}
-		broken.Links, broken.Length = g.spell(way, victim)
+		broken.Links, broken.Length = g.describe(way, victim)
 		probe.Reached(probe.EngineBrokeADeadlock)
 	case whole || how == searchAfterRules:
 		return nil, true
@@ -126,7 +126,7 @@ func (e *Engine) awaitedFor(o Outer) bool {
 			return false
 		}
 		grants++
-		if grants > grantsLookedAt || !e.lookFor(depth(k.path)) {
+		if grants > maxGrantsExamined || !e.spendSteps(depth(k.path)) {
 			return true
 		}
 		l, _ := e.findLock(k.path)
@@ -140,9 +140,9 @@ func (e *Engine) awaitedFor(o Outer) bool {
 	return false
 }
 
-// grantsLookedAt is the number of an owner's grants that awaited examines before it assumes that
+// maxGrantsExamined is the number of an owner's grants that awaited examines before it assumes that
 // another request may wait for one of them.
-const grantsLookedAt = 64
+const maxGrantsExamined = 64
 
 // first returns the first request with an ID of at least from.
 func first(of *cow.Tree[WaiterID, *waiter], from WaiterID) (WaiterID, *waiter, bool) {
@@ -152,10 +152,10 @@ func first(of *cow.Tree[WaiterID, *waiter], from WaiterID) (WaiterID, *waiter, b
 	return 0, nil, false
 }
 
-// lookAgain searches for deadlocks after the owner of w lost a grant that counted at one of w's
+// recheckWaiter searches for deadlocks after the owner of w lost a grant that counted at one of w's
 // places. w may be nil. The grant may have let w skip the queue; without it, w may wait for the
 // requests ahead.
-func (e *Engine) lookAgain(w *waiter) {
+func (e *Engine) recheckWaiter(w *waiter) {
 	if w == nil {
 		return
 	}
@@ -163,8 +163,8 @@ func (e *Engine) lookAgain(w *waiter) {
 	if _, waits := e.waiting.Get(w.id); !waits || !e.fit(s, w) || !e.rulesOf(w.path()).Scheme.detects() {
 		return
 	}
-	if _, sure := e.breakDeadlock(w, searchAtOnce); !sure {
-		e.doubt(s, w)
+	if _, sure := e.breakDeadlock(w, searchInline); !sure {
+		e.deferCheck(s, w)
 	}
 }
 
@@ -192,13 +192,13 @@ func (e *Engine) answerInstead(w *waiter, links []Link) Result {
 func (e *Engine) remember(broken Deadlock) {
 	kept := append(slices.Clone(e.deadlocks), broken) // a view may share the old slice
 	if len(kept) > DeadlocksKept {
-		drop := oldestOfMost(kept)
+		drop := oldestInBusiestNamespace(kept)
 		kept = slices.Delete(kept, drop, drop+1)
 	}
 	e.deadlocks = kept
 }
 
-func oldestOfMost(all []Deadlock) (oldest int) {
+func oldestInBusiestNamespace(all []Deadlock) (oldest int) {
 	most := 0
 	for i := range all {
 		n := 0
@@ -214,7 +214,7 @@ func oldestOfMost(all []Deadlock) (oldest int) {
 	return oldest
 }
 
-// namespace returns that of the lock that the victim waited for.
+// namespace returns the namespace of the lock that the victim waited for.
 func (s *Deadlock) namespace() string {
 	if len(s.Links) == 0 {
 		return ""

@@ -230,7 +230,7 @@ func TestBystandersOfADeadlockWaitOn(t *testing.T) {
 	require.IsType(t, &Queued{}, d.do(last))
 	require.EqualValues(t, n+1, d.e.Counts().Waiters, "one was refused")
 	require.Equal(t, OwnerID(2), d.e.deadlocks[0].Links[0].Owner, "the youngest of the two")
-	require.Less(t, LooksPerEntry-d.e.looks, 30)
+	require.Less(t, SearchStepsPerEntry-d.e.searchSteps, 30)
 }
 
 // chain creates length owners, each of which waits for the lock of the next. The last one waits for
@@ -260,7 +260,7 @@ func (d *desk) ask(session int, requested ...[]LockRequest) []Result {
 }
 
 // Only a request that waits for more others than an entry may examine is refused.
-func TestDeadlockTooLargeToLookAt(t *testing.T) {
+func TestDeadlockTooLargeToSearch(t *testing.T) {
 	const length = 3 * chained
 	d := newDesk(t, 5, SetRules{Scheme: Detect})
 	d.chain(1, "/chain", length)
@@ -288,7 +288,7 @@ func TestDeadlockTooLargeToLookAt(t *testing.T) {
 	require.Len(t, d.e.deadlocks[0].Links, 2)
 }
 
-// If the rest of an entry's portion does not suffice, the next entries continue the search, in the
+// If the rest of an entry's budget does not suffice, the next entries continue the search, in the
 // same way on every replica.
 func TestDeadlocksAreFoundInLaterEntries(t *testing.T) {
 	searchesLong(t)
@@ -331,12 +331,12 @@ func waitsForElders(t *testing.T, e *Engine, id WaiterID) {
 // If rules change in every entry, all waiters are processed again and again. Each of them still
 // gets its turn.
 func TestRulesThatChangeForEverHoldNobodyUp(t *testing.T) {
-	const n = LooksPerEntry + MovesPerEntry
+	const n = SearchStepsPerEntry + MovesPerEntry
 	d, _ := bystanders(t, n)
 	first := d.do(&Acquire{Request: d.header(0), Owner: 3, Path: "/a", Mode: Exclusive, Wait: WaitForever, Priority: MaxPriority}).(*Queued)
 	d.do(&SetRules{Request: d.header(0), Path: "/a", Policy: Priority})
 	for range n * (movesPerRequest + 2) / requeuedLater { // enough for one pass
-		d.now += requeueStep
+		d.now += requeueInterval
 		d.do(&SetRules{Request: d.header(0), Path: "/other", Policy: FIFO})
 	}
 	w, _ := d.e.waiting.Get(first.Waiter)
@@ -372,21 +372,21 @@ func TestDeadlockThatStoodHasOneVictim(t *testing.T) {
 	require.Len(t, d.e.deadlocks, 1)
 }
 
-// Work that exceeds the portions of one entry is done by the next ones, in the same way on every
+// Work that exceeds the budgets of one entry is done by the next ones, in the same way on every
 // replica, including one that was restored in between. In the end nobody waits forever.
-func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
+func TestProp_BudgetsOnlyDeferWork(t *testing.T) {
 	searchesLong(t)
 	putOff := 0
 	for seed := range uint64(160) {
 		rng := rand.New(rand.NewPCG(seed, 77))
 		c := newRandomOwners(t, rng, []Scheme{Detect, WoundWait, WaitDie}[seed%3])
-		small := portions{looks: 48, moves: 24}
+		small := budgets{searchSteps: 48, moves: 24}
 		if seed >= 80 {
-			small = portions{looks: 16 + rng.IntN(32<<rng.IntN(5)), moves: 8 + rng.IntN(57)}
+			small = budgets{searchSteps: 16 + rng.IntN(32<<rng.IntN(5)), moves: 8 + rng.IntN(57)}
 		}
-		c.e.portions = small
+		c.e.budgets = small
 		for step := range 80 {
-			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + searchStep/3}}
+			entry := Entry{Index: c.e.Index() + 1, Term: 1, Batch: Batch{Time: c.e.Time() + searchInterval/3}}
 			for range 1 + rng.IntN(4) {
 				entry.Commands = append(entry.Commands, c.draw(rng))
 			}
@@ -395,7 +395,7 @@ func TestProp_PortionsOnlyPutThingsOff(t *testing.T) {
 					&SetRules{Request: c.request(1), Path: everything, Policy: Policy(1 + rng.IntN(5)), Seed: 1 + rng.Uint64()})
 			}
 			twin := c.twin(c.e.View())
-			twin.e.portions = small
+			twin.e.budgets = small
 			out, same := c.e.Apply(entry), twin.e.Apply(entry)
 			require.Equal(t, out, same, "seed %d step %d", seed, step)
 			require.NoError(t, c.e.CheckInvariants(), "seed %d step %d", seed, step)

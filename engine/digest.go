@@ -4,14 +4,14 @@ import "lockstep/engine/fingerprint"
 
 // Seeds separate the fingerprints of different kinds of records.
 const (
-	seedHeader  = 1
-	seedSession = 2
-	seedLock    = 3
-	seedWaiter  = 4
-	seedACL     = 5
-	seedLeft    = 6
-	seedDoubt   = 7
-	seedReceipt = 8
+	seedHeader       = 1
+	seedSession      = 2
+	seedLock         = 3
+	seedWaiter       = 4
+	seedACL          = 5
+	seedLeft         = 6
+	seedPendingCheck = 7
+	seedReceipt      = 8
 )
 
 // unsettled is the number of changed records at which Apply updates the sum. It bounds the cost of

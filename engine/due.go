@@ -42,7 +42,7 @@ type dueItem struct {
 }
 
 // fireDue ends waits, holds and lock delays whose deadline has passed, in the order of the
-// deadlines, as far as the entry's portions allow.
+// deadlines, as far as the entry's budgets allow.
 func (e *Engine) fireDue() {
 	now := e.time
 	for range e.limits.DuePerEntry {
@@ -70,7 +70,7 @@ func (e *Engine) fireDue() {
 // NextDue returns the earliest pending deadline. Work left over from an earlier entry is due now, or at its next step.
 // NextDue returns false if nothing is pending.
 func (e *Engine) NextDue() (LogTime, bool) {
-	searches := e.doubted.next != 0 || e.doubts.Len() > 0
+	searches := e.recheck.next != 0 || e.pendingChecks.Len() > 0
 	if e.ending.Len() > 0 || e.acl != nil && e.acl.review.next != 0 || e.ready.Len() > 0 {
 		return e.time, true
 	}
@@ -82,7 +82,7 @@ func (e *Engine) NextDue() (LogTime, bool) {
 	if at := e.requeueDue(); e.requeued.next != 0 && (!found || at < due) {
 		due, found = at, true
 	}
-	if at := (e.time/searchStep + 1) * searchStep; searches && (!found || at < due) {
+	if at := (e.time/searchInterval + 1) * searchInterval; searches && (!found || at < due) {
 		due, found = at, true
 	}
 	return due, found

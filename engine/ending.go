@@ -11,7 +11,7 @@ func (e *Engine) endGracefully(s *session, _ *EndSession) Result {
 	return &Done{Position: e.position()}
 }
 
-// endSession ends a session and frees as many of its grants and waiters as the entry's portion
+// endSession ends a session and frees as many of its grants and waiters as the entry's budget
 // allows. Its waiters are not granted anything from now on.
 func (e *Engine) endSession(s *session, ended bool) {
 	s.becomeExpired(ended)
@@ -25,7 +25,7 @@ func (e *Engine) endSession(s *session, ended bool) {
 }
 
 // freePending continues to free what ended sessions hold, in the order of their IDs, as far as the
-// entry's portion allows.
+// entry's budget allows.
 func (e *Engine) freePending() {
 	for e.freeable > 0 && e.moves > 0 {
 		id, _, found := e.ending.Min()

@@ -31,25 +31,25 @@ type Engine struct {
 	fresh []SessionID
 	// carriers holds the waiting requests whose owners, or outer owners, may hold something.
 	carriers cow.Tree[WaiterID, *waiter]
-	// inner holds the waiting requests of sessions inside of other owners, by outer owner.
+	// inner holds the waiting requests of sessions nested in other owners, by outer owner.
 	inner cow.Tree[innerKey, *waiter]
-	// turns holds the doubts in the order in which they are examined.
-	turns cow.Tree[turnKey, struct{}]
+	// checkOrder holds the pending checks in the order in which they are examined.
+	checkOrder cow.Tree[checkKey, struct{}]
 
 	digest digest
 
-	// portions bound the work of an entry. Tests use smaller ones.
-	portions portions
+	// budgets bound the work of an entry. Tests use smaller ones.
+	budgets budgets
 	// Events of the current entry, the number of the command being executed, and what remains of the
-	// entry's portions.
-	events   []Event
-	command  uint32
-	freeable uint32
-	looks    int
-	moves    int
-	// looked holds the looks that the requests of each principal have spent.
-	looked  map[string]int
-	scratch []byte
+	// entry's budgets.
+	events      []Event
+	command     uint32
+	freeable    uint32
+	searchSteps int
+	moves       int
+	// stepsUsed holds the search steps that the requests of each principal have spent.
+	stepsUsed map[string]int
+	scratch   []byte
 	// newcomer is the request being examined, and reached holds the records of its places. dirty
 	// holds the paths of locks with a change that settle has not processed. movers holds the
 	// requests that are now stuck at another place.
@@ -67,18 +67,18 @@ type Engine struct {
 	graph  graph
 	// shrunk holds the leases that have lost a grant or their wait since the last call of endEmptyLeases.
 	shrunk []SessionID
-	// blanks holds empty lock records for reuse, and blankLeases those of leases.
-	blanks      []*lock
-	blankLeases []*session
-	// leasing and compared are room for the commands that an AcquireLease leads to.
+	// freeLocks holds empty lock records for reuse, and freeLeases those of leases.
+	freeLocks  []*lock
+	freeLeases []*session
+	// leasing and compared are reusable buffers for the commands that an AcquireLease leads to.
 	leasing  Acquire
 	compared AcquireLease
 	// lastFound caches the last lookups in the tree of locks; see findLock.
 	lastFound lookups
 }
 
-// portions holds the number of looks and moves that an entry may spend.
-type portions struct{ looks, moves int }
+// budgets holds the number of search steps and moves that an entry may spend.
+type budgets struct{ searchSteps, moves int }
 
 // New returns an engine without sessions or locks. It panics if the Config is invalid, because a
 // program must validate its configuration first.
@@ -92,19 +92,19 @@ func New(cfg Config) *Engine {
 func newEngine(st state) *Engine {
 	return &Engine{
 		state:         st,
-		portions:      portions{looks: LooksPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
+		budgets:       budgets{searchSteps: SearchStepsPerEntry, moves: int(cmp.Or(st.limits.Moves, MovesPerEntry))},
 		generation:    1,
 		bySecret:      make(map[[32]byte]SessionID),
 		leaseBySecret: make(map[[32]byte]SessionID),
 		receiptByHash: make(map[[32]byte]uint64),
 		users:         make(map[string]*user),
-		looked:        make(map[string]int),
+		stepsUsed:     make(map[string]int),
 		due:           cow.New[dueKey, dueItem](dueKey.compare),
 		ending:        cow.New[SessionID, struct{}](cmp.Compare[SessionID]),
 		ready:         cow.New[queue.Key, *waiter](queue.Key.Compare),
 		carriers:      cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
 		inner:         cow.New[innerKey, *waiter](innerKey.compare),
-		turns:         cow.New[turnKey, struct{}](turnKey.compare),
+		checkOrder:    cow.New[checkKey, struct{}](checkKey.compare),
 	}
 }
 
@@ -130,8 +130,10 @@ func (e *Engine) Apply(entry Entry) Outcome {
 		e.events = make([]Event, 0, len(entry.Commands)+1)
 	}
 	e.events = e.events[:0]
-	e.freeable, e.looks, e.moves = e.limits.FreedPerEntry, e.portions.looks, e.portions.moves
-	clear(e.looked)
+	e.freeable = e.limits.FreedPerEntry
+	e.searchSteps = e.budgets.searchSteps
+	e.moves = e.budgets.moves
+	clear(e.stepsUsed)
 
 	e.catchUp(before)
 	var results []Result
@@ -151,15 +153,15 @@ func (e *Engine) catchUp(before LogTime) {
 	if e.acl != nil && e.acl.review.next != 0 {
 		e.step(e.review)
 	}
-	e.searchMore(before) // it has portions of looks of its own
+	e.searchMore(before) // it has budgets of search steps of its own
 	e.endEmptyLeases()
 	e.forgetReceipts()
 }
 
 // step runs one step of an entry. The step has the moves that the steps before it have left, and at least an eighth of the
-// portion. So no step can starve another, and none needs to know the others.
+// budget. So no step can starve another, and none needs to know the others.
 func (e *Engine) step(run func()) {
-	e.moves = max(e.moves, e.portions.moves/8)
+	e.moves = max(e.moves, e.budgets.moves/8)
 	run()
 }
 

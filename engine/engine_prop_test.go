@@ -77,7 +77,7 @@ func neverHappened(happened map[string]int) (missing []string) {
 // noDeadlockStands checks that no waiters are deadlocked under rules that detect deadlocks. It
 // examines all waiters at once, unless a search is left for a later entry.
 func noDeadlockStands(t require.TestingT, e *Engine) {
-	if e.doubts.Len() > 0 {
+	if e.pendingChecks.Len() > 0 {
 		return
 	}
 	for _, w := range e.waiting.All() {
@@ -85,7 +85,7 @@ func noDeadlockStands(t require.TestingT, e *Engine) {
 			continue
 		}
 		newest := true
-		e.looks = LooksPerEntry
+		e.searchSteps = SearchStepsPerEntry
 		g := e.graphOf(w)
 		g.serve()
 		cycle := g.cycle(true)
@@ -196,7 +196,7 @@ func unplaced(t require.TestingT, out Outcome) (lines []string) {
 }
 
 // The way in which the proposer splits commands into entries makes no difference, as long as no
-// portion runs out.
+// budget runs out.
 func TestProp_BatchingChangesNothing(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()

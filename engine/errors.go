@@ -18,15 +18,15 @@ var (
 
 	// ErrCorrupt is returned by DecodeBatch and Restore for bytes that no engine wrote. The node
 	// must stop: its log or snapshot is damaged.
-	ErrCorrupt = errors.New("engine: damaged bytes")
+	ErrCorrupt = errors.New("engine: corrupt data")
 
 	// ErrEpoch is returned by Restore if the snapshot's epoch differs from the configured one, and by
-	// Renew for an epoch that cannot follow the present one.
-	ErrEpoch = errors.New("engine: the epoch does not fit")
+	// Renew for an epoch that cannot follow the current one.
+	ErrEpoch = errors.New("engine: epoch mismatch")
 
 	// ErrLimits is returned by Restore if the snapshot was written under limits that differ from
 	// the configured ones. Replicas with different limits would diverge.
-	ErrLimits = errors.New("engine: snapshot written under other limits")
+	ErrLimits = errors.New("engine: snapshot written with different limits")
 
 	// ErrPath is returned by CheckPath, wrapped with the reason.
 	ErrPath = errors.New("engine: the path is not valid")

@@ -73,7 +73,7 @@ type Event struct {
 type Client struct {
 	// Principal comes from the client's certificate. Label is what the client says about itself.
 	Principal, Label string
-	// Lease is set if the client has a lease in the place of a session.
+	// Lease is set if the client has a lease instead of a session.
 	Lease bool
 }
 

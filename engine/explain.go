@@ -8,8 +8,8 @@ import (
 const (
 	// MaxObstacles is the number of blockers that Explain reports for one request.
 	MaxObstacles = 8
-	// maxLooks is the number of locks below a wanted lock that are searched for lock delays.
-	maxLooks = 1000
+	// maxLocksExamined is the number of locks below a wanted lock that are searched for lock delays.
+	maxLocksExamined = 1000
 )
 
 // Explained is a waiting request with the reasons why it waits.
@@ -18,7 +18,7 @@ type Explained struct {
 	By     []InTheWay
 	// More is set if By is incomplete.
 	More bool
-	// Hidden is set if more is in the way, which the reader may not see; see Sight.
+	// Hidden is set if there are further blockers that the reader may not see; see FilteredView.
 	Hidden bool
 }
 
@@ -39,20 +39,20 @@ type InTheWay struct {
 }
 
 // Explain reports why the first requests for a lock wait, in the order in which they will be
-// served. It returns at most most of them.
-func (st *state) Explain(path string, most int) []Explained {
-	e := Engine{state: *st, looks: LooksPerEntry} // searching updates lastFound and spends looks
-	return e.explainAll(path, most)
+// served. It returns at most limit of them.
+func (st *state) Explain(path string, limit int) []Explained {
+	e := Engine{state: *st, searchSteps: SearchStepsPerEntry} // searching updates lastFound and spends search steps
+	return e.explainAll(path, limit)
 }
 
-func (e *Engine) explainAll(path string, most int) (all []Explained) {
+func (e *Engine) explainAll(path string, limit int) (all []Explained) {
 	l, found := e.locks.Get(path)
 	if !found || l.line == nil {
 		return nil
 	}
 	ahead := 0
 	for _, w := range l.line.waiters.All() {
-		if len(all) == most || !e.look() {
+		if len(all) == limit || !e.spendStep() {
 			break
 		}
 		if w.wanted(path) != nil {
@@ -166,10 +166,10 @@ func (e *Engine) lockDelaysInTheWay(w *waiter, tell func(InTheWay) bool) {
 		if !e.rulesOf(want.Path).Hierarchy {
 			continue
 		}
-		looks := 0
+		searchSteps := 0
 		for path, l := range e.locks.From(want.Path + "/") {
-			looks++
-			if looks > maxLooks || !within(path, want.Path) || !at(l, 0, want.Mode, true) {
+			searchSteps++
+			if searchSteps > maxLocksExamined || !within(path, want.Path) || !at(l, 0, want.Mode, true) {
 				break
 			}
 		}

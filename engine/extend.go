@@ -7,7 +7,7 @@ import (
 	"lockstep/engine/rights"
 )
 
-// Extend lets the hold of the grant with Token end after Hold from now on, unless the grant may last longer already. Token
+// Extend moves the end of the grant with Token to Hold from now, unless it already ends later. Token
 // may also be one that the grant had before a conversion. The answer is Granted.
 //
 // A hold never becomes shorter. So whatever a client has heard about its end stays safe, in whichever order requests and
@@ -40,7 +40,7 @@ func (e *Engine) extend(s *session, c *Extend) Result {
 	return e.present(e.prolong(s, l, g, c.Hold))
 }
 
-// prolong lets a grant with a hold last for at least so long from now on. It returns the records that replace l and g.
+// prolong lets a grant with a hold last for at least the given time from now. It returns the records that replace l and g.
 func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lock, *grant) {
 	if until := logtime.Add(e.time, hold); g.terms().until != 0 && until > g.terms().until {
 		return e.moveEnd(s, l, g, until)
@@ -48,7 +48,7 @@ func (e *Engine) prolong(s *session, l *lock, g *grant, hold time.Duration) (*lo
 	return l, g
 }
 
-// moveEnd gives a grant of a touched session another end, or with 0 none. It returns the records that replace l and g.
+// moveEnd gives a grant of a touched session a new deadline; 0 removes it. It returns the records that replace l and g.
 func (e *Engine) moveEnd(s *session, l *lock, g *grant, until LogTime) (*lock, *grant) {
 	l = e.touchLock(l)
 	g = l.holders.change(e.generation, g.token)

@@ -72,14 +72,18 @@ func (e *Engine) giveOne(s *session, w *waiter, want *LockRequest, places []plac
 		Token: g.token, Floor: g.floor, Count: 1, Until: g.terms().until, Client: s.client,
 	}
 	if w.id != 0 {
-		ev.Waiter, ev.Sequence, ev.Since = w.id, w.sequence, w.sinceTime
+		ev.Waiter = w.id
+		ev.Sequence = w.sequence
+		ev.Since = w.sinceTime
 	}
 	g.setSince(e.emit(ev))
 	s.grantsChanged = g.since()
-	l.taken, l.kept, l.of = l.taken+want.Permits, l.kept+want.Permits, want.Of
+	l.taken = l.taken + want.Permits
+	l.kept = l.kept + want.Permits
+	l.of = want.Of
 	l.holders.add(e.generation, g)
 	e.indexGrant(s, l, &g)
-	e.doubtInside(s, w.owner)
+	e.deferNestedChecks(s, w.owner)
 }
 
 // announce counts a grant at the places in e.reached.
@@ -187,10 +191,10 @@ func (e *Engine) endGrantBy(path string, token Token, reason EndReason, by *Revo
 		l.part(g.mode, g.terms().permits)
 		e.withdraw(path, g.mode)
 	}
-	again := e.standAgain(s, path, &g)
+	again := e.reindexWaiter(s, path, &g)
 	e.touchAll(l)
 	e.settle()
-	e.lookAgain(again)
+	e.recheckWaiter(again)
 }
 
 // holderOf returns the touched session that holds a grant, or nil if no session does.

@@ -84,7 +84,7 @@ type permitRequest struct {
 	permits int64
 }
 
-// graphOf builds the graph of a request. The graph is complete if the entry has looks left
+// graphOf builds the graph of a request. The graph is complete if the entry has search steps left
 // afterwards.
 func (e *Engine) graphOf(w *waiter) *graph {
 	g := &e.graph
@@ -92,7 +92,7 @@ func (e *Engine) graphOf(w *waiter) *graph {
 	*g = graph{Engine: e, nodes: g.nodes[:0], edges: append(g.edges[:0], edge{}), pools: make([]pool, 1), found: g.found}
 	e.visits++
 	g.request(w)
-	for i := 0; i < len(g.nodes) && e.looks > 0; i++ {
+	for i := 0; i < len(g.nodes) && e.searchSteps > 0; i++ {
 		if g.nodes[i].waiter != nil {
 			g.follow(int32(i))
 		}
@@ -100,13 +100,13 @@ func (e *Engine) graphOf(w *waiter) *graph {
 	return g
 }
 
-// look spends one look of the entry's portion and reports whether any are left.
-func (e *Engine) look() bool { return e.lookFor(1) }
+// spendStep spends one search step of the entry's budget and reports whether any are left.
+func (e *Engine) spendStep() bool { return e.spendSteps(1) }
 
-// lookFor spends n looks and reports whether any are left.
-func (e *Engine) lookFor(n int) bool {
-	e.looks = max(0, e.looks-n)
-	return e.looks > 0
+// spendSteps spends n search steps and reports whether any are left.
+func (e *Engine) spendSteps(n int) bool {
+	e.searchSteps = max(0, e.searchSteps-n)
+	return e.searchSteps > 0
 }
 
 // request returns the node of a request and creates it if necessary.
@@ -132,8 +132,10 @@ func (g *graph) group(of groupOf) (n int32, isNew bool) {
 }
 
 func (g *graph) link(way edge) {
-	g.look()
-	from, to, k := &g.nodes[way.from], &g.nodes[way.to], int32(len(g.edges))
+	g.spendStep()
+	from := &g.nodes[way.from]
+	to := &g.nodes[way.to]
+	k := int32(len(g.edges))
 	way.nextOut, way.nextIn = from.out, to.in
 	from.out, to.in = k, k
 	if way.blocks {
@@ -147,7 +149,7 @@ func (g *graph) follow(i int32) {
 	w := g.nodes[i].waiter
 	s, _ := g.sessions.Get(w.session)
 	for _, p := range w.places {
-		if !g.look() {
+		if !g.spendStep() {
 			return
 		}
 		l, _ := g.findLock(p.path)
@@ -223,13 +225,13 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	if announced {
 		records += g.locks.Rank(l.path+"0") - g.locks.Rank(l.path+"/")
 	}
-	if records > carrierLooks*g.carriers.Len() {
+	if records > stepsPerCarrier*g.carriers.Len() {
 		g.carrying(l, m, announced, yield)
 		return
 	}
 	holders := func(l *lock, as func(Mode) Mode) {
 		for has := range l.holders.all() {
-			if !g.look() {
+			if !g.spendStep() {
 				return
 			}
 			if as(has.mode) == m && inTheWay(has) {
@@ -242,7 +244,7 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	holders(l, func(m Mode) Mode { return m })
 	if announced {
 		for path, below := range g.locks.From(l.path + "/") {
-			if !within(path, l.path) || !g.look() {
+			if !within(path, l.path) || !g.spendStep() {
 				return
 			}
 			holders(below, mode.Intent)
@@ -250,8 +252,8 @@ func (g *graph) counting(l *lock, m Mode, yield func(to int32, has *grant)) {
 	}
 }
 
-// carrierLooks is the number of holders that can be examined at the cost of one carrier.
-const carrierLooks = 4
+// stepsPerCarrier is the number of holders that can be examined at the cost of one carrier.
+const stepsPerCarrier = 4
 
 // carrying does the same as counting, but iterates over all waiting requests whose owners hold
 // something. This is cheaper if there are many holders and few such requests.
@@ -259,7 +261,7 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 	met := map[Outer]bool{}
 	meet := func(o Outer) {
 		if g.inner.Len() > 0 {
-			if met[o] || !g.look() {
+			if met[o] || !g.spendStep() {
 				return
 			}
 			met[o] = true
@@ -273,7 +275,7 @@ func (g *graph) carrying(l *lock, m Mode, announced bool, yield func(to int32, h
 		}
 	}
 	for _, v := range g.carriers.All() {
-		if !g.look() {
+		if !g.spendStep() {
 			return
 		}
 		s, _ := g.sessions.Get(v.session)
@@ -296,7 +298,7 @@ func (g *graph) counted(l *lock, m Mode, announced bool, s *session, owner Owner
 		return nil
 	}
 	for k, token := range s.own.owned.From(ownKey{owner, m, l.path + "/"}) {
-		if k.owner != owner || k.intent != m || !within(k.path, l.path) || !g.look() {
+		if k.owner != owner || k.intent != m || !within(k.path, l.path) || !g.spendStep() {
 			break
 		}
 		below, _ := g.findLock(k.path)
@@ -337,7 +339,7 @@ func (g *graph) specialAhead(l *lock, m Mode, v *waiter) (last int32) {
 		} else {
 			g.link(edge{from: behind, to: n, blocks: true})
 		}
-		if !isNew || !g.look() {
+		if !isNew || !g.spendStep() {
 			break
 		}
 		if s, _ := g.sessions.Get(v.session); g.fit(s, v) {
@@ -370,7 +372,7 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 	}
 	if as == mode.Permit {
 		for k, v := range l.line.ranks.permits.All() {
-			if more == 0 || covered && k.permits <= w.wanted(l.path).Permits || !g.look() {
+			if more == 0 || covered && k.permits <= w.wanted(l.path).Permits || !g.spendStep() {
 				break
 			}
 			if v.key.Compare(w.key) < 0 {
@@ -382,7 +384,7 @@ func (g *graph) plainAhead(i int32, l *lock, m, as Mode) {
 		return
 	}
 	more = 2
-	for k, v, found := l.line.waiters.Before(as, w.key); found && more > 0 && g.look(); k, v, found = l.line.waiters.Before(as, k) {
+	for k, v, found := l.line.waiters.Before(as, w.key); found && more > 0 && g.spendStep(); k, v, found = l.line.waiters.Before(as, k) {
 		if v.plainAt(l.path) {
 			add(v)
 		}

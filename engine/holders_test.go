@@ -90,7 +90,7 @@ func TestUpgradeThatManyYoungerUpgradesAreInTheWayOf(t *testing.T) {
 			d.do(convert(g, Shared))
 		}
 		answer := (&randomOwners{t: t, e: d.e}).apply(convert(old, Exclusive)).Results[0]
-		if 2*looksPerWound*n < LooksPerEntry { // checking the right to wound costs as much as wounding
+		if 2*stepsPerWound*n < SearchStepsPerEntry { // checking the right to wound costs as much as wounding
 			require.IsType(t, &Queued{}, answer)
 			require.EqualValues(t, 1, d.e.Counts().Waiters)
 		} else {

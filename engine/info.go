@@ -102,7 +102,7 @@ type SessionInfo struct {
 	// Left is set if the incarnation's process has left the session. Its requests are refused until
 	// another process takes over.
 	Left bool
-	// Lease is set if this is no session, but a lease. TTL is its hold then, or 0.
+	// Lease is set if this is a lease and not a session. TTL is its hold then, or 0.
 	Lease      bool
 	Principal  string
 	Label      string

@@ -154,8 +154,8 @@ func digestIsTheSum(e *Engine) error {
 	for l, principal := range e.left.All() {
 		sum += fingerprint.Of(seedLeft, appendLeft(buf[:0], l, principal))
 	}
-	for d, r := range e.doubts.All() {
-		sum += fingerprint.Of(seedDoubt, appendDoubt(buf[:0], d, r))
+	for d, r := range e.pendingChecks.All() {
+		sum += fingerprint.Of(seedPendingCheck, appendPendingCheck(buf[:0], d, r))
 	}
 	for _, r := range e.receipts.All() {
 		sum += fingerprint.Of(seedReceipt, appendReceipt(buf[:0], r))

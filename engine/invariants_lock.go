@@ -26,7 +26,7 @@ func holdersCompatible(e *Engine, l *lock) error {
 	for up := range above(l.path) {
 		whole, found := e.locks.Get(up)
 		if !found {
-			return violated("nothing is known of %q", up)
+			return violated("%q has no record", up)
 		}
 		for _, p := range l.holdings() {
 			for _, q := range whole.holdings() {
@@ -204,7 +204,7 @@ func noIdleRecords(_ *Engine, l *lock) error {
 	return nil
 }
 
-// locksOfTheLiving: every holder has a session, whose present or an earlier incarnation requested
+// locksOfTheLiving: every holder has a session, whose current or an earlier incarnation requested
 // the grant.
 func locksOfTheLiving(e *Engine, l *lock) error {
 	for g := range l.holders.all() {

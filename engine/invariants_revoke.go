@@ -41,8 +41,8 @@ func revocationsAreAnswerable(e *Engine, s *session) error {
 	return nil
 }
 
-// nobodysArePersistent: every grant without an owner is persistent.
-func nobodysArePersistent(_ *Engine, l *lock) error {
+// ownerlessArePersistent: every grant without an owner is persistent.
+func ownerlessArePersistent(_ *Engine, l *lock) error {
 	for g := range l.holders.all() {
 		if nobodys := g.session == 0; nobodys != (g.owner == 0) || nobodys && (!g.persistent || g.incarnation != 0) {
 			return violated("token %d of session %d, owner %d, incarnation %d: persistent %v",

@@ -96,7 +96,7 @@ func sessionsWellFormed(e *Engine, s *session) error {
 		}
 	case SessionExpired:
 	default:
-		return violated("there is no state %d", s.state)
+		return violated("unknown state %d", s.state)
 	}
 	before := uint32(1)
 	for _, t := range s.takeOvers {

@@ -257,7 +257,7 @@ func TestInvariantsCatchBrokenStates(t *testing.T) {
 			firstWaiter(get(e, "/a")).deadline = MaxLogTime
 		}},
 		{"DeadlinesIndexed", "a lock delay without deadline", func(e *Engine) { closed(e, func(c *lockDelay) { c.Until++ }) }},
-		{"DoubtsNameWaits", "an owner that does not wait", func(e *Engine) { e.doubtFrom(doubt{"p", Outer{3, 99}}, 1) }},
+		{"PendingChecksHaveWaiters", "an owner that does not wait", func(e *Engine) { e.deferChecksFrom(pendingCheck{"p", Outer{3, 99}}, 1) }},
 		{"IndexesMatchTheState", "a secret", func(e *Engine) { of(e, 3).secretHash[9]++ }},
 		{"UsersAreCharged", "a session of another user", func(e *Engine) { of(e, 3).user = new(user) }},
 		{"UsersAreCharged", "something that is gone", func(e *Engine) { e.left.Insert(e.generation, Left{"/v", LeftRules, 0}, "p") }},

@@ -28,7 +28,7 @@ func usersAreCharged(e *Engine) error {
 		return violated("no principal is charged for %+v", c.uncharged[0])
 	}
 	if c.left != e.left.Len() || c.memory != e.memory {
-		return violated("%d things of %d are there that were left behind; %d bytes taken, counted %d", c.left, e.left.Len(), c.memory, e.memory)
+		return violated("found %d of %d leftovers; %d bytes taken, counted %d", c.left, e.left.Len(), c.memory, e.memory)
 	}
 	if len(c.users) != len(e.users) {
 		return violated("%d users, counted %d", len(c.users), len(e.users))
@@ -42,7 +42,7 @@ func usersAreCharged(e *Engine) error {
 	return nil
 }
 
-// census counts anew what each principal uses.
+// census counts again what each principal uses.
 type census struct {
 	*Engine
 	users        map[string]*user

@@ -57,7 +57,7 @@ func waitersInTheirQueues(e *Engine, w *waiter) error {
 	return nil
 }
 
-// waitersOfTheLiving: every waiter has a session, whose present or an earlier incarnation sent the
+// waitersOfTheLiving: every waiter has a session, whose current or an earlier incarnation sent the
 // request.
 func waitersOfTheLiving(e *Engine, w *waiter) error {
 	if s, found := e.sessions.Get(w.session); !found || w.incarnation == 0 || w.incarnation > s.incarnation || w.owner == 0 {
@@ -88,15 +88,15 @@ func waitDeadlineIndexed(e *Engine, w *waiter) error {
 	return nil
 }
 
-// doubtsNameWaits: an owner is doubted only while it waits for a request of its principal.
-func doubtsNameWaits(e *Engine) error {
-	for d, r := range e.doubts.All() {
+// pendingChecksHaveWaiters: an owner has a pending check only while it waits for a request of its principal.
+func pendingChecksHaveWaiters(e *Engine) error {
+	for d, r := range e.pendingChecks.All() {
 		w := e.nextWait(d.Outer, 1)
-		if _, hasTurn := e.turns.Get(turnKey{d, r.next}); w == nil || !hasTurn || !r.valid(&e.state) {
-			return violated("owner %d of session %d is doubted from %+v", d.Owner, d.Session, r)
+		if _, ordered := e.checkOrder.Get(checkKey{d, r.next}); w == nil || !ordered || !r.valid(&e.state) {
+			return violated("owner %d of session %d has a pending check from %+v", d.Owner, d.Session, r)
 		}
 		if s, lives := e.sessions.Get(w.session); !lives || s.client.Principal != d.principal {
-			return violated("waiter %d is doubted for %q", w.id, d.principal)
+			return violated("waiter %d has a pending check for %q", w.id, d.principal)
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A key is a lease of one exclusive lock, as clients of Redis take them. It has a value in the place of a secret, is found by its
+// A key is a lease of one exclusive lock, as clients of Redis take them. It has a value instead of a secret, is found by its
 // path, and never waits. Callers compare the value themselves, and then make their change depend on the token that came with it.
 
 // ChangeKeys makes all its changes if all keys are as the caller expects, and otherwise none. The answer is Keys in both cases.
@@ -22,7 +22,7 @@ type ChangeKeys struct {
 	Label      string
 	// Keys is sorted by path. The paths have the same number of segments, so no key lies below another.
 	Keys []KeyChange
-	// Again says that another copy may be on its way. Only a receipt can stop that one, so Foresee gives no answer.
+	// Again is set if another copy of the request may be in flight. Only a receipt can stop that one, so DryRun gives no answer.
 	Again bool
 }
 
@@ -43,7 +43,7 @@ type KeyChange struct {
 	Data string
 	// Hold is for KeyPut and KeyHold. With 0, the key has no end.
 	Hold time.Duration
-	// Forced lets the present grant end as broken. That of another principal always does.
+	// Forced ends the current grant with EndBroken. Another principal's grant always ends that way.
 	Forced bool
 }
 
@@ -53,7 +53,7 @@ type KeyChange struct {
 type Keys struct {
 	// Changed is set if the command or an earlier copy has made its changes.
 	Changed bool
-	// Keys holds the present states, in the order of the command.
+	// Keys holds the current states, in the order of the command.
 	Keys     []KeyState
 	Time     LogTime
 	Position Position
@@ -67,11 +67,11 @@ type KeyState struct {
 	// Blocked is set if the key does not exist, and a grant, a lock delay or a waiter is in its way.
 	Blocked bool
 	Data    string
-	// Made is set if this command has made the key.
+	// Made is set if this command created the key.
 	Made bool
 }
 
-// isKey reports whether a record is that of a key. All other leases have a secret.
+// isKey reports whether a record belongs to a key. All other leases have a secret.
 func (s *session) isKey() bool { return s.lease != nil && s.secretHash == [32]byte{} }
 
 // Changes reports whether the command has an action for any key.
@@ -79,7 +79,7 @@ func (c *ChangeKeys) Changes() bool {
 	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action != 0 })
 }
 
-// Puts reports whether the command would make a key.
+// Puts reports whether the command would create a key.
 func (c *ChangeKeys) Puts() bool {
 	return slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut })
 }

@@ -18,15 +18,15 @@ func (e *Engine) changeKeys(c *ChangeKeys) Result {
 		defer e.forgetUser(u)
 		return cmp.Or(e.hidesKeys(u, c), e.keys(c, r.reason == keysChanged.reason))
 	}
-	if answer := e.judgeKeys(u, c); answer != nil {
+	if answer := e.validateKeys(u, c); answer != nil {
 		probe.Reached(probe.EngineFoundOtherKeys)
 		// Without a receipt, a late copy could make a key that nobody knows of.
 		return cmp.Or(e.addReceipt(c.SecretHash, c.Principal, keysUnchanged), answer)
 	}
 	if slices.ContainsFunc(c.Keys, func(k KeyChange) bool { return k.Action == KeyPut || k.Action == KeyDelete }) {
-		e.keepReceipt(e.time, c.SecretHash, u, keysChanged) // roomForKeys has seen room for it, or a deleted key leaves some
+		e.keepReceipt(e.time, c.SecretHash, u, keysChanged) // checkKeyCapacity has seen room for it, or a deleted key leaves some
 	} else {
-		// Nobody must lose a key because memory is full. Without the receipt, a repetition finds another end and changes nothing.
+		// Nobody must lose a key because memory is full. Without the receipt, a retry finds another end and changes nothing.
 		_ = e.addReceipt(c.SecretHash, c.Principal, keysChanged)
 	}
 	for i := range c.Keys {

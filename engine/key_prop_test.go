@@ -52,7 +52,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 				c.SecretHash = hashOf(max(0, len(w.leases)-1))
 			}
 			_, repeated := leader.receiptOf(c.SecretHash)
-			answer, needsLog := leader.Foresee(c)
+			answer, needsLog := leader.DryRun(c)
 			require.NoError(t, leader.CheckInvariants())
 			require.Len(t, leader.Usages(), len(w.known.Usages()))
 			require.Equal(t, w.known.Digest(), leader.Digest())
@@ -60,7 +60,7 @@ func TestProp_ForeseeChangesNothingAndAgreesWithApply(t *testing.T) {
 			entry.Index, entry.Commands = entry.Index+1, []Command{c}
 			w.apply(entry)
 			out := leader.Apply(entry)
-			// Foresee knows of no work that an entry does first, and neither reads a receipt nor needs room for one.
+			// DryRun knows of no work that an entry does first, and neither reads a receipt nor needs room for one.
 			_, kept := leader.receiptOf(c.SecretHash)
 			switch keys, _ := out.Results[0].(*Keys); {
 			case repeated || slices.ContainsFunc(out.Events, func(ev Event) bool { return ev.Command == 0 }):

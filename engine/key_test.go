@@ -21,7 +21,7 @@ func keysOf(n int, keys ...KeyChange) *ChangeKeys {
 	return c
 }
 
-// changeOf returns a change that expects the present state of a key.
+// changeOf returns a change that expects the current state of a key.
 func changeOf(e *Engine, path string, action KeyAction, hold time.Duration) KeyChange {
 	state, _ := e.keyAt(path)
 	return KeyChange{Path: path, Token: state.Token, Until: state.Until, Blocked: state.Blocked, Action: action, Hold: hold}
@@ -167,7 +167,7 @@ func TestKeysOfTheOldEpochStayForTheirLastHold(t *testing.T) {
 	require.NoError(t, e.CheckInvariants())
 }
 
-// The record of a key has the zero hash in the place of a secret's.
+// The record of a key has the zero hash instead of a secret's.
 func TestNoCommandOfLeasesOrSessionsFindsAKey(t *testing.T) {
 	e, hash := withKeys(), keysOf(0).SecretHash
 	for _, r := range applyAfter(e, 0,

@@ -8,19 +8,19 @@ import (
 	"lockstep/internal/probe"
 )
 
-// A lease is one request for locks, with its grants, that belongs to whoever knows its secret. Its record is that of a session
+// A lease is one request for locks, with its grants, that belongs to whoever knows its secret. It is stored as a session
 // with one owner, so queues, listings, rights and quotas need not know the difference. But no command of sessions finds the record,
 // and nobody sends heartbeats for it. It goes with its last grant, and leaves a receipt.
 
 // leaseOwner is the only owner of each lease.
 const leaseOwner OwnerID = 1
 
-// lease holds what the record of a lease has beyond that of a session, whose ttl is the hold that was asked for.
+// lease holds the fields that only leases have. The ttl of the session record is the requested hold.
 type lease struct {
 	// request is the fingerprint of the AcquireLease or ChangeKeys, and path its Path.
 	request uint64
 	path    string
-	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
 	claimBy LogTime
 	// data is the value of a key.
 	data string
@@ -32,7 +32,7 @@ type lease struct {
 type Leased struct {
 	// Session is the number of the lease.
 	Session SessionID
-	// Grant is that of AcquireLease.Path, and And holds the others by path. They are zero while the lease waits.
+	// Grant is the grant for AcquireLease.Path, and And holds the others by path. They are zero while the lease waits.
 	Grant Grant
 	And   []Grant
 	// HoldRemaining is the remaining time at Time; 0 if the lease has no end or waits.
@@ -218,21 +218,21 @@ func (e *Engine) endLease(s *session, r receipt) {
 		delete(e.leaseBySecret, s.secretHash)
 		e.keepReceipt(e.time, s.secretHash, s.user, r)
 	}
-	if len(e.blankLeases) < maxBlanks {
-		e.blankLeases = append(e.blankLeases, s) // it was touched, so no view contains it
+	if len(e.freeLeases) < maxRecycled {
+		e.freeLeases = append(e.freeLeases, s) // it was touched, so no view contains it
 	}
 }
 
-// looksPerLock is what a command costs for each plain lock of its lease but the first.
-const looksPerLock = 8
+// stepsPerLock is what a command costs for each plain lock of its lease but the first.
+const stepsPerLock = 8
 
-// affords charges a principal for a command on a lease of several locks, which its Weight cannot know. It returns a refusal if the
-// principal has spent its portion of this entry, and otherwise nil.
-func (e *Engine) affords(principal string, s *session) Result {
+// chargeForLease charges a principal for a command on a lease of several locks, which its Weight cannot know. It returns a refusal if the
+// principal has spent its budget of this entry, and otherwise nil.
+func (e *Engine) chargeForLease(principal string, s *session) Result {
 	if s.grants+s.wanted == 1 {
 		return nil
 	}
-	if e.looked[principal] >= e.portions.looks {
+	if e.stepsUsed[principal] >= e.budgets.searchSteps {
 		return e.exhausted(limitAtOnce)
 	}
 	weight := 0
@@ -242,6 +242,6 @@ func (e *Engine) affords(principal string, s *session) Result {
 	for _, w := range s.own.waits.All() {
 		weight += max(len(w.requested), weightOf(len(w.places)))
 	}
-	e.looked[principal] = min(e.looked[principal]+(weight-1)*looksPerLock, e.portions.looks)
+	e.stepsUsed[principal] = min(e.stepsUsed[principal]+(weight-1)*stepsPerLock, e.budgets.searchSteps)
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 	"lockstep/internal/probe"
 )
 
-// AcquireLease begins a lease. The secret identifies the request: a repetition returns the state of the lease, or why there is none.
+// AcquireLease begins a lease. The secret identifies the request: a retry returns the state of the lease, or why there is none.
 //
-// A request that has to wait keeps its place for ClaimWithin after each repetition. The first repetition after the grant claims the
+// A request that has to wait keeps its place for ClaimWithin after each retry. The first retry after the grant claims the
 // lease. So the locks of a caller that has gone are free again within ClaimWithin, whatever its Hold is.
 //
 //lockstep:command 24
@@ -57,7 +57,11 @@ func (c *Acquire) sort() {
 	}
 	all := c.appendRequested(nil)
 	slices.SortStableFunc(all, func(a, b LockRequest) int { return strings.Compare(a.Path, b.Path) })
-	c.Path, c.Mode, c.Permits, c.Of, c.And = all[0].Path, all[0].Mode, all[0].Permits, all[0].Of, all[1:]
+	c.Path = all[0].Path
+	c.Mode = all[0].Mode
+	c.Permits = all[0].Permits
+	c.Of = all[0].Of
+	c.And = all[1:]
 }
 
 func (c *AcquireLease) check() string {
@@ -93,7 +97,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	if s, found := e.findLease(c.SecretHash); found {
 		return e.acquireAgain(s, c)
 	}
-	u, refusal := e.userWithRoom(c.Principal, memoryOfLease)
+	u, refusal := e.userWithCapacity(c.Principal, memoryOfLease)
 	if refusal != nil {
 		return refusal
 	}
@@ -101,10 +105,10 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 	s, request := e.beginLease(u, c.Label, c.SecretHash, c.Hold, lease{request: e.fingerprintOf(c), path: c.Path}), &e.leasing
 	result := e.forbidden(s, request)
 	if result == nil {
-		result = e.barsValue(s, c)
+		result = e.checkLeaseValue(s, c)
 	}
 	if result == nil {
-		result = e.performApart(s, request)
+		result = e.performWithOwnBudget(s, request)
 	}
 	if refused, is := result.(*Refused); is {
 		e.endLease(s, receipt{reason: refused.Reason, limit: refused.Limit})
@@ -116,7 +120,7 @@ func (e *Engine) acquireLease(c *AcquireLease) Result {
 
 func (e *Engine) beginLease(u *user, label string, secretHash [32]byte, hold time.Duration, rest lease) *session {
 	e.lastSession++
-	s, client := e.blankLease(), Client{Principal: u.Principal, Label: label, Lease: true}
+	s, client := e.allocLease(), Client{Principal: u.Principal, Label: label, Lease: true}
 	if s.client == nil || *s.client != client {
 		s.client = e.sharedClient(new(client))
 	}
@@ -145,7 +149,7 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	s = e.touchSession(s)
 	if refusal == nil && s.grants > 0 {
 		probe.Reached(probe.EngineClaimedALease)
-		refusal = e.barsValue(s, c)
+		refusal = e.checkLeaseValue(s, c)
 	}
 	if refused, is := refusal.(*Refused); is { // its caller never learns of the grants
 		e.empty(s, EndCancelled, EndAbandoned)
@@ -156,8 +160,8 @@ func (e *Engine) acquireAgain(s *session, c *AcquireLease) Result {
 	return e.claim(s, c)
 }
 
-// barsValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise it returns nil.
-func (e *Engine) barsValue(s *session, c *AcquireLease) Result {
+// checkLeaseValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise it returns nil.
+func (e *Engine) checkLeaseValue(s *session, c *AcquireLease) Result {
 	if c.Data == "" && !c.Checked {
 		return nil
 	}
@@ -167,12 +171,12 @@ func (e *Engine) barsValue(s *session, c *AcquireLease) Result {
 	case c.Checked && c.Version != l.version():
 		return e.refuse(ReasonVersion)
 	case c.Data != "":
-		return e.roomForValue(s, l, &SetValue{Path: c.Path, Data: c.Data})
+		return e.checkValueCapacity(s, l, &SetValue{Path: c.Path, Data: c.Data})
 	}
 	return nil
 }
 
-// claim hands a touched lease to its caller, or keeps its place for the next repetition.
+// claim hands a touched lease to its caller, or keeps its place for the next retry.
 func (e *Engine) claim(s *session, c *AcquireLease) Result {
 	if s.waiters > 0 {
 		e.setClaim(s, logtime.Add(e.time, ClaimWithin))

@@ -9,7 +9,7 @@ import (
 	"lockstep/engine/rights"
 )
 
-// ExtendLease lets a lease end after Hold from now on, unless it may last longer already. As with Extend, whatever a caller has
+// ExtendLease moves the end of a lease to Hold from now, unless it already ends later. As with Extend, whatever a caller has
 // heard about the end stays safe. The principal needs the right to acquire the locks.
 //
 //lockstep:command 25
@@ -21,12 +21,12 @@ type ExtendLease struct {
 	Token Token
 	// Hold is 0 for the hold with which the lease was acquired.
 	Hold time.Duration
-	// Nonce, if not 0, keeps a repetition from moving the end again.
+	// Nonce, if not 0, keeps a retry from moving the end again.
 	Nonce uint64
 }
 
-// ReleaseLease ends a lease or its wait. If the lease has not begun, it never will. Another principal than that of the lease needs
-// the right to acquire the locks. The answer is Done, also to a repetition.
+// ReleaseLease ends a lease or its wait. If the lease has not begun, it never will. A principal that does not own the lease needs
+// the right to acquire the locks. The answer is Done, also to a retry.
 //
 //lockstep:command 26
 type ReleaseLease struct {
@@ -59,7 +59,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		r, _ := e.receiptOf(c.SecretHash)
 		return e.noLease(r)
 	}
-	if refusal := e.affords(c.Principal, s); refusal != nil {
+	if refusal := e.chargeForLease(c.Principal, s); refusal != nil {
 		return refusal
 	}
 	if refusal := cmp.Or(e.forbidsLease(c.Principal, s), e.unreliable(s)); refusal != nil {
@@ -74,7 +74,7 @@ func (e *Engine) extendLease(c *ExtendLease) Result {
 		if _, repeated := e.receiptOf(hash); repeated {
 			return e.leased(s)
 		}
-		// Nobody must lose a lease because memory is full. Without the receipt, a repetition only moves the end once more.
+		// Nobody must lose a lease because memory is full. Without the receipt, a retry only moves the end once more.
 		_ = e.addReceipt(hash, c.Principal, receipt{reason: ReasonSecretReused})
 	}
 	s = e.touchSession(s)
@@ -89,7 +89,7 @@ func (e *Engine) releaseLease(c *ReleaseLease) Result {
 	if !found {
 		return e.releaseNothing(c.SecretHash, c.Principal)
 	}
-	if refusal := e.affords(c.Principal, s); refusal != nil {
+	if refusal := e.chargeForLease(c.Principal, s); refusal != nil {
 		return refusal
 	}
 	if c.Principal != s.client.Principal {

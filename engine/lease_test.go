@@ -50,7 +50,7 @@ func withLeases() *Engine {
 	return e
 }
 
-// The file also pins the fingerprints of requests and the hashes of extensions, by which repetitions are recognised after an upgrade.
+// The file also pins the fingerprints of requests and the hashes of extensions, by which retries are recognised after an upgrade.
 func TestSnapshotWithLeasesIsPinned(t *testing.T) {
 	pinned(t, "testdata/snapshot_leases", withLeases())
 }

@@ -89,7 +89,7 @@ func (x codec) left(l *Left, principal *string) codec {
 
 // Left yields what outlived or may outlive its session at and below prefix, with the principal that is charged for it.
 // It continues after the given one.
-func (s *Sight) Left(prefix string, after Left) iter.Seq2[Left, string] {
+func (s *FilteredView) Left(prefix string, after Left) iter.Seq2[Left, string] {
 	return func(yield func(Left, string) bool) {
 		for _, span := range s.of.Readable(prefix) {
 			from := Left{Path: span.From}

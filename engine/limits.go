@@ -54,7 +54,7 @@ const (
 	// owners that had to yield.
 	TakeOversKept = 8
 	AgesKept      = 64
-	// MaxOuters bounds the owners inside of which a session runs.
+	// MaxOuters bounds the owners in which a session is nested.
 	MaxOuters = 16
 	// MaxLocksAtOnce bounds the locks of one request, and MaxPermits the permits of a counting lock.
 	MaxLocksAtOnce = 64
@@ -79,12 +79,12 @@ const (
 	// MovesPerEntry bounds the work that an entry spends on granting and requeueing waiting
 	// requests. Each request costs 4, plus 1 for each of the first locks in whose queues it stands, and more for the rest.
 	MovesPerEntry = 4_096
-	// LooksPerEntry bounds how many requests and locks an entry examines to find deadlocks: for the commands of each
+	// SearchStepsPerEntry bounds how many requests and locks an entry examines to find deadlocks: for the commands of each
 	// principal, and for the searches that earlier entries have left.
-	LooksPerEntry = 16_384
+	SearchStepsPerEntry = 16_384
 	// LeadershipsKept is the number of leaderships whose start times the state remembers.
 	LeadershipsKept = 8
-	// ClaimWithin is how long a lease that had to wait lasts after the last repetition of its request, until it is claimed.
+	// ClaimWithin is how long a lease that had to wait lasts after the last retry of its request, until it is claimed.
 	ClaimWithin = 10 * time.Second
 	// ReceiptsKept is how long the engine remembers a secret after its lease has ended or was refused.
 	ReceiptsKept = 30 * time.Second
@@ -114,10 +114,10 @@ type Limits struct {
 	// With the next two fields, the small workloads of tests leave work to later entries. Snapshots do not contain them, so
 	// Restore takes them from its Config.
 
-	// Moves is 0, or a smaller portion that takes the place of MovesPerEntry: at least 8.
+	// Moves is 0, or a smaller budget that takes the place of MovesPerEntry: at least 8.
 	Moves uint32
-	// NoGlances gives requests no looks for their searches for deadlocks, as if earlier requests had spent them all.
-	NoGlances bool
+	// DeferSearches defers all deadlock searches to later entries, as if earlier requests had used up the budget.
+	DeferSearches bool
 }
 
 // all returns the limits in the order in which they are encoded.

@@ -111,7 +111,7 @@ func TestLimitOfValuesWhereHierarchyChanges(t *testing.T) {
 	require.IsType(t, &Done{}, set())
 }
 
-// Requests that one entry cannot grant within its portion are granted by the next ones, and no
+// Requests that one entry cannot grant within its budget are granted by the next ones, and no
 // other request overtakes them.
 func TestLimitMovesPerEntry(t *testing.T) {
 	const n = MovesPerEntry / 2
@@ -320,8 +320,8 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"too long a delay", acquire(func(c *Acquire) { c.Delay = MaxDelay + 1 }), "the delay is"},
 		{"negative delay", acquire(func(c *Acquire) { c.Delay = -1 }), "the delay is"},
 		{"no owner", acquire(func(c *Acquire) { c.Owner = 0 }), "no owner"},
-		{"a mode to come", acquire(func(c *Acquire) { c.Mode = 7 }), "there is no mode 7"},
-		{"no mode", acquire(func(c *Acquire) { c.Mode = 255 }), "there is no mode 255"},
+		{"a mode to come", acquire(func(c *Acquire) { c.Mode = 7 }), "unknown mode 7"},
+		{"no mode", acquire(func(c *Acquire) { c.Mode = 255 }), "unknown mode 255"},
 		{"no path", acquire(func(c *Acquire) { c.Path = "" }), "it is empty"},
 		{"acquire without sequence", acquire(func(c *Acquire) { c.Sequence = 0 }), "the sequence is 0"},
 		{"release by nobody", &Release{Request: r, Path: "/a", Token: 1}, "no owner"},
@@ -330,7 +330,7 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"release without session", &Release{Owner: 1, Path: "/a", Token: 1}, "no session"},
 		{"conversion by nobody", &Convert{Request: r, Path: "/a", Token: 1, Mode: Shared}, "no owner"},
 		{"conversion of no token", &Convert{Request: r, Owner: 1, Path: "/a", Mode: Shared}, "no token"},
-		{"conversion to no mode", &Convert{Request: r, Owner: 1, Path: "/a", Token: 1}, "there is no mode 0"},
+		{"conversion to no mode", &Convert{Request: r, Owner: 1, Path: "/a", Token: 1}, "unknown mode 0"},
 		{"conversion of no path", &Convert{Request: r, Owner: 1, Token: 1, Mode: Shared}, "it is empty"},
 		{
 			"conversion that waits too long",
@@ -340,8 +340,8 @@ func TestBoundsOfCommands(t *testing.T) {
 		{"longest value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes) }), ""},
 		{"too long a value", set(func(c *SetValue) { c.Data = strings.Repeat("v", MaxValueBytes+1) }), "the value has 4097 bytes"},
 		{"a value that goes with nothing", set(func(c *SetValue) { c.GoesWithGrant = true }), "needs the grant's token"},
-		{"no value that goes", set(func(c *SetValue) { c.GoesWithGrant, c.Token, c.Data = true, 1, "" }), "no value cannot go"},
-		{"a version that is not checked", set(func(c *SetValue) { c.Version = 1 }), "not to be checked"},
+		{"no value that goes", set(func(c *SetValue) { c.GoesWithGrant, c.Token, c.Data = true, 1, "" }), "an empty value cannot be tied"},
+		{"a version that is not checked", set(func(c *SetValue) { c.Version = 1 }), "but not checked"},
 		{"value of no path", set(func(c *SetValue) { c.Path = "" }), "it is empty"},
 		{"value without session", set(func(c *SetValue) { c.Session = 0 }), "no session"},
 		{"cancel of itself", &Cancel{Request: r, Target: 1}, "cancels itself"},

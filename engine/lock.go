@@ -135,7 +135,9 @@ func (e *Engine) findLock(path string) (*lock, bool) {
 	case last[1].path:
 		last[0], last[1] = last[1], last[0]
 	case last[2].path:
-		last[0], last[1], last[2] = last[2], last[0], last[1]
+		last[0] = last[2]
+		last[1] = last[0]
+		last[2] = last[1]
 	default:
 		l, _ := e.locks.Get(path)
 		last.note(path, l)
@@ -168,8 +170,10 @@ func (e *Engine) touchLock(l *lock) *lock {
 // counter, the floor of a new grant could exceed the token of an owner that has held the lock above
 // all along in a compatible mode.
 func (e *Engine) makeLock(path string) *lock {
-	l := e.blankLock()
-	l.generation, l.path, l.base = e.generation, path, e.lastToken
+	l := e.allocLock()
+	l.generation = e.generation
+	l.path = path
+	l.base = e.lastToken
 	if i := strings.LastIndexByte(path, '/'); i > 0 && e.rulesOf(path).Hierarchy {
 		if up, found := e.findLock(path[:i]); found {
 			l.base = up.base
@@ -198,7 +202,7 @@ func (e *Engine) collect(l *lock) {
 		e.locks.Delete(e.generation, l.path)
 		e.lastFound.note(l.path, nil)
 		e.digest.dropLock(l)
-		e.blankLater(l)
+		e.recycleLock(l)
 	case l.line != nil && l.line.waiters.Len() == 0 && l.line.lockDelays.Len() == 0:
 		e.touchLock(l).line = nil
 	}

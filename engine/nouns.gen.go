@@ -252,7 +252,7 @@ func (x codec) body(v Command) codec {
 	case *ChangeKeys:
 		return x.hash(&v.SecretHash).string(&v.Principal).string(&v.Label).keyChanges(&v.Keys).bool(&v.Again)
 	default:
-		bug("%T is not of the closed set", v)
+		bug("%T is an unknown type", v)
 		return x
 	}
 }
@@ -287,7 +287,7 @@ func (e *Engine) decide(v Command) Result {
 	case *ChangeKeys:
 		return e.changeKeys(v)
 	default:
-		bug("%T is not of the closed set", v)
+		bug("%T is an unknown type", v)
 		return nil
 	}
 }
@@ -322,7 +322,7 @@ func (e *Engine) perform(s *session, v Command) Result {
 	case *Extend:
 		return e.extend(s, v)
 	default:
-		bug("%T is not of the closed set", v)
+		bug("%T is an unknown type", v)
 		return nil
 	}
 }
@@ -384,7 +384,7 @@ func (x codec) keptBody(v Result) codec {
 	case *Revoked:
 		return x.uint(&v.Number).position(&v.Position)
 	default:
-		bug("%T is not of the closed set", v)
+		bug("%T is an unknown type", v)
 		return x
 	}
 }
@@ -433,7 +433,7 @@ const (
 	// A wait that ends in a grant has no such event. A conversion also has Token.
 	EventWaitEnded EventKind = 15
 	// EventClosed: Path, Mode, Token, Until.
-	// A lock delay has begun. Token is that of the ended grant.
+	// A lock delay has begun. Token identifies the ended grant.
 	EventClosed EventKind = 16
 	// EventReopened: Path, Mode, Token.
 	// A lock delay has ended.
@@ -538,9 +538,9 @@ var endReasonNames = []string{
 
 // What ChangeKeys does to a key. Without an action, the key is only a condition.
 const (
-	// KeyPut: A key with a new token begins, in the place of the present one.
+	// KeyPut: A key with a new token begins, instead of the current one.
 	KeyPut KeyAction = 1
-	// KeyHold: The key gets another end, which may be earlier.
+	// KeyHold: The key gets a new deadline, which may be earlier.
 	KeyHold KeyAction = 2
 	// KeyDelete: The key ends.
 	KeyDelete KeyAction = 3
@@ -617,7 +617,7 @@ const (
 	ReasonLockout Reason = 31
 	// ReasonQuota: The session's principal has reached its quota. limit says which.
 	ReasonQuota Reason = 32
-	// ReasonLeaseUnknown: No lease has the secret, and none had it lately.
+	// ReasonLeaseUnknown: No lease has the secret, and none had it recently.
 	ReasonLeaseUnknown Reason = 33
 	// ReasonLeaseEnded: The lease has ended, or has lost one of its locks. limit says how.
 	ReasonLeaseEnded Reason = 34

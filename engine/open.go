@@ -107,7 +107,9 @@ func (e *Engine) takeOver(c *TakeOver) Result {
 	if s.left {
 		probe.Reached(probe.EngineTookOverWhatWasLeft)
 	} else {
-		s.takenOver, s.takeoverWaitFrom, s.takeoverWaitFresh = true, e.time, true
+		s.takenOver = true
+		s.takeoverWaitFrom = e.time
+		s.takeoverWaitFresh = true
 		e.fresh = append(e.fresh, s.id)
 	}
 	s.left = false

@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Outer is an owner of another session that releases nothing before a session's requests are served, because the
-// session's process is part of what the owner does: one `lockstep lock` in another. So this owner waits as long as the
-// session does, and the search for deadlocks has to know.
+// Outer is an owner in which a session is nested, as when one `lockstep lock` runs another. The outer owner releases
+// nothing until the nested session's requests are served. Deadlock detection therefore treats it as waiting whenever the
+// session waits.
 type Outer struct {
 	Session SessionID
 	Owner   OwnerID
 }
 
-// outers returns the owners inside of which the session's process runs.
+// outers returns the owners in which the session is nested.
 func (s *session) outers() []Outer {
 	if s.within == nil {
 		return nil
@@ -33,7 +33,7 @@ func (e *Engine) outersOf(c *OpenSession) (outers []Outer) {
 	return outers
 }
 
-// innerKey finds the requests of the sessions inside of an owner.
+// innerKey finds the requests of the sessions nested in an owner.
 type innerKey struct {
 	Outer
 	waiter WaiterID
@@ -46,7 +46,7 @@ func (k innerKey) compare(l innerKey) int {
 // carries reports whether requests may wait for an owner's request because of what is held, by it or by an outer owner.
 func (s *session) carries(owner OwnerID) bool { return len(s.outers()) > 0 || s.holdsAnything(owner) }
 
-// waitsOf appends the requests for which an owner waits: its own, and those of the sessions inside of it.
+// waitsOf appends the requests for which an owner waits: its own, and those of the sessions nested in it.
 func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
 	if w := e.waitOf(o.Session, o.Owner); w != nil {
 		dst = append(dst, w)
@@ -55,7 +55,7 @@ func (e *Engine) waitsOf(o Outer, dst []*waiter) []*waiter {
 		return dst
 	}
 	for k, w := range e.inner.From(innerKey{Outer: o}) {
-		if k.Outer != o || !e.look() {
+		if k.Outer != o || !e.spendStep() {
 			break
 		}
 		if s, _ := e.sessions.Get(w.session); e.fit(s, w) {

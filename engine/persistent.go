@@ -3,7 +3,7 @@ package engine
 import "lockstep/internal/probe"
 
 // A persistent grant outlives its session. It is for holders that want nobody else to continue
-// before a person has looked. After the session's end the grant has no owner and keeps its token.
+// before a person has stepsUsed. After the session's end the grant has no owner and keeps its token.
 // It ends when an operator or the principal that left it behind revokes it, or at the end of its hold.
 
 // leaveBehind detaches a persistent grant from its ended session. It returns false if the grant is
@@ -25,6 +25,8 @@ func (e *Engine) leaveBehind(s *session, path string, token Token, reason EndRea
 	s.grantsChanged = e.emit(Event{
 		Kind: EventLeftBehind, Path: path, Session: s.id, Owner: g.owner, Mode: g.mode, Token: token, Reason: reason, Client: s.client,
 	})
-	g.session, g.owner, g.incarnation = 0, 0, 0
+	g.session = 0
+	g.owner = 0
+	g.incarnation = 0
 	return true
 }

@@ -49,7 +49,7 @@ func (d *desk) acquire(session int, owner OwnerID, path string, wait Waiting) Re
 
 // continueSearches applies an entry that runs the deferred deadlock checks.
 func (d *desk) continueSearches() {
-	d.now += searchStep
+	d.now += searchInterval
 	d.do(&Tick{Term: 1})
 }
 
@@ -169,7 +169,7 @@ func BenchmarkDetect(b *testing.B) {
 
 // Searches for a cycle of two among 10,000 other waiters for the same lock, which should cost
 // nothing extra. Also measures the most expensive search possible, which uses up its entry's
-// portion.
+// budget.
 func BenchmarkDetectAmongMany(b *testing.B) {
 	b.Run("cycle", func(b *testing.B) {
 		d, last := bystanders(b, 10_000)

@@ -8,7 +8,7 @@ func (e *Engine) overQuota(s *session, w *waiter, waits bool) Result {
 	if e.acl == nil {
 		return nil
 	}
-	e.heed(s.user)
+	e.refreshRights(s.user)
 	switch u, q := s.user, &s.user.quota; {
 	case q.Locks > 0 && int(u.Grants+u.Wanted+u.Left)+len(w.requested) > int(q.Locks) && e.addsLocks(s, w):
 		return e.quotaReached(q.Locks, "locks held or waited for by this principal")

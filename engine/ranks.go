@@ -45,7 +45,7 @@ func (k permitsKey) compare(l permitsKey) int {
 	return cmp.Or(cmp.Compare(l.permits, k.permits), k.key.Compare(l.key))
 }
 
-// conversionKey orders conversions by the present mode of the grant, then by the wanted mode, and
+// conversionKey orders conversions by the current mode of the grant, then by the wanted mode, and
 // then in log order.
 type conversionKey struct {
 	from, to Mode
@@ -95,9 +95,9 @@ func (r *ranks) leave(w *waiter, path string, m Mode) {
 	}
 }
 
-// standAgain updates the indexes for a waiting request whose owner has lost a grant. It returns the
+// reindexWaiter updates the indexes for a waiting request whose owner has lost a grant. It returns the
 // request if the grant counted at one of its places, and otherwise nil.
-func (e *Engine) standAgain(s *session, path string, g *grant) *waiter {
+func (e *Engine) reindexWaiter(s *session, path string, g *grant) *waiter {
 	if s == nil || !s.asks(g.owner) {
 		return nil
 	}

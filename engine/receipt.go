@@ -2,7 +2,7 @@ package engine
 
 import "lockstep/engine/fingerprint"
 
-// receipt is the refusal that an AcquireLease gets because its secret was used lately. Without it, a late copy of a request would
+// receipt is the refusal that an AcquireLease gets because its secret was used recently. Without it, a late copy of a request would
 // begin a lease that nobody knows of.
 type receipt struct {
 	// principal is charged for it.
@@ -30,7 +30,7 @@ func (e *Engine) refusalIn(r receipt) Result {
 func (e *Engine) refuseAgain(r receipt) Result {
 	refusal := e.refusalIn(r).(*Refused)
 	if r.reason != ReasonLeaseEnded && r.reason != ReasonTimedOut {
-		refusal.Detail += " (this secret keeps its first answer: draw a new one for a new attempt)"
+		refusal.Detail += " (this secret keeps its first answer: generate a new one for a new attempt)"
 	}
 	return refusal
 }
@@ -43,10 +43,10 @@ func (e *Engine) receiptOf(hash [32]byte) (receipt, bool) {
 	return *e.receipts.At(number), true
 }
 
-// userWithRoom returns the user of a principal that may take more memory, or a refusal. The caller must charge the user.
-func (e *Engine) userWithRoom(principal string, more int) (*user, Result) {
+// userWithCapacity returns the user of a principal that may take more memory, or a refusal. The caller must charge the user.
+func (e *Engine) userWithCapacity(principal string, more int) (*user, Result) {
 	u := e.userOf(principal)
-	e.heed(u)
+	e.refreshRights(u)
 	refusal := e.exceeded(u.rights, limitMemory, e.limits.Memory(), e.memory+more, u.Memory+more)
 	if refusal != nil {
 		e.forgetUser(u)
@@ -56,7 +56,7 @@ func (e *Engine) userWithRoom(principal string, more int) (*user, Result) {
 
 // addReceipt keeps a receipt that follows no lease, or returns a refusal if there is no room for it.
 func (e *Engine) addReceipt(hash [32]byte, principal string, r receipt) Result {
-	u, refusal := e.userWithRoom(principal, r.memory())
+	u, refusal := e.userWithCapacity(principal, r.memory())
 	if refusal == nil {
 		e.keepReceipt(e.time, hash, u, r)
 	}
@@ -71,7 +71,9 @@ func (e *Engine) keepReceipt(at LogTime, hash [32]byte, u *user, r receipt) {
 		e.forgetUser(u)
 		return // only a log that no node has written gives a lease the hash of an extension
 	}
-	r.at, r.hash, r.principal = at, hash, u.Principal
+	r.at = at
+	r.hash = hash
+	r.principal = u.Principal
 	e.receiptByHash[hash] = e.receipts.Push(r)
 	e.digest.sum += e.sumOfReceipt(&r)
 	u.receipts++

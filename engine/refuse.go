@@ -29,7 +29,7 @@ func (e *Engine) refuse(reason Reason) *Refused {
 	return &Refused{Reason: reason, Detail: detail(reason, ""), Position: e.position()}
 }
 
-// invalid refuses a command that is invalid in the present state. The refusal is never kept for
+// invalid refuses a command that is invalid in the current state. The refusal is never kept for
 // retries.
 func (e *Engine) invalid(what string) *Refused {
 	return &Refused{Reason: ReasonInvalid, Detail: what, Position: e.position()}
@@ -68,7 +68,7 @@ func detailForLease(reason Reason, limit string) string {
 func detail(reason Reason, limit string) string {
 	switch reason {
 	case ReasonSessionUnknown:
-		return "the service does not know the session; it has ended long ago or never existed: open a new one"
+		return "the service does not know the session; it ended long ago or never existed: open a new one"
 	case ReasonSessionExpired:
 		return "the session has ended, and its locks are being released: open a new one"
 	case ReasonSessionSuperseded:
@@ -96,7 +96,7 @@ func detail(reason Reason, limit string) string {
 		case limit == limitPlaces:
 			return "the request asks for too many locks, if those above them are counted: ask for fewer at once"
 		case strings.HasSuffix(limit, ofOnePrincipal):
-			return "the limit on " + limit + " is reached: give some back"
+			return "the limit on " + limit + " is reached: release some"
 		default:
 			return "the limit on " + limit + " is reached: try again later"
 		}
@@ -136,19 +136,19 @@ func detail(reason Reason, limit string) string {
 		}
 		return "this principal lacks the right " + limit + ": ask an operator for it"
 	case ReasonQuota:
-		return "the quota of " + limit + " is reached: give some back, or ask an operator for a larger quota"
+		return "the quota of " + limit + " is reached: release some, or ask an operator for a larger quota"
 	case ReasonLockout:
 		return limit
 	case ReasonTTLChanged:
 		return "the session's TTL has changed in the meantime: use the new one"
 	case ReasonLeaseUnknown:
-		return "no lease has this secret; it has ended some time ago or never existed: the lock is not yours"
+		return "no lease has this secret; it ended some time ago or never existed: the lock is not yours"
 	case ReasonLeaseEnded:
 		return "the lease is over (" + limit + "): stop the work, and acquire the lock again with a new secret"
 	case ReasonTimedOut:
 		return "others held the lock for as long as the request could wait: try again with a new secret"
 	case ReasonSecretReused:
-		return "the secret was used for a different request: draw a new one for each"
+		return "the secret was used for a different request: generate a new one for each"
 	default:
 		return "refused"
 	}

@@ -43,9 +43,9 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	var gone []SessionID
 	for id, s := range e.sessions.All() {
 		if s.lease != nil {
-			e.outdateLease(s)
+			e.carryOverLease(s)
 		} else {
-			s.outdate(epoch)
+			s.enterNewEpoch(epoch)
 		}
 		if s.grants == 0 {
 			gone = append(gone, id)
@@ -56,7 +56,7 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 	}
 	var idle []string
 	for path, l := range e.locks.All() {
-		if l.outdate(after); l.idle() {
+		if l.enterNewEpoch(after); l.idle() {
 			idle = append(idle, path)
 		}
 	}
@@ -65,26 +65,32 @@ func (e *Engine) Renew(epoch uint64) (*View, error) {
 		e.lastFound.note(path, nil)
 	}
 	e.waiting = cow.New[WaiterID, *waiter](cmp.Compare[WaiterID])
-	e.doubts, e.doubted, e.requeued = cow.New[doubt, round](doubt.compare), round{}, round{}
-	e.epoch, e.lastToken, e.leadership = epoch, after, Leadership{}
+	e.pendingChecks = cow.New[pendingCheck, round](pendingCheck.compare)
+	e.recheck = round{}
+	e.requeued = round{}
+	e.epoch = epoch
+	e.lastToken = after
+	e.leadership = Leadership{}
 	return e.View(), nil
 }
 
-// outdate leaves a session to its expiry. The client may have sent heartbeats after the state was
+// enterNewEpoch leaves a session to its expiry. The client may have sent heartbeats after the state was
 // saved, so the recorded silence does not count.
-func (s *session) outdate(epoch uint64) {
+func (s *session) enterNewEpoch(epoch uint64) {
 	if s.state == SessionJeopardy {
 		s.becomeAlive()
 	}
 	s.silence = 0
-	s.replies, s.endedWaits, s.ackedThrough = nil, nil, s.lastSequence
+	s.replies = nil
+	s.endedWaits = nil
+	s.ackedThrough = s.lastSequence
 	// Nobody can find a secret with this hash.
 	binary.BigEndian.PutUint64(s.secretHash[:], fingerprint.Of(epoch, s.secretHash[:]))
 }
 
-// outdateLease leaves a lease to its end. It may have been claimed and extended after the state was saved, so it stays for its full
+// carryOverLease leaves a lease to its end. It may have been claimed and extended after the state was saved, so it stays for its full
 // hold. It may have ended, too. So it can still be released, but not extended.
-func (e *Engine) outdateLease(s *session) {
+func (e *Engine) carryOverLease(s *session) {
 	if s.grants == 0 {
 		e.leases--
 	}
@@ -96,9 +102,9 @@ func (e *Engine) outdateLease(s *session) {
 	}
 }
 
-// outdate removes the queue of a lock, and lets every later grant exclude all tokens up to after. Grants
+// enterNewEpoch removes the queue of a lock, and lets every later grant exclude all tokens up to after. Grants
 // of any mode may have been issued since the state was saved.
-func (l *lock) outdate(after Token) {
+func (l *lock) enterNewEpoch(after Token) {
 	for m := range mode.All.All() {
 		l.last.set(m, after)
 	}

@@ -19,7 +19,7 @@ func (e *Engine) request(c Command) Result {
 	}
 	result := e.forbidden(s, c)
 	if result == nil {
-		result = e.performApart(s, c)
+		result = e.performWithOwnBudget(s, c)
 	}
 	if s.state == SessionExpired {
 		return result // no retry is possible: the session has ended
@@ -28,16 +28,16 @@ func (e *Engine) request(c Command) Result {
 	return result
 }
 
-// performApart performs a request with its principal's own portion of looks. So nobody can spend the looks with which
+// performWithOwnBudget performs a request with its principal's own budget of search steps. So nobody can spend the search steps with which
 // others find elders, wound and break deadlocks.
-func (e *Engine) performApart(s *session, c Command) Result {
-	common, own := e.looks, e.portions.looks-e.looked[s.client.Principal]
-	e.looks = own
+func (e *Engine) performWithOwnBudget(s *session, c Command) Result {
+	common, own := e.searchSteps, e.budgets.searchSteps-e.stepsUsed[s.client.Principal]
+	e.searchSteps = own
 	result := e.perform(s, c)
-	if e.looks != own {
-		e.looked[s.client.Principal] = e.portions.looks - e.looks
+	if e.searchSteps != own {
+		e.stepsUsed[s.client.Principal] = e.budgets.searchSteps - e.searchSteps
 	}
-	e.looks = common
+	e.searchSteps = common
 	return result
 }
 
@@ -52,7 +52,7 @@ func (e *Engine) admit(r *Request, fingerprint uint64) (*session, Result) {
 		return nil, e.refuse(ReasonSessionSuperseded)
 	}
 	if r.Incarnation > s.incarnation {
-		return nil, e.invalid("the incarnation lies in the future")
+		return nil, e.invalid("the incarnation does not exist yet")
 	}
 	s = e.touchSession(s)
 	e.acknowledge(s, r)

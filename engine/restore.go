@@ -45,9 +45,9 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 		return nil, fmt.Errorf("%w: snapshot of cluster version %d; this program supports %d", ErrVersion, st.clusterVersion, MaxClusterVersion)
 	}
 	if cfg.Epoch != 0 && cfg.Epoch != st.epoch {
-		return nil, fmt.Errorf("%w: want %d, it is of %d", ErrEpoch, cfg.Epoch, st.epoch)
+		return nil, fmt.Errorf("%w: want %d, got %d", ErrEpoch, cfg.Epoch, st.epoch)
 	}
-	st.limits.Moves, st.limits.NoGlances = cfg.Limits.Moves, cfg.Limits.NoGlances
+	st.limits.Moves, st.limits.DeferSearches = cfg.Limits.Moves, cfg.Limits.DeferSearches
 	if cfg.Limits != (Limits{}) && cfg.Limits != st.limits {
 		return nil, fmt.Errorf("%w: want %+v, it has %+v", ErrLimits, cfg.Limits, st.limits)
 	}
@@ -62,7 +62,7 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 	e := newEngine(st)
 	for i := range counts.left {
 		if err := e.restoreLeft(s.record(seedLeft)); err != nil {
-			return nil, fmt.Errorf("thing %d of %d left behind: %w", i+1, counts.left, err)
+			return nil, fmt.Errorf("leftover %d of %d: %w", i+1, counts.left, err)
 		}
 	}
 	for i := range counts.sessions {
@@ -80,8 +80,8 @@ func (s *snapshotReader) restore(cfg Config) (*Engine, error) {
 			return nil, fmt.Errorf("waiter %d of %d: %w", i+1, counts.waiters, err)
 		}
 	}
-	if !e.restoreDoubts(s, counts.doubts) {
-		return nil, fmt.Errorf("%w: doubts", ErrCorrupt)
+	if !e.restorePendingChecks(s, counts.pendingChecks) {
+		return nil, fmt.Errorf("%w: pending deadlock checks", ErrCorrupt)
 	}
 	if !e.restoreReceipts(s, counts.receipts) {
 		return nil, fmt.Errorf("%w: receipts", ErrCorrupt)
@@ -105,7 +105,7 @@ func (st *state) check() error {
 	if len(st.leadership.Node) > MaxNodeBytes || st.leadership.Began > st.time {
 		return ErrCorrupt
 	}
-	for _, r := range []round{st.doubted, st.requeued} {
+	for _, r := range []round{st.recheck, st.requeued} {
 		if !r.valid(st) {
 			return ErrCorrupt
 		}
@@ -117,17 +117,17 @@ func (r round) valid(st *state) bool {
 	return r.next <= st.lastWaiter+1 && (r.again == 0 || r.again < r.next)
 }
 
-func (e *Engine) restoreDoubts(s *snapshotReader, count uint64) (valid bool) {
+func (e *Engine) restorePendingChecks(s *snapshotReader, count uint64) (valid bool) {
 	for range count {
-		var d doubt
+		var d pendingCheck
 		var r round
-		if !reader(s.record(seedDoubt)).doubt(&d, &r).done() {
+		if !reader(s.record(seedPendingCheck)).pendingCheck(&d, &r).done() {
 			return false
 		}
-		if last, _, some := e.doubts.Max(); r.next == 0 || some && last.compare(d) >= 0 {
+		if last, _, some := e.pendingChecks.Max(); r.next == 0 || some && last.compare(d) >= 0 {
 			return false
 		}
-		e.setDoubt(d, r)
+		e.setPendingCheck(d, r)
 	}
 	return true
 }
@@ -141,9 +141,11 @@ func (e *Engine) restoreSession(data []byte, share uint64) error {
 		return fmt.Errorf("%w: sessions %d and %d out of order", ErrCorrupt, last, s.id)
 	}
 	if _, taken := e.secretsOf(s)[s.secretHash]; taken {
-		return fmt.Errorf("%w: two sessions of one secret", ErrCorrupt)
+		return fmt.Errorf("%w: two sessions have the same secret", ErrCorrupt)
 	}
-	s.generation, s.sum, s.user = e.generation, share, e.userOf(s.client.Principal)
+	s.generation = e.generation
+	s.sum = share
+	s.user = e.userOf(s.client.Principal)
 	memory := len(s.endedWaits) * memoryOfOutcome
 	for i := range s.replies {
 		memory += memoryOf(s.replies[i].result)
@@ -221,7 +223,7 @@ func (e *Engine) restoreAbove(path string, m Mode) error {
 	for up := range above(path) {
 		l, found := e.locks.Get(up)
 		if !found {
-			return fmt.Errorf("%w: %q is in use, and nothing is known of %q", ErrCorrupt, path, up)
+			return fmt.Errorf("%w: %q is in use, but %q has no record", ErrCorrupt, path, up)
 		}
 		l.granted.Add(mode.Intent(m))
 	}
@@ -238,7 +240,7 @@ func (e *Engine) restoreGrant(l *lock, g *grant) error {
 	}
 	s, found := e.sessions.Get(g.session)
 	if !found {
-		return fmt.Errorf("%w: token %d of no session", ErrCorrupt, g.token)
+		return fmt.Errorf("%w: token %d belongs to an unknown session", ErrCorrupt, g.token)
 	}
 	if _, taken := s.own.grants.Get(g.token); taken || s.holdsAny(g.owner, l.path) {
 		return fmt.Errorf("%w: token %d twice", ErrCorrupt, g.token)
@@ -271,7 +273,7 @@ func (e *Engine) restoreWaiter(data []byte, share uint64) error {
 	for _, p := range w.places {
 		l, found := e.locks.Get(p.path)
 		if want := w.wanted(p.path); !found || want != nil && want.Of != l.of {
-			return fmt.Errorf("%w: waiter %d stands at %q, of which nothing like that is known", ErrCorrupt, w.id, p.path)
+			return fmt.Errorf("%w: waiter %d is queued at %q, which has no matching record", ErrCorrupt, w.id, p.path)
 		}
 		l.enter(e.generation, w, p.mode)
 	}
@@ -355,15 +357,15 @@ func (s *snapshotReader) record(seed uint64) []byte {
 func (s *snapshotReader) end() error {
 	digest := s.bytes(8)
 	if s.err != nil || binary.LittleEndian.Uint64(digest) != s.digest {
-		return fmt.Errorf("%w: the digest differs", ErrCorrupt)
+		return fmt.Errorf("%w: digest mismatch", ErrCorrupt)
 	}
 	want := s.crc
 	sum := s.bytes(4)
 	if s.err != nil || binary.LittleEndian.Uint32(sum) != want {
-		return fmt.Errorf("%w: the checksum differs", ErrCorrupt)
+		return fmt.Errorf("%w: checksum mismatch", ErrCorrupt)
 	}
 	if _, err := s.in.ReadByte(); !errors.Is(err, io.EOF) {
-		return fmt.Errorf("%w: bytes after the end", ErrCorrupt)
+		return fmt.Errorf("%w: trailing bytes", ErrCorrupt)
 	}
 	return nil
 }

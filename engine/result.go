@@ -128,7 +128,7 @@ type Cancelled struct {
 //lockstep:answer 6
 type Refused struct {
 	Reason Reason
-	// Detail is a sentence for people. It is the same on every replica.
+	// Detail is a sentence for humans. It is the same on every replica.
 	Detail string
 	// Holder is set with ReasonHeld to one of the holders, if there are any, and with
 	// ReasonUpgradeConflict to the holder whose conversion waits. Otherwise it is nil: a session may keep many

@@ -9,7 +9,7 @@ type Revocation struct {
 }
 
 // SessionRevocations returns the first revocations that a session's client has to confirm, by
-// number, and at most most of them.
+// number, and at most limit of them.
 func (st *state) SessionRevocations(id SessionID, most int) (revocations []Revocation) {
 	s, found := st.sessions.Get(id)
 	if !found {

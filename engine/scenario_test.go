@@ -385,8 +385,8 @@ func (s *scenario) read(w words) (string, bool) {
 			return "free\n", true
 		}
 		printLock(&b, info)
-	case "foresee":
-		if answer, needsLog := e.Foresee(s.keys(w)); !needsLog {
+	case "dry-run":
+		if answer, needsLog := e.DryRun(s.keys(w)); !needsLog {
 			return fmt.Sprintln(answer), true
 		}
 		return "needs the log\n", true
@@ -425,8 +425,8 @@ func (s *scenario) read(w words) (string, bool) {
 			fmt.Fprintf(&b, "%v\n", r)
 		}
 		fmt.Fprintf(&b, "version %d\n", version)
-	case "sight":
-		printSight(&b, e.View().For(w.name(1)), w.text("explain", ""))
+	case "filtered":
+		printFilteredView(&b, e.View().For(w.name(1)), w.text("explain", ""))
 	case "deadlocks":
 		for _, broken := range e.View().Deadlocks() {
 			fmt.Fprintf(&b, "%v\n", broken)

@@ -110,8 +110,8 @@ func quota(t *testing.T, principal, bounds string) rights.Quota {
 	}
 }
 
-// printSight prints everything that a principal sees.
-func printSight(b *strings.Builder, s *Sight, explain string) {
+// printFilteredView prints everything that a principal sees.
+func printFilteredView(b *strings.Builder, s *FilteredView, explain string) {
 	for info := range s.Locks("/", "") {
 		printLock(b, info)
 	}

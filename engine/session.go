@@ -20,7 +20,7 @@ type session struct {
 	ended bool
 	// left is set if the incarnation's process considers no grant valid any more.
 	left bool
-	// lost is why a lease lost its wait or the first of its grants, or 0. Here it takes no room.
+	// lost is why a lease lost its wait or the first of its grants, or 0. It is stored here because it fits into padding.
 	lost       EndReason
 	secretHash [32]byte
 	// client has the principal and the label. Events share it.
@@ -72,7 +72,7 @@ type session struct {
 	memory int32
 	// own indexes the session's grants and waiters. Whoever adds one calls growing.
 	own *holdings
-	// user is that of the principal.
+	// user tracks the principal's usage.
 	user *user
 }
 
@@ -88,7 +88,7 @@ type takeOver struct {
 // reply is an answer kept for retries.
 type reply struct {
 	sequence uint64
-	// fingerprint is that of the request, or anyRequest.
+	// fingerprint identifies the request, or is anyRequest.
 	fingerprint uint64
 	result      Result
 }

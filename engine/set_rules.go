@@ -18,7 +18,7 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	if c.Hierarchy == Unset && !set {
 		return &Done{Position: e.position()}
 	}
-	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != AsItIs || c.Scheme != 0) {
+	if c.Hierarchy != Unset && c.Path != namespace && (present.Hierarchy || c.Hierarchy != Unchanged || c.Scheme != 0) {
 		return e.refuse(ReasonNamespaceRules)
 	}
 	next := c.change(present)
@@ -34,10 +34,10 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 		case len(valued) > MaxValued:
 			return e.exhausted(limitValued)
 		}
-		e.startAnew(valued)
+		e.resetFloors(valued)
 	}
 	if !set {
-		if refusal := e.roomForRules(s); refusal != nil {
+		if refusal := e.checkRulesCapacity(s); refusal != nil {
 			return refusal
 		}
 	}
@@ -58,16 +58,16 @@ func (e *Engine) setRules(s *session, c *SetRules) Result {
 	}
 	e.requeued.from(1)
 	e.requeue(requeuedAtOnce)
-	rest := max(0, e.looks-e.portions.looks/glances)
-	e.looks -= rest
+	rest := max(0, e.searchSteps-e.budgets.searchSteps/inlineSearches)
+	e.searchSteps -= rest
 	e.examineAll()
-	e.looks += rest
+	e.searchSteps += rest
 	return &Done{Position: e.position()}
 }
 
 // change returns the rules after the command.
 func (c *SetRules) change(r Rules) Rules {
-	if c.Hierarchy != AsItIs {
+	if c.Hierarchy != Unchanged {
 		r.Hierarchy = c.Hierarchy == On
 	}
 	r.Policy, r.Scheme = cmp.Or(c.Policy, r.Policy), cmp.Or(c.Scheme, r.Scheme)
@@ -85,9 +85,9 @@ func (e *Engine) rulesWithout(path string) Rules {
 	return DefaultRules()
 }
 
-// roomForRules refuses rules for another path if that would exceed a limit. Rules for a lock may also need rules for its
+// checkRulesCapacity refuses rules for another path if that would exceed a limit. Rules for a lock may also need rules for its
 // namespace.
-func (e *Engine) roomForRules(s *session) Result {
+func (e *Engine) checkRulesCapacity(s *session) Result {
 	of, own := e.rightsOf(s), int(s.user.Rules)+2
 	return e.exceeded(of, limitRules, MaxRules, e.rules.Len()+2, own)
 }
@@ -146,55 +146,55 @@ func (e *Engine) valuedIn(namespace string) (valued []*lock, locked bool) {
 	return valued, false
 }
 
-// startAnew resets the token floors of unused locks to the token counter, as in new records. The
+// resetFloors resets the token floors of unused locks to the token counter, as in new records. The
 // old floors were kept under other rules, which may not cover past or future grants on the locks
 // above.
-func (e *Engine) startAnew(valued []*lock) {
+func (e *Engine) resetFloors(valued []*lock) {
 	for _, l := range valued {
 		l = e.touchLock(l)
 		l.base, l.last = e.lastToken, lastTokens{}
 	}
 }
 
-// Requeueing is paced by log time. Otherwise who changes the rules again and again would keep all replicas busy with it.
+// Requeueing is paced by log time. Otherwise a client that changes the rules again and again would keep all replicas busy with it.
 const (
 	// requeuedAtOnce is how many moves a change of rules itself spends on requeueing. That suffices for short queues.
 	requeuedAtOnce = 128
-	// requeuedLater is how many moves the first entry in each requeueStep spends.
-	requeuedLater = 512
-	requeueStep   = LogTime(10 * time.Millisecond)
+	// requeuedLater is how many moves the first entry in each requeueInterval spends.
+	requeuedLater   = 512
+	requeueInterval = LogTime(10 * time.Millisecond)
 )
 
 // requeueMore continues to requeue, after an entry at the log time before.
 func (e *Engine) requeueMore(before LogTime) {
-	if before/requeueStep < e.time/requeueStep {
+	if before/requeueInterval < e.time/requeueInterval {
 		e.requeue(requeuedLater)
 	}
 }
 
 // requeueDue returns when requeueing goes on.
 func (e *Engine) requeueDue() LogTime {
-	return (e.time/requeueStep + 1) * requeueStep
+	return (e.time/requeueInterval + 1) * requeueInterval
 }
 
-// requeue gives waiting requests the places that the present rules assign, in log order, as far as so many moves and
-// the entry's portion allow. When it has processed all of them, it schedules a search for
+// requeue gives waiting requests the places that the current rules assign, in log order, as far as the given moves and
+// the entry's budget allow. When it has processed all of them, it schedules a search for
 // deadlocks among all, because the new order may have created some.
 func (e *Engine) requeue(moves int) {
 	if e.requeued.next == 0 {
 		return
 	}
 	var moved []*waiter
-	least := max(0, e.moves-moves)
+	reserve := max(0, e.moves-moves)
 	for {
 		id, w, found := first(&e.waiting, e.requeued.next)
 		if !found {
 			e.requeued.end()
-			e.doubted.from(1)
+			e.recheck.from(1)
 			break
 		}
 		e.requeued.next = id
-		if e.moves <= least {
+		if e.moves <= reserve {
 			break
 		}
 		e.requeued.next++
@@ -221,7 +221,7 @@ func (e *Engine) requeue(moves int) {
 	e.settle()
 }
 
-// keyAgain returns the key of a queued request under the present rules.
+// keyAgain returns the key of a queued request under the current rules.
 func (e *Engine) keyAgain(w *waiter) queue.Key {
 	if w.convert != 0 {
 		return w.key

@@ -24,7 +24,7 @@ func (e *Engine) touch(l *lock) {
 // none can be granted. A request can become grantable only through a change where it is stuck, so
 // settle examines no others.
 //
-// An entry moves as many requests as its portion allows; see MovesPerEntry. The next entries
+// An entry moves as many requests as its budget allows; see MovesPerEntry. The next entries
 // continue with the requests in ready. No other request overtakes these, because they stand ahead
 // in the queues.
 func (e *Engine) settle() {
@@ -92,7 +92,7 @@ const movesPerRequest = 4
 // unblock other requests there.
 const movesPerEnd = 2
 
-// spend takes moves from the entry's portion.
+// spend takes moves from the entry's budget.
 func (e *Engine) spend(moves int) { e.moves = max(0, e.moves-moves) }
 
 // getReady adds a request that can be granted to ready. w may be nil.
@@ -150,7 +150,7 @@ type mover struct {
 // serve grants a waiting request.
 func (e *Engine) serve(w *waiter) {
 	s := e.dequeue(w)
-	e.dropDoubts(s, w)
+	e.dropPendingChecks(s, w)
 	if w.convert != 0 {
 		l, _ := e.findLock(w.path())
 		e.swap(s, l, w.convert, w.mode(), w)

@@ -2,7 +2,7 @@ package engine
 
 import "lockstep/engine/rights"
 
-// Principals share what the cluster has only so much of: sessions, locks, memory, bytes of values, and rules. All that a
+// Principals share the cluster's limited resources: sessions, locks, memory, bytes of values, and rules. All that a
 // principal uses is charged to it, also what outlives its sessions; see left.go.
 
 const (
@@ -17,8 +17,7 @@ const (
 )
 
 // exceeded refuses what would exceed a limit, or the share that one principal may have of it, and otherwise returns
-// nil. used and own are what all principals and this one would use. Operators have no share, and nobody has while there
-// are no rules.
+// nil. used and own are what all principals and this one would use. Shares do not apply to operators, or while there are no access rules.
 func (e *Engine) exceeded(of *rights.Of, name string, limit uint64, used, own int) Result {
 	if !of.Operator() {
 		limit -= limit / reserved

@@ -11,7 +11,7 @@ import (
 )
 
 // A snapshot consists of the magic, the version, the header record, the access control list if one
-// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the doubts,
+// was ever set, what was left behind, the sessions by ID, the locks by path, the waiters by ID, the pending checks,
 // the receipts, the digest, and the CRC-32C of everything before it.
 // Each record is preceded by its length.
 const (
@@ -55,9 +55,9 @@ func (v *View) WriteSnapshot(w io.Writer) error {
 		scratch = appendWaiter(scratch[:0], rec)
 		s.record(seedWaiter, scratch)
 	}
-	for d, r := range v.doubts.All() {
-		scratch = appendDoubt(scratch[:0], d, r)
-		s.record(seedDoubt, scratch)
+	for d, r := range v.pendingChecks.All() {
+		scratch = appendPendingCheck(scratch[:0], d, r)
+		s.record(seedPendingCheck, scratch)
 	}
 	for _, r := range v.receipts.All() {
 		scratch = appendReceipt(scratch[:0], r)

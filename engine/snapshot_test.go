@@ -307,7 +307,7 @@ func reseal(data []byte) []byte {
 	read(seedSession, counts.sessions)
 	read(seedLock, counts.locks)
 	read(seedWaiter, counts.waiters)
-	read(seedDoubt, counts.doubts)
+	read(seedPendingCheck, counts.pendingChecks)
 	read(seedReceipt, counts.receipts)
 	out := binary.LittleEndian.AppendUint64(bytes.Clone(body), digest)
 	return binary.LittleEndian.AppendUint32(out, crc32.Checksum(out, castagnoli))

@@ -31,11 +31,11 @@ type state struct {
 
 	// deadlocks holds the last deadlocks, oldest first.
 	deadlocks []Deadlock
-	// doubts holds how far the waits of single owners have been examined for deadlocks.
-	doubts cow.Tree[doubt, round]
-	// After a change of rules, doubted covers the waiters that must still be examined for deadlocks, and requeued
+	// pendingChecks holds how far the waits of single owners have been examined for deadlocks.
+	pendingChecks cow.Tree[pendingCheck, round]
+	// After a change of rules, recheck covers the waiters that must still be examined for deadlocks, and requeued
 	// those that must still be requeued.
-	doubted, requeued round
+	recheck, requeued round
 	lastRevocation    uint64
 
 	// Totals over all locks. They follow from the locks and are not encoded.
@@ -55,7 +55,7 @@ type state struct {
 	rules cow.Tree[string, *rules]
 	// left holds the principals that made what outlives its session.
 	left cow.Tree[Left, string]
-	// receipts holds what became of the secrets that were used lately, the oldest first.
+	// receipts holds what became of the secrets that were used recently, the oldest first.
 	receipts cow.Queue[receipt]
 	// acl is nil if no access control list was ever set.
 	acl *acl
@@ -63,14 +63,14 @@ type state struct {
 
 func newState(epoch uint64, limits Limits) state {
 	return state{
-		epoch:    epoch,
-		limits:   limits,
-		sessions: cow.New[SessionID, *session](cmp.Compare[SessionID]),
-		locks:    cow.New[string, *lock](strings.Compare),
-		waiting:  cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
-		rules:    cow.New[string, *rules](strings.Compare),
-		doubts:   cow.New[doubt, round](doubt.compare),
-		left:     cow.New[Left, string](Left.compare),
+		epoch:         epoch,
+		limits:        limits,
+		sessions:      cow.New[SessionID, *session](cmp.Compare[SessionID]),
+		locks:         cow.New[string, *lock](strings.Compare),
+		waiting:       cow.New[WaiterID, *waiter](cmp.Compare[WaiterID]),
+		rules:         cow.New[string, *rules](strings.Compare),
+		pendingChecks: cow.New[pendingCheck, round](pendingCheck.compare),
+		left:          cow.New[Left, string](Left.compare),
 	}
 }
 
@@ -82,7 +82,7 @@ type round struct {
 	again WaiterID
 }
 
-// from schedules a waiter and all later ones. It never moves the present pass back, so that every
+// from schedules a waiter and all later ones. It never moves the current pass back, so that every
 // waiter is reached even if others are scheduled all the time.
 func (r *round) from(id WaiterID) {
 	switch {

@@ -64,10 +64,12 @@ func (e *Engine) forgetUser(u *user) {
 	}
 }
 
-// heed looks up the rights and the quota of a principal again if they may have changed.
-func (e *Engine) heed(u *user) {
+// refreshRights looks up the rights and the quota of a principal again if they may have changed.
+func (e *Engine) refreshRights(u *user) {
 	if e.acl != nil && u.version != e.acl.version {
-		u.rights, u.quota, u.version = e.acl.Of(u.Principal), e.acl.QuotaOf(u.Principal), e.acl.version
+		u.rights = e.acl.Of(u.Principal)
+		u.quota = e.acl.QuotaOf(u.Principal)
+		u.version = e.acl.version
 	}
 }
 
@@ -76,6 +78,6 @@ func (e *Engine) rightsOf(s *session) *rights.Of {
 	if e.acl == nil {
 		return nil
 	}
-	e.heed(s.user)
+	e.refreshRights(s.user)
 	return s.user.rights
 }

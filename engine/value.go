@@ -118,7 +118,7 @@ func (e *Engine) setValue(s *session, c *SetValue) Result {
 		}
 		return &ValueSet{Position: e.position()}
 	}
-	if refusal := e.roomForValue(s, l, c); refusal != nil {
+	if refusal := e.checkValueCapacity(s, l, c); refusal != nil {
 		return refusal
 	}
 	version := e.writeValue(s, c)
@@ -138,8 +138,8 @@ func (e *Engine) writeValue(s *session, c *SetValue) Version {
 	return v.Version
 }
 
-// roomForValue refuses a write that would exceed a limit. l is nil if the lock has no record.
-func (e *Engine) roomForValue(s *session, l *lock, c *SetValue) Result {
+// checkValueCapacity refuses a write that would exceed a limit. l is nil if the lock has no record.
+func (e *Engine) checkValueCapacity(s *session, l *lock, c *SetValue) Result {
 	of := e.rightsOf(s)
 	more := len(c.Data) - int(l.valueBytes())
 	bytes, locks := s.user.ValueBytes+len(c.Data), s.user.share+shareOf(c.Path)

@@ -8,11 +8,11 @@ func (c *SetValue) check() string {
 	case len(c.Data) > MaxValueBytes:
 		return fmt.Sprintf("the value has %d bytes, at most %d are allowed", len(c.Data), MaxValueBytes)
 	case c.GoesWithGrant && c.Token == 0:
-		return "a value that goes with a grant needs the grant's token"
+		return "a value that is tied to a grant needs the grant's token"
 	case c.GoesWithGrant && c.Data == "":
-		return "no value cannot go with a grant"
+		return "an empty value cannot be tied to a grant"
 	case c.Version != 0 && !c.Checked:
-		return "a version is given and not to be checked"
+		return "a version is given, but not checked"
 	}
 	return firstOf(c.checkHeader(), checkPath(c.Path))
 }

@@ -11,7 +11,7 @@ type View struct {
 	state
 }
 
-// View returns the present state in O(1). Afterwards the engine copies each record and tree node
+// View returns the current state in O(1). Afterwards the engine copies each record and tree node
 // once before it changes it, so frequent views have a cost.
 func (e *Engine) View() *View {
 	e.generation++
@@ -36,12 +36,12 @@ func locksOf(all iter.Seq2[string, *lock], after string) iter.Seq[LockInfo] {
 }
 
 // Parts yields the same locks as Locks, but splits a lock with many holders into several records
-// with at most most holders each. Only the first record of a lock has its lock delays.
-func (v *View) Parts(prefix, after string, most int) iter.Seq[LockInfo] {
-	return partsOf(v.below(prefix, after), after, most)
+// with at most limit holders each. Only the first record of a lock has its lock delays.
+func (v *View) Parts(prefix, after string, limit int) iter.Seq[LockInfo] {
+	return partsOf(v.below(prefix, after), after, limit)
 }
 
-func partsOf(all iter.Seq2[string, *lock], after string, most int) iter.Seq[LockInfo] {
+func partsOf(all iter.Seq2[string, *lock], after string, limit int) iter.Seq[LockInfo] {
 	return func(yield func(LockInfo) bool) {
 		for _, l := range all {
 			if l.path == after || !l.used() {
@@ -49,7 +49,7 @@ func partsOf(all iter.Seq2[string, *lock], after string, most int) iter.Seq[Lock
 			}
 			part := l.besideHolders()
 			for g := range l.holders.all() {
-				if len(part.Holders) == most {
+				if len(part.Holders) == limit {
 					if !yield(part) {
 						return
 					}

@@ -52,7 +52,7 @@ func (e *Engine) endWait(w *waiter, reason EndReason) {
 // settle.
 func (e *Engine) loseWait(w *waiter, reason EndReason) {
 	s := e.dequeue(w)
-	e.dropDoubts(s, w)
+	e.dropPendingChecks(s, w)
 	at := e.emit(Event{
 		Kind: EventWaitEnded, Path: w.path(), Session: w.session, Owner: w.owner, Mode: w.mode(), Permits: w.requested[0].Permits,
 		Token: w.convert, Waiter: w.id, Sequence: w.sequence, Reason: reason,

@@ -32,7 +32,7 @@ type waiter struct {
 	// convert is the token of the grant whose mode the request changes; 0 if it asks for new
 	// grants.
 	convert Token
-	// from is the present mode of that grant.
+	// from is the current mode of that grant.
 	from Mode
 
 	// places follow from wants and rules.

@@ -13,8 +13,8 @@ const (
 	bytesPerWeight  = 1024
 	// pathPerWeight is for the bytes of one path, which every node writes to its audit log twice, and indexes there.
 	pathPerWeight = 128
-	// looksPerWeight is low for the time that looks take, because all nodes search at once, and all requests wait meanwhile.
-	looksPerWeight = 16
+	// stepsPerWeight is low for the time that search steps take, because all nodes search at once, and all requests wait meanwhile.
+	stepsPerWeight = 16
 	// weightOfCancel is for a request that may have stood in many queues, and weightOfRules for a command that makes
 	// the next entries look at all waiting requests.
 	weightOfCancel = 4
@@ -47,7 +47,10 @@ func Weight(c Command) int {
 }
 
 func (c *Acquire) weight() int {
-	places, bytes, long, previous := depth(c.Path), len(c.Path), len(c.Path)/pathPerWeight, c.Path
+	places := depth(c.Path)
+	bytes := len(c.Path)
+	long := len(c.Path) / pathPerWeight
+	previous := c.Path
 	for i := range c.And {
 		path := c.And[i].Path
 		places += depth(path) - sharedSegments(previous, path)
@@ -58,22 +61,22 @@ func (c *Acquire) weight() int {
 	return max(weightOf(places)+bytes/bytesPerWeight, 1+long)
 }
 
-// Searched calls charge with what the searches of each principal in the last entry weigh, beyond the Weight of its
-// commands: nobody knows before how far a search has to go. It leaves out short searches.
+// Searched calls charge with the weight of each principal's deadlock searches in the last entry. Weight cannot include it,
+// because the length of a search is not known in advance. It leaves out short searches.
 func (e *Engine) Searched(charge func(principal string, weight int)) {
 	var long []string
-	for principal, looks := range e.looked {
-		if looks >= looksPerWeight {
+	for principal, searchSteps := range e.stepsUsed {
+		if searchSteps >= stepsPerWeight {
 			long = append(long, principal)
 		}
 	}
 	slices.Sort(long)
 	for _, principal := range long {
-		charge(principal, e.looked[principal]/looksPerWeight)
+		charge(principal, e.stepsUsed[principal]/stepsPerWeight)
 	}
 }
 
-// weightOf returns what a request weighs that concerns so many locks, with those above them.
+// weightOf returns the weight of a request for a number of locks, including their ancestors.
 func weightOf(places int) int { return 1 + max(0, places-plainPlaces)/placesPerWeight }
 
 // sharedSegments returns how many segments two paths have in common from the start.

@@ -323,8 +323,8 @@ var worstReads = map[string]func(c *loaded){
 	"old's grants": func(c *loaded) { c.e.SessionGrants(worstOld + 1) },
 	"sessions that a stranger sees": func(c *loaded) {
 		list := rights.List{Rules: []rights.Rule{{Principal: "stranger", Path: "/elsewhere", Verbs: rights.Read}}}
-		sight := Sight{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
-		require.Empty(c.tb, slices.Collect(sight.Sessions(0)))
+		filtered := FilteredView{view: c.e.View(), principal: "stranger", of: list.Of("stranger")}
+		require.Empty(c.tb, slices.Collect(filtered.Sessions(0)))
 	},
 	"digest": func(c *loaded) { c.e.Digest() },
 }
@@ -337,7 +337,7 @@ func (c *loaded) enter(cmd Command) Outcome {
 // follows returns the command that the leader proposes if something is due, or nil.
 func (c *loaded) follows() Command {
 	due, found := c.e.NextDue()
-	if paced := c.e.doubts.Len() > 0 || c.e.doubted.next != 0 || c.e.requeued.next != 0; !found || due > c.e.Time() && !paced {
+	if paced := c.e.pendingChecks.Len() > 0 || c.e.recheck.next != 0 || c.e.requeued.next != 0; !found || due > c.e.Time() && !paced {
 		return nil
 	}
 	c.now = max(c.now, due)

@@ -13,7 +13,7 @@ import (
 // request still waits. Owners over which it may not prevail stay.
 //
 // A request wounds once, when it starts to wait, and only the owners that it finds before the entry
-// runs out of looks. A younger owner may still go ahead later, because of a policy or of grants
+// runs out of search steps. A younger owner may still go ahead later, because of a policy or of grants
 // that it already holds. Deadlocks that result are found as with Detect.
 func (e *Engine) wound(w *waiter) (waits bool) {
 	type victim struct {
@@ -33,7 +33,7 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 	}
 	e.obstacles(w, func(o blocker) bool {
 		if e.yields(w.seniority(), o) {
-			e.lookFor(looksPerWound)
+			e.spendSteps(stepsPerWound)
 			if e.prevails(w.session, o.seniority().session, o.lock.path) {
 				add(o)
 			}
@@ -41,7 +41,7 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 		return true
 	})
 	if w.convert != 0 {
-		// The search above may have run out of looks, but upgradeConflict relies on these holders
+		// The search above may have run out of search steps, but upgradeConflict relies on these holders
 		// being asked.
 		l, _ := e.findLock(w.path())
 		for from, to := range upgradeConflicts(w.from, w.mode()) {
@@ -71,8 +71,8 @@ func (e *Engine) wound(w *waiter) (waits bool) {
 	return waits
 }
 
-// looksPerWound is the number of looks that asking one owner costs.
-const looksPerWound = 8
+// stepsPerWound is the number of search steps that asking one owner costs.
+const stepsPerWound = 8
 
 // yields reports whether a blocker yields to an owner under the rules of its namespace. Persistent
 // grants never yield: only their holder or an operator ends them.
@@ -88,7 +88,7 @@ func (e *Engine) prevails(elder, younger SessionID, path string) bool {
 	if elder == younger {
 		return true
 	}
-	e.lookFor(looksPerWound)
+	e.spendSteps(stepsPerWound)
 	s, lives := e.sessions.Get(elder)
 	if !lives {
 		return false // the grant was left behind: without an owner, it is in no deadlock

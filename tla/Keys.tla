@@ -15,7 +15,7 @@
 (* A read after a quorum check is one step: see ReadIndex.  Receipts are   *)
 (* kept forever.                                                          *)
 (*                                                                         *)
-(* STANDS FOR.  nodes/serve, keys.go; of the engine, key_judge.go and      *)
+(* STANDS FOR.  nodes/serve, keys.go; of the engine, key_check.go and      *)
 (* key_change.go; the transactions of gateway/redis.                       *)
 (***************************************************************************)
 EXTENDS Naturals

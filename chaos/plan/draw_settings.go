@@ -172,7 +172,7 @@ func drawWork(r *rand.Rand, s *Settings) {
 	sometimes(r, 2, &s.DuePerEntry, logInt(r, 1, 16))
 	sometimes(r, 2, &s.FreedPerEntry, logInt(r, 1, 16))
 	sometimes(r, 2, &s.MovesPerEntry, logInt(r, 8, 128))
-	s.NoGlances = random.OneIn(r, 3)
+	s.DeferSearches = random.OneIn(r, 3)
 }
 
 func drawDelays(r *rand.Rand, s *Settings) {

@@ -79,10 +79,10 @@ type Settings struct {
 	// Limits of the replicated state.
 	Sessions, Locks, RequestsPerLock, HoldingsPerSession    int
 	WaitsPerSession, DuePerEntry, FreedPerEntry, ValueBytes int
-	// MovesPerEntry is the engine's portion of work on queues; 0 means that of the product.
+	// MovesPerEntry is the engine's budget for work on queues; 0 means that of the product.
 	MovesPerEntry int
-	// NoGlances gives requests no looks, so that later entries do all searches for deadlocks.
-	NoGlances bool
+	// DeferSearches leaves all deadlock searches to later entries.
+	DeferSearches bool
 
 	// Connections and the following settings configure the clients.
 	Connections                                 int

@@ -104,7 +104,7 @@ func (v lockRequest) call(worker string, owner uint64) history.Call {
 	c := in(v.session, history.Call{
 		Worker: worker, Operation: history.OpAcquire, Owner: owner,
 		Path: v.Path, Mode: history.Mode(v.mode), Wait: v.wait, Hold: v.Hold, Delay: v.Delay, Priority: uint32(v.Priority),
-		Patience: v.Timeout, Yield: v.Yield,
+		Timeout: v.Timeout, Yield: v.Yield,
 	})
 	if v.mode == client.ModePermit {
 		c.Permits, c.Of = uint32(v.Permits), v.of()
@@ -282,7 +282,7 @@ func (w *worker) convert(ctx context.Context, v lockRequest, h *holding, to clie
 	c := w.about(g, history.OpConvert)
 	c.Mode = history.Mode(to)
 	c.Wait = wait
-	c.Patience = v.Timeout
+	c.Timeout = v.Timeout
 	op := w.call(c)
 	if err := g.Convert(ctx, to, options...); err != nil {
 		w.failed(op, history.OpConvert, err)

@@ -33,11 +33,11 @@ func (k *keyUse) send(ctx context.Context, operation history.Operation, ttl time
 	c := k.about
 	c.Operation = operation
 	c.Hold = wholeMs(ttl)
-	c.Patience = k.step.Timeout
+	c.Timeout = k.step.Timeout
 	if len(k.grants) > 0 {
 		c.Token = uint64(k.grants[0].Token)
 	}
-	ctx, cancel := k.within(ctx, c.Patience)
+	ctx, cancel := k.within(ctx, c.Timeout)
 	defer cancel()
 	command, returnsTokens := k.commandOf(c)
 	op := k.call(c)

@@ -148,7 +148,7 @@ func (w *worker) reuse(ctx context.Context, a *plan.Reuse) bool {
 
 func (w *worker) acquireLease(ctx context.Context, t *leaseUse, timeout time.Duration) bool {
 	c := t.Call
-	c.Patience = timeout
+	c.Timeout = timeout
 	op := w.call(c)
 	ctx, cancel := w.within(ctx, timeout)
 	defer cancel()

@@ -25,10 +25,10 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 		n.size++
 		i, found := n.search(t.cmp, key)
 		if found {
-			panic("cow: insert of a key that is there")
+			panic("cow: inserting a duplicate key")
 		}
 		if len(n.kids) == 0 {
-			n.items = slices.Insert(withRoom(n.items, 1), i, item[K, V]{key, value})
+			n.items = slices.Insert(withCapacity(n.items, 1), i, item[K, V]{key, value})
 			return
 		}
 		kid := n.ownKid(i, generation)
@@ -44,8 +44,8 @@ func (t *Tree[K, V]) Insert(generation uint64, key K, value V) {
 	}
 }
 
-// withRoom returns items with room for n more. append would double the array, and leave a third of all memory unused.
-func withRoom[T any](items []T, n int) []T {
+// withCapacity returns items with room for n more. append would double the array, and leave a third of all memory unused.
+func withCapacity[T any](items []T, n int) []T {
 	need := len(items) + n
 	if need <= cap(items) {
 		return items
@@ -76,7 +76,7 @@ func (n *node[K, V]) split(i int, generation uint64, rightEdge bool) {
 	}
 	right.count()
 	left.size -= right.size + 1
-	n.items = slices.Insert(withRoom(n.items, 1), i, middle)
+	n.items = slices.Insert(withCapacity(n.items, 1), i, middle)
 	n.kids = slices.Insert(n.kids, i+1, right)
 }
 
@@ -188,7 +188,7 @@ func (n *node[K, V]) grow(i int, generation uint64) {
 func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
 	kid, left := n.ownKid(i, generation), n.ownKid(i-1, generation)
 	last := len(left.items) - 1
-	kid.items = slices.Insert(withRoom(kid.items, 1), 0, n.items[i-1])
+	kid.items = slices.Insert(withCapacity(kid.items, 1), 0, n.items[i-1])
 	n.items[i-1] = left.items[last]
 	left.items = slices.Delete(left.items, last, last+1)
 	moved := 1
@@ -204,7 +204,7 @@ func (n *node[K, V]) takeFromLeft(i int, generation uint64) {
 
 func (n *node[K, V]) takeFromRight(i int, generation uint64) {
 	kid, right := n.ownKid(i, generation), n.ownKid(i+1, generation)
-	kid.items = append(withRoom(kid.items, 1), n.items[i])
+	kid.items = append(withCapacity(kid.items, 1), n.items[i])
 	n.items[i] = right.items[0]
 	right.items = slices.Delete(right.items, 0, 1)
 	moved := 1
@@ -220,7 +220,7 @@ func (n *node[K, V]) takeFromRight(i int, generation uint64) {
 // merge joins the i-th child, the item after it, and the child after that.
 func (n *node[K, V]) merge(i int, generation uint64) {
 	left, right := n.ownKid(i, generation), n.kids[i+1]
-	left.items = append(withRoom(left.items, 1+len(right.items)), n.items[i])
+	left.items = append(withCapacity(left.items, 1+len(right.items)), n.items[i])
 	left.items = append(left.items, right.items...)
 	left.kids = append(left.kids, right.kids...)
 	left.size += right.size + 1

@@ -8,7 +8,7 @@ const (
 	maxItems = 47
 	// minItems is the minimum number of items in a node that a deletion has touched.
 	minItems = maxItems / 2
-	// growthStep is for how many more items a node makes room at once.
+	// growthStep is the number of items by which a node's capacity grows.
 	growthStep = 8
 )
 
@@ -110,7 +110,9 @@ func (t *Tree[K, V]) Before(key K) (last K, value V, found bool) {
 	for n := t.root; n != nil; {
 		i, here := n.search(t.cmp, key)
 		if i > 0 {
-			last, value, found = n.items[i-1].key, n.items[i-1].value, true
+			last = n.items[i-1].key
+			value = n.items[i-1].value
+			found = true
 		}
 		if here && len(n.kids) > 0 {
 			// All items of this child lie between the previous item and the key.

@@ -51,5 +51,5 @@ func TakeoverWait(from Time, ttl time.Duration, leaderships []Time, complete boo
 	return end
 }
 
-// Surely returns how much time passes at least on any clock while d passes in log time.
-func Surely(d time.Duration) time.Duration { return d - MinGrace(d) }
+// MinElapsed returns the minimum time that passes on any clock while d passes in log time.
+func MinElapsed(d time.Duration) time.Duration { return d - MinGrace(d) }

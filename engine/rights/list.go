@@ -41,7 +41,7 @@ func (r Rule) compare(other Rule) int {
 	return cmp.Or(strings.Compare(r.Path, other.Path), strings.Compare(r.Principal, other.Principal))
 }
 
-// String formats a rule as a sentence without an end.
+// String formats a rule as a sentence without a final period.
 func (r Rule) String() string { return fmt.Sprintf("%s may %v at %s", r.Principal, r.Verbs, r.Path) }
 
 // Sort brings the list into its order.
@@ -82,7 +82,7 @@ func (l *List) checkRules(checkPath, checkName func(string) string) string {
 			return what
 		}
 		if !r.Verbs.Valid() {
-			return fmt.Sprintf("the rule for %q at %q gives no right that exists", r.Principal, r.Path)
+			return fmt.Sprintf("the rule for %q at %q names no valid right", r.Principal, r.Path)
 		}
 		if what := checkPath(r.Path); r.Path != root && what != "" {
 			return fmt.Sprintf("the rule for %q at %q: %s", r.Principal, r.Path, what)
@@ -105,7 +105,7 @@ func checkPattern(pattern string, checkName func(string) string) string {
 		return "a principal has no name: use * for all principals"
 	}
 	if i := strings.IndexByte(pattern, '*'); i >= 0 && i < len(pattern)-1 {
-		return fmt.Sprintf("the principal is %q: a * stands only at the end", pattern)
+		return fmt.Sprintf("the principal is %q: a * is allowed only at the end", pattern)
 	}
 	return checkName(pattern)
 }

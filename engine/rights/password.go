@@ -34,7 +34,7 @@ type Password struct {
 	Note      string
 	// Issued and Expires are in seconds since 1970. A password whose Expires is 0 does not expire.
 	Issued, Expires int64
-	// Networks are those from which the password may be used, such as "10.0.0.0/8". Without any, it may be used from everywhere.
+	// Networks lists the networks from which the password may be used, such as "10.0.0.0/8". Without any, it may be used from everywhere.
 	Networks []string
 	// Revoke is only set in a change.
 	Revoke bool
@@ -82,7 +82,7 @@ func (l *List) PasswordsAfter(changes []Password) (after []Password, wrong strin
 	for _, c := range changes {
 		switch i, found := findPassword(after, c.ID); {
 		case c.hashed() && found:
-			return nil, fmt.Sprintf("there is a password with the ID %s already: draw another one", c.ID)
+			return nil, fmt.Sprintf("a password with the ID %s already exists: generate another one", c.ID)
 		case c.hashed() && len(after) >= MaxEntries:
 			return nil, fmt.Sprintf("there are %d passwords, and no more are allowed: revoke those that have expired", len(after))
 		case c.hashed():
@@ -98,7 +98,7 @@ func (l *List) PasswordsAfter(changes []Password) (after []Password, wrong strin
 	return after, ""
 }
 
-// Settled reports whether all passwords of the list are whole ones, as in a state, and none only limits or revokes one.
+// Settled reports whether the list contains only complete passwords, as a stored list must, and no changes.
 func (l *List) Settled() bool {
 	return !slices.ContainsFunc(l.Passwords, func(p Password) bool { return !p.hashed() })
 }
@@ -113,7 +113,7 @@ func (l *List) checkPasswords(checkName func(string) string) string {
 			return what
 		}
 		if i > 0 && l.Passwords[i-1].ID >= p.ID {
-			return fmt.Sprintf("the password %s is there twice, or not in order", p.ID)
+			return fmt.Sprintf("the password %s is listed twice or out of order", p.ID)
 		}
 	}
 	return ""
@@ -122,9 +122,9 @@ func (l *List) checkPasswords(checkName func(string) string) string {
 func (p *Password) check() string {
 	switch {
 	case len(p.ID) != idDigits || strings.Trim(p.ID, "0123456789abcdef") != "":
-		return fmt.Sprintf("the ID of a password has %d hexadecimal digits", idDigits) // the text may be a secret
+		return fmt.Sprintf("the ID of a password must have %d hexadecimal digits", idDigits) // the text may be a secret
 	case len(p.Note) > MaxNoteBytes || !printable(p.Note):
-		return fmt.Sprintf("the note of a password is one line of at most %d bytes", MaxNoteBytes)
+		return fmt.Sprintf("the note of a password must be one line of at most %d bytes", MaxNoteBytes)
 	case !p.hashed() && p.Principal == "" && p.Note == "":
 		return ""
 	case !p.hashed() || p.Revoke:
@@ -143,7 +143,7 @@ func printable(s string) bool {
 
 func (p *Password) checkLimits() string {
 	if min(p.Issued, p.Expires) < 0 || max(p.Issued, p.Expires) > lastSecond {
-		return "the times of a password lie between the years 1970 and 9999"
+		return "the times of a password must be between the years 1970 and 9999"
 	}
 	if len(p.Networks) > MaxNetworks {
 		return fmt.Sprintf("the password has %d networks, at most %d are allowed: name wider ones", len(p.Networks), MaxNetworks)

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// Quota bounds what each principal that matches a pattern may use. A bound of 0 is no bound of its
-// own: the quota with the next longest pattern decides.
+// Quota bounds what each principal that matches a pattern may use. A bound of 0 is unset: the quota with the next longest pattern decides.
 //
 // A quota with a Namespace and no Principal bounds the locks in use in a namespace, whoever uses them.
 // So it also counts values, lock delays, and persistent locks whose session has ended.
@@ -117,7 +116,7 @@ func (l *List) Revokes(principal, serial string, issued int64) (by Revoked, revo
 const (
 	// maxSerial is the length of the longest serial number that X.509 allows, in hexadecimal digits.
 	maxSerial = 40
-	// nodes is how the principals of nodes begin.
+	// nodes is the prefix of the principals of nodes.
 	nodes = "node/"
 )
 
@@ -133,10 +132,10 @@ func (l *List) checkQuotas(checkPath, checkName func(string) string) string {
 			return what
 		}
 		if q.Empty() {
-			return fmt.Sprintf("the quota of %q bounds nothing", q.Principal+q.Namespace)
+			return fmt.Sprintf("the quota of %q sets no limit", q.Principal+q.Namespace)
 		}
 		if i > 0 && l.Quotas[i-1].compare(q) >= 0 {
-			return fmt.Sprintf("the quota of %q is there twice, or not in order", q.Principal+q.Namespace)
+			return fmt.Sprintf("the quota of %q is listed twice or out of order", q.Principal+q.Namespace)
 		}
 	}
 	return ""
@@ -150,7 +149,7 @@ func (q Quota) check(checkPath, checkName func(string) string) string {
 		return fmt.Sprintf("the quota of %s bounds more than locks: give other quotas to principals", q.Namespace)
 	}
 	if what := checkPath(q.Namespace); q.Namespace != root && (what != "" || strings.Count(q.Namespace, "/") != 1) {
-		return fmt.Sprintf("the quota of %q is for no namespace: write a first path segment such as /orders, or / for all namespaces",
+		return fmt.Sprintf("the quota of %q does not name a namespace: write a first path segment such as /orders, or / for all namespaces",
 			q.Namespace)
 	}
 	return ""
@@ -168,7 +167,7 @@ func (l *List) checkRevoked(checkName func(string) string) string {
 		case len(r.Serial) > maxSerial || strings.Trim(r.Serial, "0123456789abcdef") != "":
 			return fmt.Sprintf("the serial number is %q: want up to %d hexadecimal digits", r.Serial, maxSerial)
 		case i > 0 && l.Revoked[i-1].compare(r) >= 0:
-			return fmt.Sprintf("the revocation for %q is there twice, or not in order", r.Principal+r.Serial)
+			return fmt.Sprintf("the revocation for %q is listed twice or out of order", r.Principal+r.Serial)
 		}
 		if what := checkName(r.Principal); what != "" {
 			return what

@@ -62,15 +62,15 @@ func TestListsThatSayNothingSensibleAreRefused(t *testing.T) {
 	name := func(string) string { return "" }
 	many := make([]Rule, MaxEntries+1)
 	for want, rules := range map[string][]Rule{
-		"":                  {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
-		"at most 1024":      many,
-		"has no name":       {{"", "/", Admin}},
-		"only at the end":   {{"a*b", "/", Admin}},
-		"no right that":     {{"a", "/", 0}},
-		"no right that exi": {{"a", "/", 64}},
-		"no path":           {{"a", "x", Read}},
-		"write one":         {{"a", "/x", Read}, {"a", "/x", Acquire}},
-		"not in order":      {{"b", "/x", Read}, {"a", "/x", Acquire}},
+		"":                {{"a", "/", Admin}, {"b", "/", Read}, {"a", "/x", Read}},
+		"at most 1024":    many,
+		"has no name":     {{"", "/", Admin}},
+		"only at the end": {{"a*b", "/", Admin}},
+		"no valid right":  {{"a", "/", 0}},
+		"names no valid":  {{"a", "/", 64}},
+		"no path":         {{"a", "x", Read}},
+		"write one":       {{"a", "/x", Read}, {"a", "/x", Acquire}},
+		"not in order":    {{"b", "/x", Read}, {"a", "/x", Acquire}},
 	} {
 		l := List{Rules: rules}
 		if got := l.Check(path, name); want == "" {

@@ -166,7 +166,7 @@ func validFor(lease *lockstepv1.Leased, waited time.Duration) *uint32 {
 	if lease.GetHoldRemainingNs() == 0 {
 		return nil
 	}
-	return milliseconds(logtime.Surely(waited + time.Duration(lease.GetHoldRemainingNs())))
+	return milliseconds(logtime.MinElapsed(waited + time.Duration(lease.GetHoldRemainingNs())))
 }
 
 func milliseconds(d time.Duration) *uint32 { return new(uint32(min(d.Milliseconds(), math.MaxUint32))) }

@@ -14,7 +14,7 @@ type numbered struct {
 	name   string
 	number int
 	fields []*types.Var
-	// request is set for a command that begins with a Request. fields does not have that.
+	// request is set for a command that begins with a Request. fields omits the Request.
 	request bool
 }
 
@@ -50,7 +50,9 @@ func (p *goPackage) commands() {
 		p.text.line("// Kind returns Kind%[1]s.\nfunc (*%[1]s) Kind() CommandKind { return Kind%[1]s }\n", c.name)
 		cases, signature, arguments := &requests, "*session *"+c.name+" Result", "s, v"
 		if !c.request {
-			cases, signature, arguments = &own, "*"+c.name+" Result", "v"
+			cases = &own
+			signature = "*" + c.name + " Result"
+			arguments = "v"
 			p.text.line("func (*%s) header() *Request { return nil }\n", c.name)
 		}
 		if len(methods[signature]) != 1 {
@@ -84,7 +86,7 @@ func (p *goPackage) answers() {
 // closedSwitch writes a method that has one case for each type of its parameter v.
 func (p *goPackage) closedSwitch(doc, signature string, cases *source, otherwise string) {
 	p.text.line("// %s.\nfunc %s {\nswitch v := v.(type) {\n%sdefault:", doc, signature, cases)
-	p.text.line("bug(%q, v)\nreturn %s\n}\n}\n", "%T is not of the closed set", otherwise)
+	p.text.line("bug(%q, v)\nreturn %s\n}\n}\n", "%T is an unknown type", otherwise)
 }
 
 // encoding returns the expression with which the codec x encodes the struct v. That is the codec's method with the

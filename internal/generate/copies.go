@@ -18,8 +18,8 @@ type copier struct {
 	sources map[string]string
 }
 
-// turns reports whether the function is for two types, or for pointers to them.
-func (c *copier) turns(from, to types.Type) bool {
+// converts reports whether the function converts between two types, or for pointers to them.
+func (c *copier) converts(from, to types.Type) bool {
 	return types.Identical(pointee(c.from), pointee(from)) && types.Identical(pointee(c.to), pointee(to))
 }
 
@@ -81,7 +81,7 @@ func (p *goPackage) parseCopy(d directive) (*copier, error) {
 func (p *goPackage) copierOf(from, to types.Type) *copier {
 	var found []*copier
 	for _, c := range p.copiers {
-		if _, plain := from.(*types.Basic); !plain && c.turns(from, to) {
+		if _, plain := from.(*types.Basic); !plain && c.converts(from, to) {
 			found = append(found, c)
 		}
 	}
@@ -115,7 +115,7 @@ func (p *goPackage) write(c *copier) {
 		if isPointer(c.from) {
 			body.line("if in == nil {\nreturn nil\n}")
 		}
-		body.line("out = new(%s)", p.spell(pointee(c.to)))
+		body.line("out = new(%s)", p.typeName(pointee(c.to)))
 		out = "out"
 	}
 	for _, f := range fieldsIn(c.to) {
@@ -129,7 +129,7 @@ func (p *goPackage) write(c *copier) {
 		}
 		switch value, typ := sourceOf(c.from, cmp.Or(source, keyOf(c.to, f.Name()))); {
 		case typ == nil:
-			p.fail("%s: %v has nothing for the field %s", c.name, c.from, f.Name())
+			p.fail("%s: %v has no source for the field %s", c.name, c.from, f.Name())
 		case call != nil:
 			body.line("out.%s = %s(%s)", f.Name(), call[1], value)
 		default:
@@ -139,7 +139,7 @@ func (p *goPackage) write(c *copier) {
 	if finish := "finish" + camel(c.name, nil); p.lookup(finish) != nil {
 		body.line("%s(%s, in)", finish, out)
 	}
-	from, to := p.spell(c.from), p.spell(c.to)
+	from, to := p.typeName(c.from), p.typeName(c.to)
 	p.text.line("// %[1]s translates %[2]s to %[3]s.\nfunc %[1]s(in %[2]s) (out %[3]s) {\n%[4]sreturn out\n}\n", c.name, from, to, &body)
 }
 
@@ -194,13 +194,13 @@ func (p *goPackage) assignment(target, value string, from, to types.Type) string
 	if toList, _ := to.(*types.Slice); fromList != nil && toList != nil {
 		each := p.assignment(target+"[i]", "list[i]", fromList.Elem(), toList.Elem())
 		return fmt.Sprintf("if list := %s; len(list) > 0 {\n%s = make(%s, len(list))\nfor i := range list {\n%s\n}\n}",
-			value, target, p.spell(to), each)
+			value, target, p.typeName(to), each)
 	}
 	// A node must not turn a number that is out of range into a valid one.
 	if to.Underlying().String() == "uint8" && from.Underlying().String() != "uint8" && p.lookup("Small") != nil {
 		value = "Small(" + value + ")"
 	}
-	return fmt.Sprintf("%s = %s(%s)", target, p.spell(to), value)
+	return fmt.Sprintf("%s = %s(%s)", target, p.typeName(to), value)
 }
 
 // frames writes the functions of package wire that take a command from a frame, and that put a result into one.
@@ -214,7 +214,7 @@ func (p *goPackage) frames(engine *goPackage) {
 	p.text.line("switch body := f.GetBody().(type) {\n%s}\nreturn nil\n}\n", &commands)
 
 	p.eachBody("NodeFrame", engine, "answer", func(field string, message, result types.Type) {
-		answers.line("case %s:", p.spell(result))
+		answers.line("case %s:", p.typeName(result))
 		answers.line("return &lockstepv1.NodeFrame{Body: &lockstepv1.NodeFrame_%[1]s{%[1]s: %[2]s(r)}}", field, p.copierOf(result, message).name)
 	})
 	p.text.line("// answer returns nil for a result that has no message.")
@@ -228,7 +228,7 @@ func (p *goPackage) eachBody(frame string, engine *goPackage, verb string, visit
 		noun := types.NewPointer(engine.lookup(n.name).Type())
 		for _, body := range bodiesOf(frame) {
 			message := types.NewPointer(p.load(api).lookup(string(body.Message().Name())).Type())
-			shared := slices.ContainsFunc(p.copiers, func(c *copier) bool { return c.turns(message, noun) || c.turns(noun, message) })
+			shared := slices.ContainsFunc(p.copiers, func(c *copier) bool { return c.converts(message, noun) || c.converts(noun, message) })
 			if shared || typeName(message) == n.name {
 				visit(apiName(body), message, noun)
 			}

@@ -19,9 +19,9 @@ var commands = union{
 		{key: "checked", typ: "bool", doc: "means that a write requires the current value to have Version"},
 		{key: "hierarchy", typ: "Switch", doc: "is what set-rules does to the hierarchy"},
 		{key: "node", typ: "string", doc: "is the node that takes the leadership"},
-		{key: "term", typ: "uint64", doc: "is that of the leadership in which the service decided"},
+		{key: "term", typ: "uint64", doc: "is the term in which the service decided"},
 		{key: "observed_ns", typ: "time.Duration", doc: "is how long the leader has observed a session's silence"},
-		{key: "secret_hash", typ: "string", doc: "is in hex. Only the log has that of a session"},
+		{key: "secret_hash", typ: "string", doc: "is in hex. For a session, only the log has it"},
 		{key: "principal", typ: "string", doc: "opens or takes over a session. Only the log has it"},
 	},
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// goPackage is what is written by hand in a package, and the text that the generator adds to it.
+// goPackage holds the hand-written declarations of a package, and the code that the generator adds to it.
 type goPackage struct {
 	*generator
 	types *types.Package
@@ -104,8 +104,8 @@ func (p *goPackage) directives(verb string) (all []directive) {
 // lookup returns what the package declares with a name, or nil.
 func (p *goPackage) lookup(name string) types.Object { return p.types.Scope().Lookup(name) }
 
-// spell returns a type as the generated file writes it.
-func (p *goPackage) spell(t types.Type) string {
+// typeName returns a type as the generated file writes it.
+func (p *goPackage) typeName(t types.Type) string {
 	return types.TypeString(t, func(other *types.Package) string {
 		if other == p.types {
 			return ""

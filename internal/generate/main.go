@@ -1,5 +1,5 @@
-// Command generate writes the code that would otherwise repeat a noun of the service. "make generate" runs it in the root
-// of the module, and each package gets one file, nouns.gen.go.
+// Command generate writes the code that would otherwise repeat the service's commands, messages and enumerations. "make
+// generate" runs it in the root of the module, and each package gets one file, nouns.gen.go.
 //
 // Comments that begin with //lockstep: ask for code:
 //
@@ -50,7 +50,7 @@ type generator struct {
 	packages  map[string]*goPackage
 
 	history, observe source
-	// err is the first mistake in the protocol, in a directive or in the tables.
+	// err is the first error in the protocol, in a directive or in the tables.
 	err error
 }
 
@@ -85,7 +85,9 @@ func generate(root string) (map[string][]byte, error) {
 	add("linearizability/history", `"fmt"; "time"`, &g.history)
 	add("chaos/observe", `"time"; lockstepv1 "lockstep/api/lockstep/v1"; "lockstep/linearizability/history"`, &g.observe)
 
-	engine, wire, client := g.load("lockstep/engine"), g.load("lockstep/nodes/wire"), g.load("lockstep/client")
+	engine := g.load("lockstep/engine")
+	wire := g.load("lockstep/nodes/wire")
+	client := g.load("lockstep/client")
 	engine.commands()
 	engine.answers()
 	engine.enums(true /* withNotes */)

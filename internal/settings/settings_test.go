@@ -96,7 +96,7 @@ func TestRefusesBadFiles(t *testing.T) {
 		{"no principal", "admin:\n  principals: [\"\"]\n", `write names as alice,bob`},
 		{"no operator", "operators: [\"\"]\n", `write names as alice,bob`},
 		{"operator forgotten", "operators: ops,,dev\n", `write names as alice,bob`},
-		{"star within a name", "operators: \"*-ops\"\n", `a * stands only at the end of a name`},
+		{"star within a name", "operators: \"*-ops\"\n", `a * is allowed only at the end of a name`},
 		{"no bool", "admin:\n  pprof: maybe\n", `neither true nor false`},
 		{"list for a value", "node: [a, b]\n", "node: needs a single value"},
 		{"value for a group", "raft: fast\n", "raft: write options as `name: value`"},

@@ -162,7 +162,7 @@ func (v *principals) Set(s string) error {
 			return errors.New("write names as alice,bob")
 		}
 		if i := strings.IndexByte(part, '*'); i >= 0 && i < len(part)-1 {
-			return fmt.Errorf("%q: a * stands only at the end of a name", part)
+			return fmt.Errorf("%q: a * is allowed only at the end of a name", part)
 		}
 		read = append(read, part)
 	}

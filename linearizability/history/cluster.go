@@ -74,7 +74,7 @@ type Process struct {
 	// Principal is the name in the certificate of a client process. Histories without it have a single
 	// principal, or no access control list.
 	Principal string `json:"principal,omitzero"`
-	// Reason is for people.
+	// Reason is for humans.
 	Reason string `json:"reason,omitzero"`
 }
 

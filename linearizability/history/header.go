@@ -62,8 +62,8 @@ type Limits struct {
 	ValueBytes uint32 `json:"value_bytes,omitzero"`
 	// MovesPerEntry bounds the work of one entry on queues.
 	MovesPerEntry uint32 `json:"moves_per_entry,omitzero"`
-	// NoGlances means that requests leave their searches for deadlocks to later entries.
-	NoGlances bool `json:"no_glances,omitzero"`
+	// DeferSearches means that requests leave their searches for deadlocks to later entries.
+	DeferSearches bool `json:"defer_searches,omitzero"`
 }
 
 // Phase records that a phase of the run begins.

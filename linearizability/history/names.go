@@ -24,7 +24,7 @@ func (n names) marshal(v uint8) ([]byte, error) {
 	if int(v) < len(n) && n[v] != "" {
 		return []byte(n[v]), nil
 	}
-	return nil, fmt.Errorf("%w: the number %d stands for none of %q", ErrValue, v, n)
+	return nil, fmt.Errorf("%w: the number %d does not stand for any of %q", ErrValue, v, n)
 }
 
 func (n names) unmarshal(v *uint8, text []byte) error {
@@ -34,7 +34,7 @@ func (n names) unmarshal(v *uint8, text []byte) error {
 	}
 	i := slices.Index(n, string(text))
 	if i < 0 {
-		return fmt.Errorf("%w: %q is none of %q", ErrValue, text, n)
+		return fmt.Errorf("%w: %q is not one of %q", ErrValue, text, n)
 	}
 	*v = uint8(i)
 	return nil

@@ -59,11 +59,11 @@ type Command struct {
 	Hierarchy Switch `json:"hierarchy,omitzero"`
 	// Node is the node that takes the leadership.
 	Node string `json:"node,omitzero"`
-	// Term is that of the leadership in which the service decided.
+	// Term is the term in which the service decided.
 	Term uint64 `json:"term,omitzero"`
 	// Observed is how long the leader has observed a session's silence.
 	Observed time.Duration `json:"observed_ns,omitzero"`
-	// SecretHash is in hex. Only the log has that of a session.
+	// SecretHash is in hex. For a session, only the log has it.
 	SecretHash string `json:"secret_hash,omitzero"`
 	// Principal opens or takes over a session. Only the log has it.
 	Principal string `json:"principal,omitzero"`

@@ -15,7 +15,7 @@ type Call struct {
 	// The arguments. Operation determines which fields matter.
 
 	Session uint64 `json:"session,omitzero"`
-	// Incarnation is that of the caller's session. A process may have several, after it has taken over its own session.
+	// Incarnation is the incarnation of the caller's session. A process may have several, after it has taken over its own session.
 	Incarnation uint32 `json:"incarnation,omitzero"`
 	Owner       uint64 `json:"owner,omitzero"`
 	// Path is the path of the lock, or the prefix of a listing.
@@ -33,8 +33,8 @@ type Call struct {
 	Wait  time.Duration `json:"wait_ns,omitzero"`
 	Hold  time.Duration `json:"hold_ns,omitzero"`
 	Delay time.Duration `json:"delay_ns,omitzero"`
-	// Patience is the timeout of the caller's context; 0 means none.
-	Patience time.Duration `json:"patience_ns,omitzero"`
+	// Timeout is the timeout of the caller's context; 0 means none.
+	Timeout time.Duration `json:"timeout_ns,omitzero"`
 	// Yield is how long the caller takes to release a revoked grant; 0 means that it does so at
 	// once.
 	Yield time.Duration `json:"yield_ns,omitzero"`
@@ -70,7 +70,7 @@ type Return struct {
 	// Error is the name of the sentinel error, such as "ErrHeld", unless the outcome is OutcomeOK.
 	// Of several it is the most specific one. ErrOutcomeUnknown is recorded in Outcome instead.
 	Error string `json:"error,omitzero"`
-	// Detail is for people.
+	// Detail is for humans.
 	Detail string `json:"detail,omitzero"`
 
 	// The results. The operation determines which fields are set.

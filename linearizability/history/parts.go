@@ -14,7 +14,10 @@ func (c Call) Parts() []Call {
 	parts := make([]Call, 1+len(and))
 	parts[0] = c
 	for i, w := range and {
-		c.Path, c.Mode, c.Permits, c.Of = w.Path, w.Mode, w.Permits, w.Of
+		c.Path = w.Path
+		c.Mode = w.Mode
+		c.Permits = w.Permits
+		c.Of = w.Of
 		parts[1+i] = c
 	}
 	return parts

@@ -32,11 +32,11 @@ func (p *Position) UnmarshalText(text []byte) error {
 	index, n, found := strings.Cut(string(text), ".")
 	i, err := strconv.ParseUint(index, 10, 64)
 	if err != nil || !found {
-		return fmt.Errorf("%w: %q is no position", ErrValue, text)
+		return fmt.Errorf("%w: invalid position %q", ErrValue, text)
 	}
 	m, err := strconv.ParseUint(n, 10, 32)
 	if err != nil {
-		return fmt.Errorf("%w: %q is no position", ErrValue, text)
+		return fmt.Errorf("%w: invalid position %q", ErrValue, text)
 	}
 	*p = Position{Index: i, N: uint32(m)}
 	return nil

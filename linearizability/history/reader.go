@@ -73,9 +73,9 @@ func (r *Reader) inOrder(l Line) error {
 	case l.At < r.at:
 		return fmt.Errorf("%w: at %v after %v", ErrOrder, l.At, r.at)
 	case isHeader != (l.Seq == 1):
-		return fmt.Errorf("%w: the first line and only that is the header", ErrOrder)
+		return fmt.Errorf("%w: the header must be the first line, and occur only once", ErrOrder)
 	case isHeader && header.Version != Version:
-		return fmt.Errorf("%w: the history is of version %d, this program knows %d", ErrVersion, header.Version, Version)
+		return fmt.Errorf("%w: the history has version %d; this program supports %d", ErrVersion, header.Version, Version)
 	}
 	r.seq, r.at = l.Seq, l.At
 	return nil

@@ -34,7 +34,7 @@ func (r Rights) String() string {
 // MarshalText implements encoding.TextMarshaler.
 func (r Rights) MarshalText() ([]byte, error) {
 	if r >= 1<<len(rightNames) {
-		return nil, fmt.Errorf("%w: the number %d stands for no set of %q", ErrValue, uint8(r), rightNames)
+		return nil, fmt.Errorf("%w: the number %d is not a set of %q", ErrValue, uint8(r), rightNames)
 	}
 	return []byte(r.String()), nil
 }
@@ -48,7 +48,7 @@ func (r *Rights) UnmarshalText(text []byte) error {
 	for name := range strings.SplitSeq(string(text), ",") {
 		i := slices.Index(rightNames, name)
 		if i < 0 {
-			return fmt.Errorf("%w: %q is none of %q", ErrValue, name, rightNames)
+			return fmt.Errorf("%w: %q is not one of %q", ErrValue, name, rightNames)
 		}
 		*r |= 1 << i
 	}

@@ -1,7 +1,7 @@
 package history
 
 // VictimOf reduces a cycle to the victim, on which all replicas agree. Several cycles may be the
-// shortest, and several grants may block, so the rest of the links is only for people.
+// shortest, and several grants may block, so the rest of the links is only for humans.
 func VictimOf(links List[Link]) List[Link] {
 	if links == "" {
 		return ""

@@ -189,16 +189,16 @@ func (w Watch) String() string {
 
 // String implements Event. It shortens large entries.
 func (e Entry) String() string {
-	const most = 3
+	const limit = 3
 	var all []string
-	for i, c := range e.Commands[:min(len(e.Commands), most)] {
+	for i, c := range e.Commands[:min(len(e.Commands), limit)] {
 		s := c.String()
 		if i < len(e.Results) {
 			s += ": " + e.Results[i].String()
 		}
 		all = append(all, s)
 	}
-	if more := len(e.Commands) - most; more > 0 {
+	if more := len(e.Commands) - limit; more > 0 {
 		all = append(all, fmt.Sprintf("%d more", more))
 	}
 	return fmt.Sprintf("entry %d of term %d: %s", e.Index, e.Term, strings.Join(all, "; "))

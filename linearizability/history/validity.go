@@ -55,7 +55,7 @@ type Session struct {
 	State       SessionState  `json:"state"`
 	TTL         time.Duration `json:"ttl_ns,omitzero"`
 	Grace       time.Duration `json:"grace_ns,omitzero"`
-	// Cause is the reason, for people.
+	// Cause is the reason, for humans.
 	Cause string `json:"cause,omitzero"`
 	// Told means that the application learns of the state now, perhaps some time after the client
 	// entered it. Otherwise the client enters the state now.

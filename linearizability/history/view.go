@@ -4,7 +4,7 @@ import "time"
 
 // View is the part of the service's state that a read returned.
 type View struct {
-	// Node is the node that answered. The position is that of its state.
+	// Node is the node that answered. Position is the position of its state.
 	Node         string   `json:"node,omitzero"`
 	Position     Position `json:"position,omitzero"`
 	Linearizable bool     `json:"linearizable,omitzero"`

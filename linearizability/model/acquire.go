@@ -170,7 +170,7 @@ func (s *Service) held(w *waiter) history.Result {
 // enqueue queues a request, unless the rules forbid it to wait for the current holders and waiters.
 func (s *Service) enqueue(w *waiter) history.Result {
 	scheme, x := s.rulesOf(w.requested[0].Path).scheme, w.session
-	if scheme == history.WaitDie && s.metElder(w) {
+	if scheme == history.WaitDie && s.blockedByOlder(w) {
 		s.gaveWay(x, w.owner, w.age)
 		r := s.refuse(history.ReasonDied)
 		r.Age = w.age
@@ -190,7 +190,7 @@ func (s *Service) enqueue(w *waiter) history.Result {
 		return s.decided(w, "")
 	}
 	if detects(scheme) {
-		if links, waits := s.glance(w); !waits {
+		if links, waits := s.searchInline(w); !waits {
 			return s.decided(w, links)
 		}
 	}

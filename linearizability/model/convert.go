@@ -69,9 +69,14 @@ func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
 		Previous: g.token, Floor: s.floor(places), Count: g.count, Until: g.until,
 	}
 	g.first = cmp.Or(g.first, g.token)
-	g.mode, g.token, g.floor, g.waiter = m, c.Token, c.Floor, 0
+	g.mode = m
+	g.token = c.Token
+	g.floor = c.Floor
+	g.waiter = 0
 	if w != nil {
-		g.waiter, c.Waiter, c.Sequence = w.id, w.id, w.sequence
+		g.waiter = w.id
+		c.Waiter = w.id
+		c.Sequence = w.sequence
 	}
 	g.since, g.sinceTime = s.change(c), s.now
 	x.grantsChanged = g.since
@@ -80,7 +85,7 @@ func (s *Service) swap(g *grant, m history.Mode, w *waiter) {
 	l.holders = append(remove(l.holders, g), g)
 	x.grants = append(remove(x.grants, g), g)
 	s.deadline(g.until)
-	s.doubt(g)
+	s.deferNestedChecks(g)
 	if w != nil {
 		x.outcomes = append(x.outcomes, history.WaitOutcome{
 			Waiter: w.id, Sequence: w.sequence, Token: g.token, Position: g.since,

@@ -45,20 +45,20 @@ func (s *Service) victim(w *waiter) (victim *waiter, broken history.Deadlock) {
 		return nil, broken
 	}
 	stuck := s.stuck()
-	circle := s.circle(w, stuck)
-	if len(circle) == 0 {
+	cycle := s.cycle(w, stuck)
+	if len(cycle) == 0 {
 		return nil, broken
 	}
-	for _, link := range circle {
+	for _, link := range cycle {
 		without := maps.Clone(stuck)
 		delete(without, link.at)
-		if len(s.circle(w, without)) == 0 && (victim == nil || link.at.seniority().compare(victim.seniority()) > 0) {
+		if len(s.cycle(w, without)) == 0 && (victim == nil || link.at.seniority().compare(victim.seniority()) > 0) {
 			victim = link.at
 		}
 	}
-	first := slices.IndexFunc(circle, func(l link) bool { return l.at == victim })
+	first := slices.IndexFunc(cycle, func(l link) bool { return l.at == victim })
 	var links []history.Link
-	for _, l := range slices.Concat(circle[first:], circle[:first]) {
+	for _, l := range slices.Concat(cycle[first:], cycle[:first]) {
 		links = append(links, history.Link{
 			Session: l.at.session.id, Owner: l.at.owner, Path: l.at.requested[0].Path, Mode: l.at.requested[0].Mode, Token: l.token,
 		})
@@ -118,7 +118,7 @@ func (s *Service) inTheWay(w *waiter) (next []*waiter, tokens []uint64) {
 }
 
 // waitsOf returns the requests that must be served before a grant's owner releases it: its own, and those of the
-// sessions whose processes run inside of the owner.
+// sessions whose processes run inside the owner.
 func (s *Service) waitsOf(g *grant) (all []*waiter) {
 	if w := g.session.waitOf(g.owner); w != nil {
 		all = append(all, w)
@@ -149,8 +149,8 @@ type link struct {
 	token uint64
 }
 
-// circle returns a shortest cycle from a request through stuck requests back to itself.
-func (s *Service) circle(from *waiter, stuck map[*waiter]bool) []link {
+// cycle returns a shortest cycle from a request through stuck requests back to itself.
+func (s *Service) cycle(from *waiter, stuck map[*waiter]bool) []link {
 	ways := [][]link{{{at: from}}}
 	seen := map[*waiter]bool{}
 	for ; len(ways) > 0 && stuck[from]; ways = ways[1:] {
@@ -190,8 +190,8 @@ func (o obstacle) seniority() seniority {
 
 func (g *grant) seniority() seniority { return seniority{g.age, g.session.id, g.owner} }
 
-// metElder reports whether a request is blocked by an older owner that prevails.
-func (s *Service) metElder(w *waiter) bool {
+// blockedByOlder reports whether a request is blocked by an older owner that prevails.
+func (s *Service) blockedByOlder(w *waiter) bool {
 	return slices.ContainsFunc(s.obstacles(w), func(o obstacle) bool {
 		return o.seniority().compare(w.seniority()) < 0 && s.prevails(o.seniority(), w.seniority(), o.path)
 	})

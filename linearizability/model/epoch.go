@@ -21,7 +21,7 @@ func (s *Service) Renew(e history.Epoch) {
 			continue
 		}
 		if x.lease == nil {
-			x.outdate()
+			x.enterNewEpoch()
 		}
 	}
 	s.leases = those(s.leases, func(x *session) bool { return len(x.grants) > 0 })
@@ -32,16 +32,18 @@ func (s *Service) Renew(e history.Epoch) {
 			g.until = max(g.until, s.endOf(x.ttl))
 		}
 	}
-	s.touched, s.requeueing, s.reordered = nil, pass{}, false
-	clear(s.doubted)
+	s.touched = nil
+	s.requeueing = pass{}
+	s.reordered = false
+	clear(s.pendingChecks)
 	for _, l := range s.locks {
 		l.base, l.queue = s.lastToken, nil
 		s.collect(l)
 	}
 }
 
-// outdate leaves a session to its expiry. Its client may have sent heartbeats until the end of the epoch.
-func (x *session) outdate() {
+// enterNewEpoch leaves a session to its expiry. Its client may have sent heartbeats until the end of the epoch.
+func (x *session) enterNewEpoch() {
 	if x.state == history.SessionJeopardy {
 		x.state = history.SessionAlive
 	}

@@ -65,7 +65,7 @@ func (s *Service) awaited(path string) bool {
 	})
 }
 
-// keys answers a command with the present states.
+// keys answers a command with the current states.
 func (s *Service) keys(c *history.Command, changed bool) history.Result {
 	var states []history.KeyState
 	for _, k := range c.Keys.Items() {
@@ -87,7 +87,7 @@ func (s *Service) ReadKeys(c *history.Command) history.Result {
 		return s.keys(c, false /* changed */)
 	}
 	for _, k := range changes {
-		if r := s.barsKey(c.Principal, k); r.Reason != 0 {
+		if r := s.checkKeyAction(c.Principal, k); r.Reason != 0 {
 			return r
 		}
 	}
@@ -117,8 +117,8 @@ func (s *Service) lacks(right history.Rights, path string) history.Result {
 	return s.refuseFor(history.ReasonForbidden, fmt.Sprintf("%v at %s", right, path))
 }
 
-// barsKey refuses the change of a key that is as expected. Otherwise the result is zero.
-func (s *Service) barsKey(principal string, k history.KeyChange) history.Result {
+// checkKeyAction refuses the change of a key that is as expected. Otherwise the result is zero.
+func (s *Service) checkKeyAction(principal string, k history.KeyChange) history.Result {
 	g := s.keyGrant(k.Path)
 	switch {
 	case k.Action != history.KeyDelete && !s.acl.May(principal, history.Acquire, k.Path):

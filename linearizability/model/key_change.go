@@ -35,7 +35,7 @@ func (s *Service) changeKeys(c *history.Command) history.Result {
 	return s.keys(c, true /* changed */)
 }
 
-// replaceKey ends the present key, and begins the next if the change has one.
+// replaceKey ends the current key, and begins the next if the change has one.
 func (s *Service) replaceKey(c *history.Command, k history.KeyChange) {
 	switch g := s.keyGrant(k.Path); {
 	case g == nil:

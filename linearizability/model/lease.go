@@ -11,9 +11,9 @@ import (
 
 // lease makes a session a lease: one request of one owner, whose grants belong to whoever knows the secret.
 type lease struct {
-	// asked is the request, without what may differ in a repetition.
+	// asked is the request, without what may differ in a retry.
 	asked history.Command
-	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has had the grants.
+	// claimBy is when the lease ends unless its request is repeated. It is 0 once an answer has reported the grants.
 	claimBy time.Duration
 	// lost is why the lease lost its wait or its first grant, or 0.
 	lost history.EndReason
@@ -46,7 +46,7 @@ func invalidLease(c *history.Command) bool {
 	return c.Path != "" && !validPath(c.Path) || c.Hold != 0 && !within(c.Hold, minHold, maxHold)
 }
 
-// acquireLease begins a lease, or tells a repetition what has become of it.
+// acquireLease begins a lease, or tells a retry what has become of it.
 func (s *Service) acquireLease(c *history.Command) history.Result {
 	if r := s.receiptOf(c.SecretHash); r != nil {
 		return s.refuseFor(r.reason, r.limit)
@@ -67,7 +67,7 @@ func (s *Service) acquireLease(c *history.Command) history.Result {
 	case x.lease.claimBy == 0:
 		return cmp.Or(s.unreliable(x), s.leased(x))
 	case len(x.grants) > 0:
-		r = cmp.Or(s.unreliable(x), s.barsValue(c))
+		r = cmp.Or(s.unreliable(x), s.checkLeaseValue(c))
 	}
 	if r.Reason == 0 {
 		return s.claimLease(x, c)
@@ -93,21 +93,21 @@ func (s *Service) ask(x *session, c *history.Command) history.Result {
 	if missing := s.missingRight(x, acquireOf(c)); missing != "" {
 		return s.refuseFor(history.ReasonForbidden, missing)
 	}
-	if r := s.barsValue(c); r.Reason != 0 {
+	if r := s.checkLeaseValue(c); r.Reason != 0 {
 		return r
 	}
 	return s.acquire(x, acquireOf(c))
 }
 
-// barsValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise the result is zero.
-func (s *Service) barsValue(c *history.Command) history.Result {
+// checkLeaseValue refuses a lease whose condition is false, or whose value cannot be written. Otherwise the result is zero.
+func (s *Service) checkLeaseValue(c *history.Command) history.Result {
 	switch l := cmp.Or(s.locks[c.Path], &lock{}); {
 	case c.Data != "" && !s.acl.May(c.Principal, history.Write, c.Path):
 		return s.lacks(history.Write, c.Path)
 	case c.Checked && c.Version != l.value.Version:
 		return s.refuse(history.ReasonVersion)
 	case c.Data != "":
-		return s.roomForValue(c.Principal, l, c)
+		return s.checkValueCapacity(c.Principal, l, c)
 	}
 	return history.Result{}
 }

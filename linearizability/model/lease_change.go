@@ -7,7 +7,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// extendLease lets a lease that is claimed and whole last for at least so long from now on.
+// extendLease lets a lease that is claimed and whole last for at least the given time from now.
 func (s *Service) extendLease(c *history.Command) history.Result {
 	x := s.leaseOf(c.SecretHash)
 	if x == nil {
@@ -126,7 +126,7 @@ func (s *Service) endEmptyLeases() {
 	}
 }
 
-// endLease removes an empty lease. For a while, repetitions of its request get the refusal.
+// endLease removes an empty lease. For a while, retries of its request get the refusal.
 func (s *Service) endLease(x *session, refusal history.Result) {
 	delete(s.sessions, x.id)
 	s.leases = remove(s.leases, x)

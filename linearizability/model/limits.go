@@ -55,7 +55,7 @@ const (
 	// leadershipsKept is the number of leaderships whose beginning is remembered.
 	leadershipsKept = 8
 
-	// claimWithin is how long a lease that had to wait lasts without a repetition, and receiptsKept how long its secret is remembered.
+	// claimWithin is how long a lease that had to wait lasts without a retry, and receiptsKept how long its secret is remembered.
 	claimWithin  = 10 * time.Second
 	receiptsKept = 30 * time.Second
 	// forgottenPerEntry bounds the receipts that an entry drops.

@@ -216,7 +216,9 @@ func (g *grant) want() history.LockRequest {
 func (s *Service) grant(g *grant, w *waiter) {
 	l := g.lock
 	s.lastToken++
-	g.token, g.count, g.waiter = s.lastToken, 1, w.id
+	g.token = s.lastToken
+	g.count = 1
+	g.waiter = w.id
 	s.count(g)
 	c := history.Change{
 		Kind: history.ChangeGranted, Path: l.path, Session: g.session.id, Owner: g.owner, Mode: g.mode, Permits: g.permits,
@@ -230,7 +232,7 @@ func (s *Service) grant(g *grant, w *waiter) {
 	l.holders = append(l.holders, g)
 	g.session.grants = append(g.session.grants, g)
 	s.deadline(g.until)
-	s.doubt(g)
+	s.deferNestedChecks(g)
 }
 
 // endGrant ends a grant, and grants what that makes possible. If the request asked for a lock delay and the end was
@@ -265,7 +267,7 @@ func (s *Service) endGrant(g *grant, why history.EndReason) {
 	// be a deadlock.
 	if w := x.waitOf(g.owner); w != nil && s.fit(w) && detects(s.rulesOf(w.requested[0].Path).scheme) &&
 		slices.ContainsFunc(s.places(g.want()), func(p place) bool { return w.at(p.path) != 0 }) {
-		s.glance(w)
+		s.searchInline(w)
 	}
 }
 
@@ -307,7 +309,7 @@ func ageAfter(why history.EndReason, age uint64) uint64 {
 func (s *Service) dequeue(w *waiter) {
 	s.leaveQueues(w)
 	w.session.waits = remove(w.session.waits, w)
-	maps.DeleteFunc(s.doubted, func(o history.Outer, _ *doubted) bool { return len(s.waitingFor(o)) == 0 })
+	maps.DeleteFunc(s.pendingChecks, func(o history.Outer, _ *pendingCheck) bool { return len(s.waitingFor(o)) == 0 })
 }
 
 // settle grants what has become possible. It always serves the first waiter by key that can be

@@ -9,7 +9,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// An entry has a portion of moves for its work on queues. Later entries do what it leaves.
+// An entry has a budget of moves for its work on queues. Later entries do what it leaves.
 const (
 	// movesToServe is what it costs to grant or requeue a request, besides its places. movesToEnd is the cost, for each
 	// place, of ending a wait.
@@ -18,13 +18,13 @@ const (
 	// Each place beyond the first plainPlaces costs movesPerDeepPlace more.
 	plainPlaces       = 8
 	movesPerDeepPlace = 3
-	// A change of rules spends requeuedAtOnce moves on requeueing, and the first entry of each requeueStep requeuedLater.
-	requeuedAtOnce = 128
-	requeuedLater  = 512
-	requeueStep    = 10 * time.Millisecond
+	// A change of rules spends requeuedAtOnce moves on requeueing, and the first entry of each requeueInterval requeuedLater.
+	requeuedAtOnce  = 128
+	requeuedLater   = 512
+	requeueInterval = 10 * time.Millisecond
 )
 
-// step runs one step of an entry. It has the moves that earlier steps have left, and at least an eighth of the portion.
+// step runs one step of an entry. It has the moves that earlier steps have left, and at least an eighth of the budget.
 func (s *Service) step(run func()) {
 	s.moves = max(s.moves, int(s.limits.MovesPerEntry)/8)
 	run()
@@ -49,20 +49,20 @@ func (l *lock) depth() int { return strings.Count(l.path, "/") }
 
 // pass goes through all waiting requests in log order, and may take several entries.
 type pass struct {
-	// next is the lowest ID that has not had its turn, or 0 if no pass is under way. again means that another pass follows.
+	// next is the lowest ID that has not been visited, or 0 if no pass is under way. again means that another pass follows.
 	next  uint64
 	again bool
 }
 
-// begin begins a pass, or lets one follow that which is under way.
+// begin begins a pass, or schedules another after the current one.
 func (p *pass) begin() {
 	p.again = p.again || p.next > 1
 	p.next = max(p.next, 1)
 }
 
-// proceed gives requests their turn, for one move each, while more than least moves are left. It reports whether the pass
+// proceed visits requests, for one move each, while more than reserve moves are left. It reports whether the pass
 // has reached its end.
-func (s *Service) proceed(p *pass, least int, turn func(w *waiter)) bool {
+func (s *Service) proceed(p *pass, reserve int, visit func(w *waiter)) bool {
 	if p.next == 0 {
 		return false
 	}
@@ -71,12 +71,12 @@ func (s *Service) proceed(p *pass, least int, turn func(w *waiter)) bool {
 			continue
 		}
 		p.next = w.id
-		if s.moves <= least {
+		if s.moves <= reserve {
 			return false
 		}
 		p.next++
 		s.spend(1)
-		turn(w)
+		visit(w)
 	}
 	again := p.again
 	*p = (pass{})

@@ -83,7 +83,9 @@ func (s *Service) takeOver(c *history.Command) history.Result {
 		return s.takenOver(x, t)
 	}
 	if !x.left {
-		x.takenOver, x.takeoverWaitFrom, x.fresh = true, s.now, true
+		x.takenOver = true
+		x.takeoverWaitFrom = s.now
+		x.fresh = true
 	}
 	x.left = false
 	x.incarnation++

@@ -65,9 +65,11 @@ func (s *Service) overNamespaceQuota(path string, more int) history.Result {
 	return s.refuseFor(history.ReasonQuota, fmt.Sprintf("%d locks in use in %s", quota, namespace))
 }
 
-// validACL reports whether a list is complete, in order and without repetitions.
+// validACL reports whether a list is complete, in order and without retries.
 func validACL(l history.ACL) bool {
-	rules, quotas, revoked := l.Rules.Items(), l.Quotas.Items(), l.Revoked.Items()
+	rules := l.Rules.Items()
+	quotas := l.Quotas.Items()
+	revoked := l.Revoked.Items()
 	for i, r := range rules {
 		if !validPattern(r.Principal) || r.Rights == 0 || r.Path != everything && !validPath(r.Path) ||
 			i > 0 && !inOrder(rules[i-1].Path, r.Path, rules[i-1].Principal, r.Principal) {

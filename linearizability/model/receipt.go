@@ -11,7 +11,7 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// receipt is the refusal for a secret that was used lately.
+// receipt is the refusal for a secret that was used recently.
 type receipt struct {
 	at   time.Duration
 	hash string

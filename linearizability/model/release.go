@@ -93,7 +93,9 @@ func (s *Service) cancelledLate(x *session, granted bool, its func(g *grant) boo
 		r.Cancel = history.CancelWasLost
 	}
 	if left := those(x.grants, its); len(left) > 0 {
-		r.Cancel, r.Grant, r.And = history.CancelWasGranted, left[0].info(), history.ListOf(infos(left[1:])...)
+		r.Cancel = history.CancelWasGranted
+		r.Grant = left[0].info()
+		r.And = history.ListOf(infos(left[1:])...)
 		r.HoldRemaining = s.remaining(left[len(left)-1].until)
 	}
 	return r

@@ -72,7 +72,11 @@ func (s *Service) request(c *history.Command) history.Result {
 // their bodies are equal.
 func body(c *history.Command) history.Command {
 	b := *c
-	b.Session, b.Incarnation, b.Sequence, b.AckedThrough, b.SeenThrough = 0, 0, 0, 0, history.Position{}
+	b.Session = 0
+	b.Incarnation = 0
+	b.Sequence = 0
+	b.AckedThrough = 0
+	b.SeenThrough = history.Position{}
 	return b
 }
 

@@ -63,6 +63,9 @@ func (s *Service) leaveBehind(g *grant, why history.EndReason) {
 		Reason: why,
 	})
 	x.grants = remove(x.grants, g)
-	g.session, g.owner, g.incarnation, g.maker = s.nobody, 0, 0, x.principal
+	g.session = s.nobody
+	g.owner = 0
+	g.incarnation = 0
+	g.maker = x.principal
 	s.nobody.grants = append(s.nobody.grants, g)
 }

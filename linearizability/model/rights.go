@@ -17,7 +17,7 @@ type ACL struct {
 	version uint64
 }
 
-// ACL returns the present access control list.
+// ACL returns the current access control list.
 func (s *Service) ACL() ACL { return s.acl }
 
 func (s *Service) newACL(l history.ACL) ACL {
@@ -32,7 +32,7 @@ func matches(pattern, principal string) bool {
 	return pattern == principal
 }
 
-// May reports whether a principal has a right at a path. Every right includes that to read, and admin
+// May reports whether a principal has a right at a path. Every right includes read, and admin
 // includes all others. Without rules, everybody may do everything.
 func (a *ACL) May(principal string, right history.Rights, path string) bool {
 	return len(a.rules) == 0 || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
@@ -41,8 +41,8 @@ func (a *ACL) May(principal string, right history.Rights, path string) bool {
 	})
 }
 
-// Meets reports whether a principal may read any path at or below a prefix.
-func (a *ACL) Meets(principal, prefix string) bool {
+// ReadsAnyBelow reports whether a principal may read any path at or below a prefix.
+func (a *ACL) ReadsAnyBelow(principal, prefix string) bool {
 	return a.May(principal, history.Read, prefix) || slices.ContainsFunc(a.rules, func(r history.AccessRule) bool {
 		return matches(r.Principal, principal) && Below(r.Path, prefix)
 	})

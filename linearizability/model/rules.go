@@ -65,7 +65,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 				return s.refuse(history.ReasonNamespaceInUse)
 			}
 		}
-		for _, path := range s.paths(namespace) { // locks that only have a value start anew
+		for _, path := range s.paths(namespace) { // locks that only have a value start again
 			s.locks[path].base, s.locks[path].last = s.lastToken, [history.Permit + 1]uint64{}
 		}
 		r.hierarchy = hierarchy
@@ -74,7 +74,7 @@ func (s *Service) setRules(x *session, c *history.Command) history.Result {
 	r.scheme = cmp.Or(c.Scheme, r.scheme)
 	r.step = cmp.Or(c.Step, r.step)
 	r.seed = cmp.Or(c.Seed, r.seed)
-	if limit := s.roomForRules(x.principal); !set && limit != "" {
+	if limit := s.checkRulesCapacity(x.principal); !set && limit != "" {
 		return s.exhausted(limit)
 	}
 	s.change(history.Change{Kind: history.ChangeRulesSet, Path: c.Path})
@@ -108,8 +108,8 @@ func (s *Service) putRules(path string, r rules, principal string) {
 	s.rules[path] = r
 }
 
-// roomForRules returns the limit that further rules would exceed, or "". Rules for a lock may need some for its namespace.
-func (s *Service) roomForRules(principal string) string {
+// checkRulesCapacity returns the limit that further rules would exceed, or "". Rules for a lock may need some for its namespace.
+func (s *Service) checkRulesCapacity(principal string) string {
 	return s.exceeded(principal, limitRules, maxRules, len(s.rules)+2, s.usageOf(principal).Rules+2)
 }
 

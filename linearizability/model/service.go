@@ -18,7 +18,7 @@ type Service struct {
 	// told counts the changes of the entry, freed what it has freed of ended sessions.
 	told  uint32
 	freed uint32
-	// moves is what remains of the entry's portion.
+	// moves is what remains of the entry's budget.
 	moves int
 	// requeueing follows a change of rules, and reviewing a change of rights. reordered means that the search for the
 	// deadlocks of the new order is still to come.
@@ -37,12 +37,12 @@ type Service struct {
 	sessions       map[uint64]*session
 	lastAge        uint64
 	// nested means that a session has named outer owners.
-	nested    bool
-	locks     map[string]*lock
-	rules     map[string]rules
-	acl       ACL
-	deadlocks []history.Deadlock
-	doubted   map[history.Outer]*doubted
+	nested        bool
+	locks         map[string]*lock
+	rules         map[string]rules
+	acl           ACL
+	deadlocks     []history.Deadlock
+	pendingChecks map[history.Outer]*pendingCheck
 	// touched holds the locks at which something has ended since the last settle, or where it has left work.
 	touched []*lock
 	// nobody holds the persistent grants whose sessions are over.
@@ -62,7 +62,7 @@ type Service struct {
 func New(limits history.Limits) *Service {
 	return &Service{
 		limits: withDefaults(limits), sessions: make(map[uint64]*session), locks: make(map[string]*lock),
-		rules: make(map[string]rules), doubted: make(map[history.Outer]*doubted),
+		rules: make(map[string]rules), pendingChecks: make(map[history.Outer]*pendingCheck),
 		nobody: &session{state: history.SessionExpired},
 	}
 }
@@ -74,8 +74,12 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 		panic(fmt.Sprintf("model: entry %d after %d", e.Index, s.index))
 	}
 	before := s.now
-	s.index, s.term, s.now = e.Index, e.Term, max(s.now, e.Time)
-	s.told, s.freed, s.changes = 0, 0, nil
+	s.index = e.Index
+	s.term = e.Term
+	s.now = max(s.now, e.Time)
+	s.told = 0
+	s.freed = 0
+	s.changes = nil
 	for _, x := range s.sessions {
 		if x.fresh && s.now > x.takeoverWaitFrom {
 			x.takeoverWaitFrom, x.fresh = s.now, false
@@ -86,13 +90,13 @@ func (s *Service) Apply(e history.Entry) ([]history.Result, []history.Change) {
 	s.step(s.fireDue)
 	s.step(s.freeEnded)
 	s.step(func() {
-		if before/requeueStep < s.now/requeueStep {
+		if before/requeueInterval < s.now/requeueInterval {
 			s.requeue(requeuedLater)
 		}
 	})
 	s.step(s.review)
-	if before/searchStep < s.now/searchStep {
-		s.searchDoubted()
+	if before/searchInterval < s.now/searchInterval {
+		s.runPendingChecks()
 		s.searchReordered()
 	}
 	s.endEmptyLeases()

@@ -38,7 +38,7 @@ type session struct {
 	fresh            bool
 	takeOvers        []takeOver
 
-	// outers are the owners of this principal inside of which the session's process runs.
+	// outers are the owners of this principal in which the session is nested.
 	outers []history.Outer
 
 	lastSequence uint64

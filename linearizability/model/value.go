@@ -35,7 +35,7 @@ func (s *Service) setValue(x *session, c *history.Command) history.Result {
 		}
 		return history.Result{Kind: history.ResultValueSet, Position: s.position()}
 	}
-	if r := s.roomForValue(x.principal, l, c); r.Reason != 0 {
+	if r := s.checkValueCapacity(x.principal, l, c); r.Reason != 0 {
 		return r
 	}
 	return s.writeValue(x, c)
@@ -55,8 +55,8 @@ func (s *Service) writeValue(x *session, c *history.Command) history.Result {
 	return history.Result{Kind: history.ResultValueSet, Version: l.value.Version, Position: s.position()}
 }
 
-// roomForValue refuses a write that would exceed a limit.
-func (s *Service) roomForValue(principal string, l *lock, c *history.Command) history.Result {
+// checkValueCapacity refuses a write that would exceed a limit.
+func (s *Service) checkValueCapacity(principal string, l *lock, c *history.Command) history.Result {
 	all := s.usageBy(func(string) bool { return true }).Values + len(c.Data) - len(l.value.Data)
 	used := s.usageOf(principal)
 	own, share := used.Values+len(c.Data), used.share+shareOf([]history.LockRequest{{Path: c.Path}})

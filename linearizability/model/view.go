@@ -109,7 +109,7 @@ func (s *Service) Waiters(prefix, afterPath string, afterWaiter uint64, limit ui
 	return s.waiters(prefix, afterPath, afterWaiter, limit, func(string) bool { return true })
 }
 
-// waiters is like Waiters for somebody who knows only some of the paths.
+// waiters is like Waiters for a reader that sees only some of the paths.
 func (s *Service) waiters(
 	prefix, afterPath string, afterWaiter uint64, limit uint32, known func(path string) bool,
 ) (waiters []history.Waiter, more bool) {

@@ -162,7 +162,7 @@ func TestNewEpochEndsSessionsEarly(t *testing.T) {
 		return r
 	}
 	learns(true).keeps(oracle.Held)
-	learns(false).breaks(oracle.Held, "takes session 1 for lost, although it lives")
+	learns(false).breaks(oracle.Held, "considers session 1 lost, although it is alive")
 }
 
 // A client may get its session only after the cluster has been restored, and learn then that it is over.
@@ -186,7 +186,7 @@ func TestSessionArrivesInTheNextEpoch(t *testing.T) {
 	}
 	held := oracle.Held.Check(&arrives(true).log)
 	require.Zero(t, held.Broken, "%+v", held)
-	arrives(false).breaks(oracle.Held, "takes session 1 for lost, although it lives")
+	arrives(false).breaks(oracle.Held, "considers session 1 lost, although it is alive")
 
 	dies := func(r *run) *run {
 		r.record(history.Process{Name: "c1", Fate: history.ProcessCrashed})

@@ -214,7 +214,7 @@ func (f *fences) toldOne(seq, called uint64, c history.Call, r history.Return) {
 			c.Worker, c.Path, r.Token, g.change.Session, g.change.Path)
 	case !known && !f.logged:
 		if before := f.toldBefore(called); before.floor >= r.Token {
-			f.broke([]uint64{before.seq, called, seq}, "%s is told that it holds %s with token %d, after token %d had been told of",
+			f.broke([]uint64{before.seq, called, seq}, "%s is told that it holds %s with token %d, after token %d had been reported",
 				c.Worker, c.Path, r.Token, before.floor)
 		}
 		f.granted[r.Token] = granting{seq, change}

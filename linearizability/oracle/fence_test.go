@@ -115,7 +115,7 @@ func TestFenceJudgesCallersWithoutALog(t *testing.T) {
 	r.log.Lines = withoutEntries(r.log.Lines)
 	a.acquireTold(9, "/y", history.Exclusive, ok(200, 0))
 	a.acquireTold(8, "/y2", history.Exclusive, ok(100, 0))
-	r.breaks(oracle.Fence, "after token 200 had been told of")
+	r.breaks(oracle.Fence, "after token 200 had been reported")
 }
 
 // withoutEntries removes the log's entries from a history.

@@ -19,7 +19,7 @@ var Held = Oracle{"HELD", "No client gives a session, a grant or a wait up befor
 func checkHeld(log *history.Log) Judgement {
 	h := log.Header()
 	k := keeping{
-		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, patience: h.RequestTimeout,
+		lag: lagOf(h), rate: 1 + drift(h), share: 1 - 2*h.RatePercent/100, requestTimeout: h.RequestTimeout,
 		walls: map[string]*wall{}, lives: map[uint64]*life{}, tenants: map[tenant]*keptSession{},
 		grants: map[uint64]*keptGrant{}, origins: map[uint64]uint64{}, leases: map[string]*keptLease{},
 		calls: map[uint64]history.Line{}, asked: map[callName]asking{}, closed: map[string][]time.Duration{},
@@ -27,7 +27,7 @@ func checkHeld(log *history.Log) Judgement {
 	for _, l := range log.Lines {
 		k.line(l)
 	}
-	k.blameHasty()
+	k.reportPremature()
 	return k.Judgement
 }
 
@@ -45,9 +45,9 @@ type keeping struct {
 	lag time.Duration
 	// rate is the rate of the fastest clock, share the part of a hold that a client relies on.
 	rate, share float64
-	// patience is how long clients wait for an answer; 0 means forever.
-	patience time.Duration
-	walls    map[string]*wall
+	// requestTimeout is how long clients wait for an answer; 0 means forever.
+	requestTimeout time.Duration
+	walls          map[string]*wall
 	// lives holds the sessions according to the log, tenants the processes that use them.
 	lives   map[uint64]*life
 	tenants map[tenant]*keptSession
@@ -59,19 +59,19 @@ type keeping struct {
 	quiet   quiet
 	// leases is keyed by worker.
 	leases map[string]*keptLease
-	// hasty holds calls that ended too early, unless their process was being stopped. closed holds
+	// premature holds calls that ended too early, unless their process was being stopped. closed holds
 	// when clients were closed.
-	hasty  []hasty
-	closed map[string][]time.Duration
+	premature []premature
+	closed    map[string][]time.Duration
 }
 
 // life is the state of a session according to the log.
 type life struct {
 	incarnation uint32
 	over        bool
-	// least is the minimum time for which a heartbeat keeps the session valid. The service may
+	// minValidity is the minimum time for which a heartbeat keeps the session valid. The service may
 	// lengthen the TTL with which the session was opened, but never shortens it below that.
-	least time.Duration
+	minValidity time.Duration
 	// changed is when the session's grants last changed.
 	changed time.Duration
 	// bound is when a client last asked to bind the session to another connection; 0 means never.
@@ -193,7 +193,10 @@ func (k *keeping) entry(l history.Line, e history.Entry) {
 			k.leave(c.Session)
 		case history.ChangeGranted:
 			g := k.grant(c.Token)
-			g.session, g.timed, g.owner, g.path = c.Session, c.Until != 0, c.Owner, c.Path
+			g.session = c.Session
+			g.timed = c.Until != 0
+			g.owner = c.Owner
+			g.path = c.Path
 		case history.ChangeConverted:
 			k.origins[c.Token] = k.origin(c.Previous)
 		case history.ChangeGrantEnded, history.ChangeLeftBehind:

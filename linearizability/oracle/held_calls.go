@@ -26,7 +26,7 @@ func (k *keeping) returned(l history.Line, e history.Return) {
 		// A take-over and a theft name no incarnation. Their credential may be that of an earlier one.
 		if s != nil && s.had && (c.Incarnation == s.incarnation || c.Incarnation == 0 && (e.Error != "ErrSuperseded" || s.incarnation == 1)) {
 			k.checked()
-			k.broke([]uint64{begun.Seq, l.Seq}, "%s is told that session %d is over, although it lives and nobody else has taken it over: %s",
+			k.broke([]uint64{begun.Seq, l.Seq}, "%s is told that session %d is over, although it is alive and nobody else has taken it over: %s",
 				c.Worker, c.Session, e.Detail)
 		}
 	case "ErrRevoked":
@@ -55,8 +55,8 @@ func (k *keeping) got(l history.Line, c history.Call, e history.Return) {
 	}
 }
 
-// hasty is a call that ended too early.
-type hasty struct {
+// premature is a call that ended too early.
+type premature struct {
 	client     string
 	begun, end history.Line
 	says       string
@@ -65,34 +65,34 @@ type hasty struct {
 // inTime checks that a wait lasts as long as its caller allowed, in the queue or by its context,
 // and that an unanswered request lasts as long as the client's timeout.
 func (k *keeping) inTime(begun, l history.Line, c history.Call, e history.Return) {
-	if e.Error == "ErrUnavailable" && k.patience == 0 {
+	if e.Error == "ErrUnavailable" && k.requestTimeout == 0 {
 		return // forever, or unknown
 	}
 	const ever = time.Duration(1<<63 - 1)
 	bound := ever
-	if c.Patience > 0 {
-		bound = c.Patience
+	if c.Timeout > 0 {
+		bound = c.Timeout
 	}
 	if e.Error == "ErrTimeout" && c.Wait >= 0 {
 		bound = min(bound, c.Wait)
 	}
 	if e.Error == "ErrUnavailable" {
-		bound = min(bound, k.patience)
+		bound = min(bound, k.requestTimeout)
 	}
 	k.checked()
 	if waited := l.At - begun.At; time.Duration(float64(waited)*k.rate) < bound-k.lag {
 		says := fmt.Sprintf("%s gives up after %v, and not after %v: %s", c.Worker, waited, bound, e.Detail)
 		if bound == ever {
-			says = fmt.Sprintf("%s gives up after %v, although it has all the time: %s", c.Worker, waited, e.Detail)
+			says = fmt.Sprintf("%s gives up after %v, although it has no timeout: %s", c.Worker, waited, e.Detail)
 		}
-		k.hasty = append(k.hasty, hasty{c.Client, begun, l, says})
+		k.premature = append(k.premature, premature{c.Client, begun, l, says})
 	}
 }
 
-// blameHasty reports the calls that ended too early, unless the client was closed at that moment
+// reportPremature reports the calls that ended too early, unless the client was closed at that moment
 // because its process was told to stop.
-func (k *keeping) blameHasty() {
-	for _, h := range k.hasty {
+func (k *keeping) reportPremature() {
+	for _, h := range k.premature {
 		stops := func(at time.Duration) bool { return at >= h.begun.At && at <= h.end.At+k.lag }
 		if !slices.ContainsFunc(k.closed[h.client], stops) {
 			k.broke([]uint64{h.begun.Seq, h.end.Seq}, "%s", h.says)

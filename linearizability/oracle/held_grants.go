@@ -80,7 +80,7 @@ func (k *keeping) answered(l history.Line, e history.Answer) {
 		kept.holds[e.Client] = append(kept.holds[e.Client], keptHold{v, g.Until})
 	}
 	if r := e.Result; r.Kind == history.ResultOpened {
-		k.life(r.Session).least = r.TTL - r.Grace
+		k.life(r.Session).minValidity = r.TTL - r.Grace
 	}
 	if e.Result.Kind == history.ResultGranted {
 		for _, g := range e.Result.Grants() {
@@ -106,7 +106,9 @@ func (k *keeping) extended(g *keptGrant, client string, v validity, until time.D
 
 // says checks an answer to the question whether a grant is held.
 func (k *keeping) says(l history.Line, e history.Valid) {
-	s, g, worker := k.tenants[tenant{e.Client, e.Session}], k.grant(e.Token), e.Worker
+	s := k.tenants[tenant{e.Client, e.Session}]
+	g := k.grant(e.Token)
+	worker := e.Worker
 	if s == nil || !s.had || g.over != 0 || g.releasing[worker] {
 		return
 	}

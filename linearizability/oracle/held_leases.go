@@ -12,7 +12,7 @@ type keptLease struct {
 	call history.Call
 	// The length of validity follows from the least remaining time that the log has answered during the operation.
 	validity
-	// number is that of the lease once the operation has succeeded.
+	// number is the lease's number once the operation has succeeded.
 	number uint64
 }
 

@@ -202,7 +202,7 @@ func TestHeldCatches(t *testing.T) {
 			r.record(history.Clock{Name: "c1", By: -time.Minute})
 			p.sees(history.SessionJeopardy)
 		}, "doubts session"},
-		"a session that is lost early": {nil, func(_ *run, p *person, _ history.Grant) { p.sees(history.SessionExpired) }, "takes session"},
+		"a session that is lost early": {nil, func(_ *run, p *person, _ history.Grant) { p.sees(history.SessionExpired) }, "considers session"},
 		"a client that sends no heartbeats": {nil, func(r *run, p *person, _ history.Grant) {
 			p.pass(time.Minute)
 			r.record(history.Session{Client: "c1", Session: p.session, Incarnation: 1, State: history.SessionJeopardy, TTL: ttl})
@@ -262,7 +262,7 @@ func TestHeldCatches(t *testing.T) {
 			op := p.call(history.Call{Operation: history.OpAcquire, Session: p.session, Path: "/q", Wait: -1})
 			p.pass(time.Hour)
 			p.returned(op, history.Return{Outcome: history.OutcomeRefused, Error: "ErrTimeout"})
-		}, "although it has all the time"},
+		}, "although it has no timeout"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, p, g := holder(t, c.change)

@@ -86,8 +86,8 @@ func (k *keeping) surely(client string, all []validity, now time.Duration) (v va
 	return v, left
 }
 
-// mostValidities bounds the acknowledgements that are remembered.
-const mostValidities = 4
+// maxValidities bounds the acknowledgements that are remembered.
+const maxValidities = 4
 
 // acknowledged extends a session after a heartbeat. It extends the grants as well if the client
 // knows all changes to them.
@@ -108,13 +108,13 @@ func (k *keeping) acknowledged(l history.Line, e history.Sent) {
 	if _, left := k.surely(e.Client, s.grants, l.At); left <= k.lag {
 		s.lapsed = l.At
 	}
-	v := validity{seq: l.Seq, known: l.At, sent: e.Sending, length: max(e.TTL-e.Grace, now.least)}
+	v := validity{seq: l.Seq, known: l.At, sent: e.Sending, length: max(e.TTL-e.Grace, now.minValidity)}
 	s.follows(now, &v)
 	s.session = extend(s.session, v)
 	// On a new connection a client may be behind although nothing has changed. It also reconnects
 	// by itself when it learns that another node leads.
-	anew := now.bound != 0 && now.bound+calm >= l.At
-	v.unsure = e.Behind && (now.changed+k.lag >= s.heard || anew || !k.quiet.around(e.Client, l.At, calm))
+	rebound := now.bound != 0 && now.bound+recoveryTime >= l.At
+	v.unsure = e.Behind && (now.changed+k.lag >= s.heard || rebound || !k.quiet.around(e.Client, l.At, recoveryTime))
 	if !v.unsure {
 		s.heard = e.Sending
 	}
@@ -150,16 +150,16 @@ func extend(all []validity, v validity) []validity {
 		return all // overtaken by a newer one
 	}
 	all = append(all, v)
-	return slices.Delete(all, 0, max(0, len(all)-mostValidities))
+	return slices.Delete(all, 0, max(0, len(all)-maxValidities))
 }
 
-// calm bounds the time without faults that a cluster needs to elect a leader, and clients to find
+// recoveryTime bounds the time without faults that a cluster needs to elect a leader, and clients to find
 // it.
-const calm = 5 * time.Second
+const recoveryTime = 5 * time.Second
 
-// leastValid is the minimum time for which a heartbeat must keep a session valid, so that the next
+// minHeartbeatValidity is the minimum time for which a heartbeat must keep a session valid, so that the next
 // one arrives in time on the slowest network.
-const leastValid = time.Second
+const minHeartbeatValidity = time.Second
 
 // sees checks a client's view of its session.
 func (k *keeping) sees(l history.Line, e history.Session) {
@@ -171,7 +171,7 @@ func (k *keeping) sees(l history.Line, e history.Session) {
 	case history.SessionExpired, history.SessionEnded:
 		k.checked()
 		k.broke([]uint64{l.Seq},
-			"%s takes session %d for lost, although it lives and nobody else has taken it over: %s", e.Client, e.Session, e.Cause)
+			"%s considers session %d lost, although it is alive and nobody else has taken it over: %s", e.Client, e.Session, e.Cause)
 	case history.SessionJeopardy:
 		if e.Told {
 			return // this state may be outdated
@@ -181,7 +181,7 @@ func (k *keeping) sees(l history.Line, e history.Session) {
 			k.broke([]uint64{v.seq, l.Seq},
 				"%s doubts session %d at %v, although it is valid for %v more: a heartbeat sent at %v was acknowledged, which lasts for %v",
 				e.Client, e.Session, l.At, left, v.sent, v.length)
-		} else if long := 2*e.TTL + calm; e.TTL-e.Grace >= leastValid && k.quiet.around(e.Client, l.At, long) {
+		} else if long := 2*e.TTL + recoveryTime; e.TTL-e.Grace >= minHeartbeatValidity && k.quiet.around(e.Client, l.At, long) {
 			k.broke([]uint64{l.Seq}, "%s doubts session %d at %v, although nothing has gone wrong for more than %v: it sends too few heartbeats",
 				e.Client, e.Session, l.At, long)
 		}

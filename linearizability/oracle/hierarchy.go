@@ -8,24 +8,24 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// hierarchy records where, and from when on, the log says that locks cover their descendants. That
+// hierarchy records where, and since when, the log says that locks cover their descendants. That
 // is the default.
 type hierarchy struct {
-	// turns holds the changes of hierarchy by the path for which they were set, in log order.
-	turns map[string][]turn
+	// changes holds the changes of hierarchy by the path for which they were set, in log order.
+	changes map[string][]hierarchyChange
 	// done holds the executed requests by session and sequence. A request that occurs in the log
 	// again has no effect.
 	done map[[2]uint64]bool
 }
 
-// turn is a change of hierarchy.
-type turn struct {
+// hierarchyChange is a change of hierarchy.
+type hierarchyChange struct {
 	seq uint64
 	on  bool
 }
 
 func newHierarchy() *hierarchy {
-	return &hierarchy{turns: map[string][]turn{}, done: map[[2]uint64]bool{}}
+	return &hierarchy{changes: map[string][]hierarchyChange{}, done: map[[2]uint64]bool{}}
 }
 
 func hierarchyOf(log *history.Log) *hierarchy {
@@ -53,16 +53,16 @@ func (h *hierarchy) entry(seq uint64, e history.Entry) {
 		if c.Hierarchy == 0 { // a namespace keeps its hierarchy even when it gets its own rules
 			on = h.covers(c.Path, seq)
 		}
-		h.turns[c.Path] = append(h.turns[c.Path], turn{seq, on})
+		h.changes[c.Path] = append(h.changes[c.Path], hierarchyChange{seq, on})
 	}
 }
 
 // covers reports whether locks in path's namespace cover their descendants at an event.
 func (h *hierarchy) covers(path string, seq uint64) bool {
 	for _, at := range []string{namespaceOf(path), everything} {
-		for _, turn := range slices.Backward(h.turns[at]) {
-			if turn.seq <= seq {
-				return turn.on
+		for _, change := range slices.Backward(h.changes[at]) {
+			if change.seq <= seq {
+				return change.on
 			}
 		}
 	}

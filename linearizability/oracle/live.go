@@ -95,7 +95,9 @@ func (l *living) phase(line history.Line, e history.Phase) {
 			l.gap(client, line)
 		}
 		l.within = 0
-		l.core, l.healed, l.at = e, line.Seq, line.At
+		l.core = e
+		l.healed = line.Seq
+		l.at = line.At
 	case e.Name == history.PhaseSettled && len(l.core.Nodes) > 0:
 		l.settled(line, e)
 	}
@@ -107,15 +109,15 @@ func (l *living) settled(line history.Line, e history.Phase) {
 	for _, c := range e.Clients {
 		if first, found := l.first(c); found {
 			l.broke([]uint64{first.seq, l.healed, line.Seq},
-				"%s has not come to its end within %v of the healing of %v: %v of %s by %s has not returned",
+				"%s has not finished within %v of the healing of %v: %v of %s by %s has not returned",
 				c, took, l.core.Nodes, first.call.Operation, first.call.Path, first.call.Worker)
 			continue
 		}
-		l.broke(seqs, "%s has not come to its end within %v of the healing of %v", c, took, l.core.Nodes)
+		l.broke(seqs, "%s has not finished within %v of the healing of %v", c, took, l.core.Nodes)
 	}
 	for _, c := range l.core.Clients {
 		if first, found := l.first(c); found && !slices.Contains(e.Clients, c) {
-			l.broke([]uint64{first.seq, line.Seq}, "%s has come to its end, but %v of %s by %s has never returned",
+			l.broke([]uint64{first.seq, line.Seq}, "%s has finished, but %v of %s by %s has never returned",
 				c, first.call.Operation, first.call.Path, first.call.Worker)
 		}
 	}

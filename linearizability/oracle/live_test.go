@@ -44,7 +44,7 @@ func TestLiveCatches(t *testing.T) {
 		says  string
 	}{
 		"a client that is not done": {
-			settled(func(e *history.Phase) { e.Clients = []string{"c1"} }), "c1 has not come to its end within 1.0",
+			settled(func(e *history.Phase) { e.Clients = []string{"c1"} }), "c1 has not finished within 1.0",
 		},
 		"a node that does not catch up": {settled(func(e *history.Phase) { e.Nodes = []string{"n1"} }), "n1 has not caught up"},
 		"a session that nobody clears":  {settled(func(e *history.Phase) { e.Left.Sessions = 1 }), "1 sessions, 0 locks and 0 waiters are left"},

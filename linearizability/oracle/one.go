@@ -118,11 +118,13 @@ func (o *ones) part(seq uint64, e history.Part) {
 	switch {
 	case e.Cluster == "":
 	case o.cluster == "" && member:
-		o.cluster, o.told, o.toldSeq = e.Cluster, e.Name, seq
+		o.cluster = e.Cluster
+		o.told = e.Name
+		o.toldSeq = seq
 	case member && e.Cluster != o.cluster:
 		o.broke([]uint64{o.toldSeq, seq}, "%s takes part in cluster %s, and %s in %s", e.Name, e.Cluster, o.told, o.cluster)
 	case !member && e.Cluster == o.cluster:
-		o.broke([]uint64{o.toldSeq, seq}, "%s takes part in cluster %s, and is none of its members", e.Name, e.Cluster)
+		o.broke([]uint64{o.toldSeq, seq}, "%s takes part in cluster %s, and is not a member of it", e.Name, e.Cluster)
 	}
 }
 
@@ -132,7 +134,10 @@ func (o *ones) epoch(seq uint64, e history.Epoch) {
 	if e.Cluster == o.cluster {
 		o.broke([]uint64{o.toldSeq, seq}, "epoch %d begins in the same cluster, %s", e.Number, e.Cluster)
 	}
-	o.cluster, o.told, o.toldSeq, o.still = e.Cluster, e.Node, seq, 0
+	o.cluster = e.Cluster
+	o.told = e.Node
+	o.toldSeq = seq
+	o.still = 0
 }
 
 func (o *ones) entry(seq uint64, e history.Entry) {
@@ -143,7 +148,9 @@ func (o *ones) entry(seq uint64, e history.Entry) {
 				e.Index, e.Term, o.last.Index, o.last.Term)
 		}
 	}
-	o.last, o.lastSeq, o.terms[e.Index] = e, seq, termOf{seq, e.Term}
+	o.last = e
+	o.lastSeq = seq
+	o.terms[e.Index] = termOf{seq, e.Term}
 	if o.still == 0 {
 		return
 	}

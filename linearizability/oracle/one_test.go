@@ -65,7 +65,7 @@ func TestOneCatches(t *testing.T) {
 		}, "x1 serves clients with a copy of the disk of a node that runs"},
 		"a second cluster": {func(r *run) { r.record(applies("n2", "bb", 1)) }, "n2 takes part in cluster bb, and n1 in aa"},
 		"somebody who is no member": {
-			func(r *run) { r.record(applies("x1", "aa", 1)) }, "x1 takes part in cluster aa, and is none of its members",
+			func(r *run) { r.record(applies("x1", "aa", 1)) }, "x1 takes part in cluster aa, and is not a member of it",
 		},
 		"another entry": {func(r *run) { r.record(applies("n2", "aa", 5)) }, "n2 applies entry 2 of term 5, and the log has one of term 1 there"},
 		"a log that begins anew": {

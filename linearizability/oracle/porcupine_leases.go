@@ -17,7 +17,7 @@ func withoutLeases(all []*operation) (plain []*operation) {
 		case history.OpExtendLease:
 			c.Operation, c.Token = history.OpValidate, op.result.Token
 		case history.OpReleaseLease:
-			// A release also succeeds as a repetition, and if only some of its locks are left.
+			// A release also succeeds as a retry, and if only some of its locks are left.
 			if !released[c.SecretHash] && c.And == "" {
 				c.Operation = history.OpRelease
 			}

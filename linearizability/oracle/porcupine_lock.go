@@ -66,8 +66,8 @@ func (m mutex) String() string {
 
 func (op mutexOp) String() string { return fmt.Sprintf("%s %s token %d", op.actor, op.verb, op.token) }
 
-// mostGrants bounds the grants in one search, because Porcupine's memory grows with the square of the operations.
-const mostGrants = 500
+// maxGrants bounds the grants in one search, because Porcupine's memory grows with the square of the operations.
+const maxGrants = 500
 
 // locksOf translates the operations on a path for the model. A long history becomes several objects.
 //
@@ -76,9 +76,9 @@ const mostGrants = 500
 func locksOf(path string, ops []operation) (locks []object) {
 	grants := exclusiveGrants(ops)
 	tokens := slices.Sorted(maps.Keys(grants))
-	for first := 0; first < len(tokens); first += mostGrants - 1 { // each search begins with the last grant of the one before
+	for first := 0; first < len(tokens); first += maxGrants - 1 { // each search begins with the last grant of the one before
 		lock := object{name: path, model: modelOf(mutex.step)}
-		some, follows := tokens[first:min(first+mostGrants, len(tokens))], uint64(0)
+		some, follows := tokens[first:min(first+maxGrants, len(tokens))], uint64(0)
 		for i, token := range some {
 			count, lastCall := 0, uint64(0)
 			for _, op := range grants[token] {

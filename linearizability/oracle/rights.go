@@ -18,7 +18,7 @@ var Rights = Oracle{
 
 // checkRights checks each answer, each watch and each entry.
 func checkRights(log *history.Log) Judgement {
-	r := rights{sights: newSights(log), owners: map[uint64]string{}, commands: map[callName]history.Command{}, done: map[string]bool{}}
+	r := rights{aclHistory: newACLHistory(log), owners: map[uint64]string{}, commands: map[callName]history.Command{}, done: map[string]bool{}}
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Request:
@@ -36,7 +36,7 @@ func checkRights(log *history.Log) Judgement {
 
 type rights struct {
 	Judgement
-	sights *sights
+	aclHistory *aclHistory
 	// owners holds the principals of sessions.
 	owners   map[uint64]string
 	commands map[callName]history.Command
@@ -47,13 +47,13 @@ type rights struct {
 // shows checks that a client may be told of a path. index is that of the state or change that it is
 // told of.
 func (r *rights) shows(seq uint64, client, path string, index uint64) {
-	if len(r.sights.lists) == 0 {
+	if len(r.aclHistory.lists) == 0 {
 		return
 	}
 	r.checked()
-	if !r.sights.ever(client, path, index, seq) {
+	if !r.aclHistory.ever(client, path, index, seq) {
 		r.broke([]uint64{seq}, "%s, of principal %q, is told of %s at entry %d, which it may not read",
-			client, r.sights.principals[client], pathOr(path), index)
+			client, r.aclHistory.principals[client], pathOr(path), index)
 	}
 }
 
@@ -74,7 +74,7 @@ func (r *rights) answered(seq uint64, e history.Answer) {
 		}
 	}
 	for _, s := range e.View.Sessions {
-		if s.Principal != r.sights.principals[e.Client] && s.Grants+s.Waiters == 0 {
+		if s.Principal != r.aclHistory.principals[e.Client] && s.Grants+s.Waiters == 0 {
 			r.shows(seq, e.Client, "/", index) // it has nothing that others could know
 		}
 	}
@@ -141,7 +141,7 @@ func (r *rights) leased(seq uint64, c history.Command, answer history.Result) {
 	}
 }
 
-// keysChanged checks that whoever makes a key, or moves its end, may acquire its lock. A repetition changes nothing.
+// keysChanged checks that whoever makes a key, or moves its end, may acquire its lock. A retry changes nothing.
 func (r *rights) keysChanged(seq uint64, c history.Command, answer history.Result) {
 	for _, k := range c.Keys.Items() {
 		if !r.done[c.SecretHash] && (k.Action == history.KeyPut || k.Action == history.KeyHold) {
@@ -174,11 +174,11 @@ func (r *rights) does(seq uint64, c history.Change, right history.Rights) {
 }
 
 func (r *rights) may(seq uint64, principal string, c history.Change, right history.Rights) {
-	if len(r.sights.lists) == 0 {
+	if len(r.aclHistory.lists) == 0 {
 		return
 	}
 	r.checked()
-	if !slices.ContainsFunc(r.sights.during(c.Position.Index-1, seq), func(a model.ACL) bool { return a.May(principal, right, c.Path) }) {
+	if !slices.ContainsFunc(r.aclHistory.during(c.Position.Index-1, seq), func(a model.ACL) bool { return a.May(principal, right, c.Path) }) {
 		r.broke([]uint64{seq}, "session %d of principal %q lacks the right %v at %s: %s", c.Session, principal, right, c.Path, c)
 	}
 }

@@ -29,9 +29,9 @@ func checkSteady(log *history.Log) (v Judgement) {
 	faults, ofClients := map[uint64]bool{}, map[uint64]bool{}
 	// resumed is when the first entry after the last disturbance was applied, or 0.
 	var disturbed, resumed time.Duration
-	// calm is the last entry if nothing has disturbed the cluster since shortly before it, otherwise 0.
-	var calm uint64
-	disturb := func(l history.Line) { disturbed, resumed, calm = l.At, 0, 0 }
+	// lastUndisturbed is the last entry if nothing has disturbed the cluster since shortly before it, otherwise 0.
+	var lastUndisturbed uint64
+	disturb := func(l history.Line) { disturbed, resumed, lastUndisturbed = l.At, 0, 0 }
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
 		case history.Fault:
@@ -59,13 +59,13 @@ func checkSteady(log *history.Log) (v Judgement) {
 				disturb(l)
 			}
 		case history.Entry:
-			if calm != 0 {
-				v.keepsLeader(calm, l, e)
+			if lastUndisturbed != 0 {
+				v.keepsLeader(lastUndisturbed, l, e)
 			}
 			// After a long election, the first entries may be old ones, whose leadership has ended already.
 			resumed = cmp.Or(resumed, l.At)
 			if len(faults) == 0 && l.At >= max(disturbed+aftermath, resumed+takingOver) {
-				calm = l.Seq
+				lastUndisturbed = l.Seq
 			}
 		}
 	}

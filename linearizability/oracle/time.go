@@ -65,7 +65,7 @@ type times struct {
 	logTime  time.Duration
 }
 
-// placeKept is how long a lease waits after the last repetition of its request.
+// placeKept is how long a lease waits after the last retry of its request.
 const placeKept = 10 * time.Second
 
 type request struct{ session, sequence uint64 }
@@ -93,7 +93,9 @@ func (t *times) heard(l history.Line, e history.Sent) {
 		t.neverEarly(e.Session, heard{l.Seq, e.Sending, e.TTL, h.expired, h.at})
 	}
 	if e.Sending+e.TTL >= h.sending+h.ttl {
-		h.seq, h.sending, h.ttl = l.Seq, e.Sending, e.TTL
+		h.seq = l.Seq
+		h.sending = e.Sending
+		h.ttl = e.TTL
 	}
 	t.alive[e.Session] = h
 }
@@ -146,7 +148,9 @@ func (t *times) noFasterThanTrue(l history.Line, e history.Entry) {
 		// A retried command may have been sent long ago, but its first sending is still a valid
 		// lower bound for its arrival.
 		if z := at - t.true(e.Time); !t.aheadSet || z > t.ahead {
-			t.ahead, t.aheadSeq, t.aheadSet = z, l.Seq, true
+			t.ahead = z
+			t.aheadSeq = l.Seq
+			t.aheadSet = true
 		}
 	}
 }

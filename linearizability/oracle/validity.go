@@ -12,7 +12,7 @@ import (
 // incompatible grants valid. No client may consider a grant valid that the log has ended, except
 // after an operator broke it without asking the holder. If a run's clocks are worse than the bound,
 // overlaps are counted but are not violations.
-var Validity = Oracle{"VALIDITY", "No two clients consider incompatible valid grants at one instant, " +
+var Validity = Oracle{"VALIDITY", "No two clients consider incompatible grants valid at the same instant, " +
 	"and nobody considers a grant valid that is over.", checkValidity}
 
 // checkValidity looks for overlaps.
@@ -71,7 +71,7 @@ func (o overlap) String() string {
 	if o.a.Path == o.b.Path {
 		return fmt.Sprintf("%s: %s and %s both consider it valid", o.a.Path, o.a, o.b)
 	}
-	return fmt.Sprintf("%s considers valid in %s and %s in %s, one of which covers the other", o.a, o.a.Path, o.b, o.b.Path)
+	return fmt.Sprintf("%s considers a grant of %s valid, and %s one of %s, one of which covers the other", o.a, o.a.Path, o.b, o.b.Path)
 }
 
 func (o overlap) seqs() []uint64 {
@@ -181,7 +181,7 @@ func afterTheEnd(log *history.Log, v *Judgement) {
 		p = keys.complete(p)
 		if e, over := ends[p]; over && !told[p] {
 			told[p] = true
-			v.broke([]uint64{e.seq, seq}, "%s: %s considers token valid %d although the grant has ended: %v", p.Path, client, p.Token, e.reason)
+			v.broke([]uint64{e.seq, seq}, "%s: %s considers token %d valid although the grant has ended: %v", p.Path, client, p.Token, e.reason)
 		}
 	}
 	for _, l := range log.Lines {

@@ -16,7 +16,7 @@ var Watch = Oracle{"WATCH", "A watch yields every change that it is about once, 
 
 // checkWatch compares every watch with the log.
 func checkWatch(log *history.Log) Judgement {
-	w := watches{watchers: map[string]*watcher{}, sights: newSights(log)}
+	w := watches{watchers: map[string]*watcher{}, aclHistory: newACLHistory(log)}
 	w.collect(log)
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
@@ -58,8 +58,8 @@ type watches struct {
 	// changes holds all changes of the log, ordered by position.
 	changes  []granting
 	watchers map[string]*watcher
-	// sights knows which changes the principal of a watch may learn of.
-	sights *sights
+	// aclHistory knows which changes the principal of a watch may learn of.
+	aclHistory *aclHistory
 	// healed is when a core with these clients was healed.
 	healed time.Duration
 	core   []string
@@ -92,7 +92,9 @@ func (w *watches) step(seq uint64, e history.Watch) {
 			w.broke([]uint64{one.seq, seq}, "watch %s is given a listing of position %v after it had been told everything up to %v",
 				e.Watcher, e.After, one.after)
 		}
-		one.after, one.seq, one.known = e.After, seq, true
+		one.after = e.After
+		one.seq = seq
+		one.known = true
 	case history.WatchChange:
 		w.change(seq, e, one)
 	case history.WatchEnd:
@@ -122,7 +124,9 @@ func (w *watches) change(seq uint64, e history.Watch, one *watcher) {
 	if one.known {
 		w.gapless(seq, e, one, i)
 	}
-	one.after, one.seq, one.known = at, seq, true
+	one.after = at
+	one.seq = seq
+	one.known = true
 }
 
 // gapless checks that the watch missed no change between its previous one and this one, the i-th.
@@ -140,7 +144,7 @@ func (w *watches) gapless(seq uint64, e history.Watch, one *watcher, i int) {
 // readable reports whether a watch must yield a change by an event, because its principal could read it
 // all the time. Everybody learns of leaderships.
 func (w *watches) readable(one *watcher, c history.Change, until uint64) bool {
-	return c.Kind == history.ChangeLeadershipBegan || w.sights.always(one.client, c.Path, c.Position.Index, until)
+	return c.Kind == history.ChangeLeadershipBegan || w.aclHistory.always(one.client, c.Path, c.Position.Index, until)
 }
 
 // about reports whether a watch includes a change: it watches everything, or the path that the

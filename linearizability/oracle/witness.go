@@ -63,8 +63,8 @@ type witness struct {
 	// diverged means that the model's answer differs from the log's. The model's state is useless
 	// from there on.
 	diverged bool
-	// sights knows what each client may read.
-	sights *sights
+	// aclHistory knows what each client may read.
+	aclHistory *aclHistory
 	// answers counts the answers that could be compared with the log.
 	answers int
 
@@ -80,9 +80,9 @@ type witness struct {
 	renewed uint64
 	// epochs counts the epochs that have begun since the first one.
 	epochs int
-	grants map[uint64]*stand
+	grants map[uint64]*grantHistory
 	// byWait maps a waiting request to the grants that it got.
-	byWait map[requestName][]*stand
+	byWait map[requestName][]*grantHistory
 	// forbidden holds the requests that stopped waiting because their principals lost the right.
 	forbidden map[requestName]bool
 
@@ -132,7 +132,7 @@ type asked struct {
 	command  history.Command
 	first    uint64
 	sendings []sending
-	// principal is that of the client, or empty if the history does not say.
+	// principal is the client's principal, or empty if the history does not say.
 	principal string
 	// denied counts the attempts whose answers say that they were certainly not executed.
 	denied int
@@ -168,11 +168,11 @@ type fate struct {
 
 func newWitness(log *history.Log) *witness {
 	w := &witness{
-		model: model.New(log.Header().Limits), sights: newSights(log), slowest: 1 - drift(log.Header()),
-		asked: map[callName]*asked{}, byWait: map[requestName][]*stand{}, forbidden: map[requestName]bool{},
+		model: model.New(log.Header().Limits), aclHistory: newACLHistory(log), slowest: 1 - drift(log.Header()),
+		asked: map[callName]*asked{}, byWait: map[requestName][]*grantHistory{}, forbidden: map[requestName]bool{},
 		byRequest: map[requestName][]*asked{}, executions: map[requestName][]execution{},
 		fates: map[uint64]*fate{}, calls: map[uint64]*operation{}, open: map[ownerName][]*operation{},
-		changing: map[ownerName][]*operation{}, grants: map[uint64]*stand{},
+		changing: map[ownerName][]*operation{}, grants: map[uint64]*grantHistory{},
 		keys: keyWitness{all: map[uint64]*keyOperation{}, values: map[uint64]string{}},
 	}
 	w.collectReads(log)
@@ -194,7 +194,7 @@ func (w *witness) entry(l history.Line, e history.Entry) {
 		w.executed(l, e.Index, &e.Commands[i], results[i])
 	}
 	w.changed(l, changes)
-	w.lookAtKeys()
+	w.recordKeyStates()
 }
 
 // epoch begins a new epoch with the state after the last entry. Whatever clients were told before is in
@@ -211,7 +211,7 @@ func (w *witness) epoch(l history.Line, e history.Epoch) {
 	w.renewed = l.Seq
 	w.epochs++
 	w.model.Renew(e)
-	w.lookAtKeys()
+	w.recordKeyStates()
 }
 
 // overtakenListings finds the listings that a node sent before it was stopped, and that arrive in the next epoch.
@@ -259,7 +259,7 @@ func (w *witness) replay(l history.Line, e history.Entry) ([]history.Result, []h
 
 // stands records a grant with a new token.
 func (w *witness) stands(l history.Line, c history.Change, counts *tallies) {
-	g := &stand{change: c, begun: l.Seq, tallies: counts}
+	g := &grantHistory{change: c, begun: l.Seq, tallies: counts}
 	w.grants[c.Token] = g
 	if c.Sequence != 0 {
 		n := requestName{session: c.Session, number: c.Sequence}

@@ -45,8 +45,8 @@ func whoAsks(client string, c *history.Command) ownerName {
 // lockerOwner is the first of the numbers that represent owners unknown to the history.
 const lockerOwner = 1 << 62
 
-// stand is the history of a grant in the log.
-type stand struct {
+// grantHistory is the history of a grant in the log.
+type grantHistory struct {
 	change     history.Change
 	begun, end uint64
 	reason     history.EndReason
@@ -65,14 +65,16 @@ type tallies struct {
 }
 
 // follow processes a change of the grant.
-func (g *stand) follow(l history.Line, c history.Change) {
+func (g *grantHistory) follow(l history.Line, c history.Change) {
 	switch c.Kind { //nolint:exhaustive // the other changes do not affect an existing grant
 	case history.ChangeReentered:
 		g.acquired++
 	case history.ChangeLeftOnce:
 		g.released++
 	case history.ChangeGrantEnded:
-		g.end, g.over, g.reason = l.Seq, l.Seq, c.Reason
+		g.end = l.Seq
+		g.over = l.Seq
+		g.reason = c.Reason
 		if c.Reason == history.EndReleased {
 			g.released++
 		}
@@ -211,8 +213,8 @@ func (w *witness) holdsNothing(l history.Line, op *operation) {
 }
 
 // waitedFor returns the grants that a request got after a wait.
-func (w *witness) waitedFor(a *asked) []*stand {
-	return slices.DeleteFunc(slices.Clone(w.byWait[nameOf(&a.command)]), func(g *stand) bool {
+func (w *witness) waitedFor(a *asked) []*grantHistory {
+	return slices.DeleteFunc(slices.Clone(w.byWait[nameOf(&a.command)]), func(g *grantHistory) bool {
 		return !asksFor(&a.command, g.change.Path) || g.change.Owner != a.command.Owner
 	})
 }
@@ -259,7 +261,7 @@ func (w *witness) gotOne(l history.Line, asked uint64, c history.Call, e history
 			c.Worker, c.Path, e.Token, g.reason)
 	case g.toldAcquired > g.acquired:
 		w.broke([]uint64{g.begun, asked, l.Seq},
-			"%s is told for the %d. time that it acquired %s with token %d; the log has it acquired %d times",
+			"%s is told %d times that it acquired %s with token %d; the log has it acquired %d times",
 			c.Worker, g.toldAcquired, c.Path, e.Token, g.acquired)
 	}
 }
@@ -274,7 +276,7 @@ func (w *witness) releaseReturned(l history.Line, op *operation) {
 	w.checked()
 	g.toldReleased++
 	if g.toldReleased > g.released {
-		w.broke([]uint64{g.begun, op.seq, l.Seq}, "%s is told for the %d. time that it released token %d of %s; the log has it released %d times",
+		w.broke([]uint64{g.begun, op.seq, l.Seq}, "%s is told %d times that it released token %d of %s; the log has it released %d times",
 			op.call.Worker, g.toldReleased, op.call.Token, op.call.Path, g.released)
 	}
 }

@@ -52,12 +52,12 @@ func (w *witness) keysCalled(called *operation) {
 		w.keys.all[op.call.Op] = op
 		// An earlier operation of the worker has ended with its process.
 		w.keys.open = append(slices.DeleteFunc(w.keys.open, func(o *keyOperation) bool { return o.call.Worker == op.call.Worker }), op)
-		w.lookAtKeys()
+		w.recordKeyStates()
 	}
 }
 
-// lookAtKeys notes what a linearizable read would tell each open operation now.
-func (w *witness) lookAtKeys() {
+// recordKeyStates notes what a linearizable read would tell each open operation now.
+func (w *witness) recordKeyStates() {
 	for _, op := range w.keys.open {
 		for _, part := range op.parts {
 			op.saw(w.model.Key(part.Path))
@@ -87,7 +87,7 @@ func (w *witness) keysExecuted(x *execution) {
 			w.broke([]uint64{op.seq, x.seq}, "%s, and entry %d makes something else of it: %s", op.call, x.index, x.command)
 		}
 		w.keysAsTold(op)
-	case op.change.command.SecretHash == x.command.SecretHash: // a repetition, for which the model has the receipt
+	case op.change.command.SecretHash == x.command.SecretHash: // a retry, for which the model has the receipt
 	case op.undoneBy(&x.command):
 		op.undone = x.seq
 		w.keysAsTold(op)
@@ -113,7 +113,7 @@ func (w *witness) askedFor(op *keyOperation, c *history.Command) bool {
 		}
 		return meant && k.Path == part.Path && k.Action == keyActions[part.Operation] && k.Hold == part.Hold && !k.Forced
 	}
-	return slices.EqualFunc(c.Keys.Items(), op.parts, same) && c.Principal == cmp.Or(w.sights.principals[op.call.Client], c.Principal)
+	return slices.EqualFunc(c.Keys.Items(), op.parts, same) && c.Principal == cmp.Or(w.aclHistory.principals[op.call.Client], c.Principal)
 }
 
 // keysAsTold compares the effects of an operation with its reply. Either may come first.

@@ -13,7 +13,7 @@ func (w *witness) request(l history.Line, e history.Request) {
 	name := callName{e.Client, e.Call}
 	a := w.asked[name]
 	if a == nil {
-		a = &asked{command: e.Command, first: l.Seq, principal: w.sights.principals[e.Client]}
+		a = &asked{command: e.Command, first: l.Seq, principal: w.aclHistory.principals[e.Client]}
 		w.asked[name] = a
 		if e.Command.Kind < history.FirstRead {
 			n := nameOf(&e.Command)
@@ -86,7 +86,8 @@ func (w *witness) answer(l history.Line, e history.Answer) {
 	switch {
 	case s == nil:
 		w.broke([]uint64{a.first, l.Seq},
-			"%s is answered to sending %d of a request that was sent %d times", e.Client, e.Attempt, len(a.sendings))
+			"%s gets an answer to attempt %d of a request that was sent %d times",
+			e.Client, e.Attempt, len(a.sendings))
 	case e.Result.Kind == history.ResultProblem:
 		if e.Result.Code != history.CodeUnknownOutcome && !s.denied {
 			s.denied = true
@@ -116,7 +117,7 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 	var last *execution
 	for i := range w.executions[n] {
 		x := &w.executions[n][i]
-		if !a.asks(&x.command) || ofLease(&x.command) && x.seq < a.first { // each repetition for a lease gets a new answer
+		if !a.asks(&x.command) || ofLease(&x.command) && x.seq < a.first { // each retry for a lease gets a new answer
 			continue
 		}
 		last = x
@@ -135,7 +136,7 @@ func (w *witness) decided(l history.Line, client string, a *asked, r history.Res
 // shownTo returns the log's answer as a client may be told of it: without a holder that it may not see.
 func (w *witness) shownTo(client string, told, decided history.Result, seq uint64) history.Result {
 	if decided.Kind == history.ResultRefused && told.Grant == (history.Grant{}) &&
-		!w.sights.always(client, decided.Grant.Path, decided.Position.Index, seq) {
+		!w.aclHistory.always(client, decided.Grant.Path, decided.Position.Index, seq) {
 		decided.Grant = history.Grant{}
 	}
 	return decided
@@ -151,11 +152,11 @@ func follows(told, decided history.Result) bool {
 		}
 		told.Position = decided.Position
 	}
-	decided.Links = "" // the cycle is only text for people
+	decided.Links = "" // the cycle is only text for humans
 	return sameResult(told, decided)
 }
 
-// sameResult compares answers without their text for people. It does not check that the links of a
+// sameResult compares answers without their text for humans. It does not check that the links of a
 // deadlock form one; the engine's own tests do.
 func sameResult(a, b history.Result) bool {
 	a.Detail, b.Detail = "", ""
@@ -170,15 +171,15 @@ func (w *witness) negative(l history.Line, client string, a *asked, r history.Re
 	truly := true
 	known := uint64(0)
 	if a.command.Stale == 0 && a.command.Kind != history.CommandOpenSession {
-		known = w.sights.known(a.first)
+		known = w.aclHistory.known(a.first)
 	}
 	switch r.Reason { //nolint:exhaustive // the other reasons do not concern the life of the session
 	case history.ReasonSessionUnknown, history.ReasonSessionExpired:
-		truly = f.over != 0 || f.opened < w.renewed || f.principal != w.sights.principals[client] && !w.sights.always(client, "/", known, l.Seq)
+		truly = f.over != 0 || f.opened < w.renewed || f.principal != w.aclHistory.principals[client] && !w.aclHistory.always(client, "/", known, l.Seq)
 	case history.ReasonSessionSuperseded:
 		truly = f.superseded != 0 || f.left != 0
 	case history.ReasonForbidden:
-		truly = !w.sights.meets(client, a.command.Path, known, l.Seq)
+		truly = !w.aclHistory.meets(client, a.command.Path, known, l.Seq)
 	}
 	if !truly {
 		w.broke([]uint64{a.first, l.Seq}, "%s is refused, %v, although the log says otherwise", a.command, r.Reason)

@@ -50,7 +50,7 @@ func (w *witness) rulesReturned(l history.Line, op *operation) {
 // changedNothing checks a request whose caller was told ErrTimeout. If it was granted after all, the client must have
 // released the grant: any other end may begin a lock delay. A conversion cannot be given back.
 func (w *witness) changedNothing(l history.Line, op *operation) {
-	var grants []*stand
+	var grants []*grantHistory
 	for _, a := range op.requests {
 		grants = append(grants, w.waitedFor(a)...)
 	}
@@ -105,10 +105,10 @@ func (w *witness) listingReturned(l history.Line, op *operation) {
 			}
 		}
 	}
-	rows, _ := w.model.For(w.sights.principals[c.Client]).Locks(c.Path, c.After, page(c.Limit))
+	rows, _ := w.model.For(w.aclHistory.principals[c.Client]).Locks(c.Path, c.After, page(c.Limit))
 	for _, row := range rows {
 		onLaterPage := view.More && (len(view.Locks) == 0 || row.Path > view.Locks[len(view.Locks)-1].Path)
-		if onLaterPage || !w.sights.always(c.Client, row.Path, w.sights.known(op.seq), l.Seq) {
+		if onLaterPage || !w.aclHistory.always(c.Client, row.Path, w.aclHistory.known(op.seq), l.Seq) {
 			continue
 		}
 		for _, h := range row.Holders {

@@ -10,16 +10,16 @@ import (
 // shows checks that the rows of a read are those of the state.
 func (w *witness) shows(r *read) {
 	w.answers++
-	sight := w.model.For(w.sights.principals[r.client])
+	filtered := w.model.For(w.aclHistory.principals[r.client])
 	switch c := &r.command; c.Kind { //nolint:exhaustive // the other reads show nothing
 	case history.CommandListLocks:
 		rows, more := w.locksOf(r)
 		compareRows(w, r, r.view.Locks, rows, more, sameLock)
 	case history.CommandListSessions:
-		rows, more := sight.Sessions(c.AfterNumber, page(c.Limit))
+		rows, more := filtered.Sessions(c.AfterNumber, page(c.Limit))
 		compareRows(w, r, r.view.Sessions, rows, more, equal)
 	case history.CommandListWaiters:
-		rows, more := sight.Waiters(c.Path, c.AfterPath, c.AfterNumber, page(c.Limit))
+		rows, more := filtered.Waiters(c.Path, c.AfterPath, c.AfterNumber, page(c.Limit))
 		compareRows(w, r, r.view.Waiters, rows, more, equal)
 	case history.CommandValidate:
 		g, stands := w.model.Validate(c.Session, c.Owner, c.Path, c.Token)
@@ -32,7 +32,7 @@ func (w *witness) shows(r *read) {
 // locksOf returns the locks that a read must show.
 func (w *witness) locksOf(r *read) (rows []history.Lock, more bool) {
 	c := &r.command
-	rows, more = w.model.For(w.sights.principals[r.client]).Locks(c.Path, c.AfterPath, page(c.Limit))
+	rows, more = w.model.For(w.aclHistory.principals[r.client]).Locks(c.Path, c.AfterPath, page(c.Limit))
 	if r.exact {
 		rows = slices.DeleteFunc(rows, func(l history.Lock) bool { return l.Path != c.Path })
 	}
@@ -88,7 +88,7 @@ func (w *witness) validated(r *read, g history.Grant, stands bool) {
 	w.checked()
 	switch {
 	case r.view.Held != stands:
-		w.broke([]uint64{r.line.Seq}, "%s: token %d of %s is told to stand: %t, at %v, where the log says %t",
+		w.broke([]uint64{r.line.Seq}, "%s: token %d of %s is reported as held: %t, at %v, where the log says %t",
 			r.client, r.command.Token, r.command.Path, r.view.Held, r.view.Position, stands)
 	case stands && len(r.view.Grants) == 1:
 		w.grantShown(r, 0, g)

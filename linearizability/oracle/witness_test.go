@@ -133,7 +133,7 @@ func TestWitnessCatches(t *testing.T) {
 			op := w.call(history.Call{Operation: history.OpRelease, Session: w.session, Owner: 1, Path: "/z", Mode: history.Shared, Token: g.Token})
 			w.returned(op, history.Return{Outcome: history.OutcomeOK})
 		}, "the log has it released 0 times"},
-		"a grant that is told to stand after its end": {func(r *run) {
+		"a grant that is reported as held after its end": {func(r *run) {
 			w := r.join("c3")
 			op := w.call(history.Call{Operation: history.OpValidate, Session: 1, Owner: 1, Path: "/x", Token: 1})
 			w.returned(op, history.Return{Outcome: history.OutcomeOK})
@@ -223,14 +223,14 @@ func TestWitnessCatchesReads(t *testing.T) {
 				e.View.Held, e.View.Grants = false, nil
 				return held
 			})
-		}, "is told to stand: false"},
+		}, "is reported as held: false"},
 		"that affirm a grant that is over": {func(r *run) {
 			spoil(r, 1, func(e *history.Answer) bool {
 				validated := e.Result.Kind == history.ResultView && e.View.Locks == nil
 				e.View.Held = true
 				return validated
 			})
-		}, "is told to stand: true"},
+		}, "is reported as held: true"},
 		"that are stale without having been asked to be": {func(r *run) {
 			spoil(r, 0, func(e *history.Answer) bool { e.View.Linearizable = false; return len(e.View.Locks) > 0 })
 		}, "is answered by a stale read"},

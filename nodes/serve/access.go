@@ -157,7 +157,7 @@ func (q *request) checkAccess() *engine.Refused {
 // whether anything exists there.
 func (q *request) checkReadAccess() *engine.Refused {
 	switch who := q.row.who; {
-	case who == readsBelow && q.path != "" && !q.view.Meets(q.path), who == readsLock && !q.view.Reads(q.path):
+	case who == readsBelow && q.path != "" && !q.view.ReadsAnyBelow(q.path), who == readsLock && !q.view.Reads(q.path):
 		return forbid("%q may not read %s: ask an operator for the right", q.Principal(), q.path)
 	case who == readsHistory && !q.conn.rights(q.server).May(rights.Read, q.path): // the other nodes trust this one
 		return forbid("%q may not read the history of %s: name a path that you may read, or ask an operator for the right", q.Principal(), q.path)

@@ -102,7 +102,7 @@ func (c *keyChange) attempt() (answer engine.Result, busy <-chan struct{}) {
 	var successors []*keyChange
 	c.server.replica.Locked(func(e *engine.Engine) {
 		var needsLog bool
-		answer, needsLog = e.Foresee(c.keys)
+		answer, needsLog = e.DryRun(c.keys)
 		if needsLog {
 			successors, busy = c.server.keyQueues.begin(c)
 		}

@@ -25,7 +25,7 @@ const (
 
 // view is a snapshot of the state, restricted to what a principal may read. Listings use one, so that they do not block the engine.
 type view struct {
-	*engine.Sight
+	*engine.FilteredView
 	now  engine.LogTime
 	info *lockstepv1.ReadInfo
 }
@@ -33,9 +33,9 @@ type view struct {
 // newView returns the view for a listing. The time of the state does not advance while nothing is written, so without the
 // leadership's clock recent grants would appear to have been held for no time.
 func (q *request) newView() *view {
-	sight, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
-	v := &view{Sight: sight, now: sight.Time(), info: &lockstepv1.ReadInfo{
-		Node: q.server.id.Node, Position: wire.Position(after(sight.Index())),
+	filtered, clocks := q.server.replica.View().For(q.Principal()), q.server.replica.Clocks()
+	v := &view{FilteredView: filtered, now: filtered.Time(), info: &lockstepv1.ReadInfo{
+		Node: q.server.id.Node, Position: wire.Position(after(filtered.Index())),
 		Linearizable: q.leadership != nil, AgeNs: int64(q.age),
 	}}
 	if q.leadership != nil {

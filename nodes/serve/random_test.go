@@ -86,7 +86,7 @@ func requestsAtEngine(t *testing.T, seed uint64) {
 }
 
 // look reads what a request names.
-func look(v *engine.Sight, f *lockstepv1.ClientFrame) {
+func look(v *engine.FilteredView, f *lockstepv1.ClientFrame) {
 	path, after := serve.Path(f), f.GetListLocks().GetAfter()+f.GetListWaiters().GetAfterPath()
 	_ = slices.Collect(v.Locks(path, after))
 	_ = slices.Collect(v.Waiters(path, after, engine.WaiterID(f.GetListWaiters().GetAfterWaiter())))
@@ -94,5 +94,5 @@ func look(v *engine.Sight, f *lockstepv1.ClientFrame) {
 	v.Lock(path)
 	v.RulesOf(path)
 	v.Explain(path, int(f.GetExplain().GetLimit()))
-	v.Meets(path)
+	v.ReadsAnyBelow(path)
 }

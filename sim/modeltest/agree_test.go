@@ -70,7 +70,7 @@ func historyLimits(l engine.Limits) history.Limits {
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
 		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
-		NoGlances: l.NoGlances,
+		DeferSearches: l.DeferSearches,
 	}
 }
 
@@ -83,7 +83,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 1))
 	limits, same := limitsOf(rng)
-	limits.NoGlances, same.NoGlances = seed%3 == 0, seed%3 == 0
+	limits.DeferSearches, same.DeferSearches = seed%3 == 0, seed%3 == 0
 	e := engine.New(engine.Config{Limits: limits, Epoch: 1})
 	m := model.New(same)
 	w := newWorld(rng)
@@ -141,7 +141,7 @@ func agree(t *testing.T, seed uint64, with mix, happened map[string]int) {
 		w.note(entry.Commands, out.Results)
 		w.heard(out.Events)
 		if with.keys > 0 {
-			foresightAgrees(t, where("foresight", 0), w.changeKeys(pick(w, w.people...)), e, m)
+			dryRunAgrees(t, where("foresight", 0), w.changeKeys(pick(w, w.people...)), e, m)
 		}
 		if rng.IntN(40) == 0 {
 			e = restored(t, e, limits)
@@ -181,7 +181,7 @@ func restored(t *testing.T, e *engine.Engine, limits engine.Limits) *engine.Engi
 func readsAgree(t *testing.T, where string, rng *rand.Rand, e *engine.Engine, m *model.Service) {
 	t.Helper()
 	v := e.View()
-	sightsAgree(t, where, rng, v, m)
+	filteredViewsAgree(t, where, rng, v, m)
 	prefixes := []string{"/", "/a", "/a/b", "/b", "/c"}
 	prefix, after := prefixes[rng.IntN(len(prefixes))], prefixes[rng.IntN(len(prefixes))]
 	if after == "/" {

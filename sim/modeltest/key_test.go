@@ -68,14 +68,14 @@ func (w *world) spoilKeys(c *engine.ChangeKeys, k *engine.KeyChange) {
 	)()
 }
 
-// foresightAgrees compares the answers that need no log entry.
-func foresightAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
+// dryRunAgrees compares the answers that need no log entry.
+func dryRunAgrees(t *testing.T, where string, c *engine.ChangeKeys, e *engine.Engine, m *model.Service) {
 	t.Helper()
 	if engine.Check(c, engine.DefaultLimits()) != nil {
 		return
 	}
 	var want history.Result
-	if answer, needsLog := e.Foresee(c); !needsLog {
+	if answer, needsLog := e.DryRun(c); !needsLog {
 		want = neutral.To[history.Result](answer)
 	}
 	want.Detail = ""

@@ -95,20 +95,20 @@ func (w *world) oddACL(r engine.Request) engine.Command {
 	return c
 }
 
-// sightsAgree compares what each principal may see.
-func sightsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.View, m *model.Service) {
+// filteredViewsAgree compares what each principal may see.
+func filteredViewsAgree(t *testing.T, where string, rng *rand.Rand, v *engine.View, m *model.Service) {
 	t.Helper()
 	for _, principal := range []string{"p0", "p1", "p2", "nobody"} {
-		sight, same := v.For(principal), m.For(principal)
+		filtered, same := v.For(principal), m.For(principal)
 		limit := rng.Uint32N(4)
 		prefix := []string{"/", "/a", "/a/b", "/b", "/c"}[rng.IntN(5)]
-		require.Equal(t, sight.Meets(prefix), same.Meets(prefix), where)
+		require.Equal(t, filtered.ReadsAnyBelow(prefix), same.ReadsAnyBelow(prefix), where)
 		rows, more := same.Locks(prefix, "", limit)
-		comparePage(t, where, neutral.To[[]history.Lock](collect(sight.Locks(prefix, ""))), rows, limit, more)
+		comparePage(t, where, neutral.To[[]history.Lock](collect(filtered.Locks(prefix, ""))), rows, limit, more)
 		waiters, more := same.Waiters(prefix, "", 0, limit)
-		comparePage(t, where, neutral.To[[]history.Waiter](collect(sight.Waiters(prefix, "", 0))), waiters, limit, more)
+		comparePage(t, where, neutral.To[[]history.Waiter](collect(filtered.Waiters(prefix, "", 0))), waiters, limit, more)
 		sessions, more := same.Sessions(0, limit)
-		comparePage(t, where, neutral.To[[]history.SessionInfo](collect(sight.Sessions(0))), sessions, limit, more)
+		comparePage(t, where, neutral.To[[]history.SessionInfo](collect(filtered.Sessions(0))), sessions, limit, more)
 	}
 }
 

@@ -290,7 +290,7 @@ func (w *world) setRules(r engine.Request) engine.Command {
 		return c
 	}
 	for *c == (engine.SetRules{Request: r, Path: c.Path}) {
-		c.Hierarchy = pick(w, engine.AsItIs, engine.On, engine.On, engine.Off)
+		c.Hierarchy = pick(w, engine.Unchanged, engine.On, engine.On, engine.Off)
 		c.Policy = pick(w, 0, 0, engine.FIFO, engine.Priority, engine.Hybrid, engine.Deadline, engine.Random)
 		c.Scheme = pick(w, 0, 0, engine.Timeout, engine.Detect, engine.Detect, engine.Detect, engine.WaitDie, engine.WoundWait,
 			engine.WoundWait, engine.Ordered)

@@ -41,7 +41,7 @@ func limits(s plan.Settings) engine.Limits {
 		Sessions: uint32(s.Sessions), Locks: uint32(s.Locks), RequestsPerLock: uint32(s.RequestsPerLock),
 		HoldingsPerSession: uint32(s.HoldingsPerSession), WaitsPerSession: uint32(s.WaitsPerSession),
 		DuePerEntry: uint32(s.DuePerEntry), FreedPerEntry: uint32(s.FreedPerEntry), ValueBytes: uint32(s.ValueBytes),
-		Moves: uint32(s.MovesPerEntry), NoGlances: s.NoGlances,
+		Moves: uint32(s.MovesPerEntry), DeferSearches: s.DeferSearches,
 	}
 }
 
@@ -51,7 +51,7 @@ func HistoryLimits(l engine.Limits) history.Limits {
 		Sessions: l.Sessions, Locks: l.Locks, RequestsPerLock: l.RequestsPerLock,
 		HoldingsPerSession: l.HoldingsPerSession, WaitsPerSession: l.WaitsPerSession,
 		DuePerEntry: l.DuePerEntry, FreedPerEntry: l.FreedPerEntry, ValueBytes: l.ValueBytes, MovesPerEntry: l.Moves,
-		NoGlances: l.NoGlances,
+		DeferSearches: l.DeferSearches,
 	}
 }
 

@@ -41,12 +41,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Alone says how far a cluster has come that goes on from a single disk.
+// Alone is the recovery stage of a cluster that continues from a single disk.
 type Alone int32
 
 const (
 	Alone_ALONE_UNSPECIFIED Alone = 0
-	// It looks for other clusters that go on from the same one, and serves nobody yet.
+	// It looks for other clusters recovered from the same one, and serves no clients yet.
 	Alone_ALONE_STARTING Alone = 1
 	// It has served.
 	Alone_ALONE_SERVING Alone = 2
@@ -165,8 +165,7 @@ const (
 	// Too late: the request had already ended. Either it was not granted, or the client knows of the grant according to
 	// seen_through and must release it.
 	Cancelled_OUTCOME_ENDED Cancelled_Outcome = 4
-	// Too late: the request was granted, and none of its grants exists any more. A cluster says OUTCOME_ENDED
-	// instead until all of its members have answered its leader once.
+	// Too late: the request was granted, and none of its grants exists any more.
 	Cancelled_OUTCOME_LOST Cancelled_Outcome = 5
 )
 
@@ -664,7 +663,7 @@ type Introduction struct {
 	LastIndex uint64 `protobuf:"varint,9,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	// What the sender remembers about the receiver's disk.
 	Memory *DiskMemory `protobuf:"bytes,10,opt,name=memory,proto3" json:"memory,omitempty"`
-	// Set on the disk from which a recovered cluster goes on, as long as it has the only vote.
+	// Set on the disk from which a recovered cluster continues, as long as it has the only vote.
 	Alone Alone `protobuf:"varint,11,opt,name=alone,proto3,enum=lockstep.v1.Alone" json:"alone,omitempty"`
 	// The epoch of the sender's data, or 0 if it is the first one.
 	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -2372,7 +2371,7 @@ type OpenSession struct {
 	GraceNs int64                  `protobuf:"varint,3,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`
 	// A description that `lockstep sessions` shows, such as host and program.
 	Label string `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
-	// The owners of other sessions inside of which the session's process runs: they release nothing before its requests
+	// The owners in which the session is nested. They release nothing before its requests
 	// are served. The search for deadlocks uses those of the same principal.
 	Outers        []*OpenSession_Outer `protobuf:"bytes,5,rep,name=outers,proto3" json:"outers,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -3442,8 +3441,8 @@ func (x *Convert) GetWaitNs() int64 {
 	return 0
 }
 
-// Extend moves the end of a grant's hold. It never shortens a hold, and gives none to a grant without
-// one. The response is Granted, with what remains of the hold.
+// Extend moves the end of a grant's hold. It never shortens a hold, and does not limit a grant that has no hold. The
+// response is Granted, with what remains of the hold.
 type Extend struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *RequestHeader         `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -3523,8 +3522,8 @@ func (x *Extend) GetHoldNs() int64 {
 
 // AcquireLease asks for locks that belong to whoever knows the secret, and to no session. The response is Leased.
 //
-// The secret identifies the request. A repetition returns the present state of the lease, or why there is none. A request that has
-// to wait must be repeated at least every 10 seconds, until a repetition returns its grants. Otherwise the service withdraws it.
+// The secret identifies the request. A retry returns the current state of the lease, or why there is none. A request that has
+// to wait must be repeated at least every 10 seconds, until a retry returns its grants. Otherwise the service withdraws it.
 // AwaitLease says when to repeat it.
 type AcquireLease struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3672,7 +3671,7 @@ func (x *AcquireLease) GetIfVersion() uint64 {
 	return 0
 }
 
-// ExtendLease moves the end of a lease. It never shortens a lease, and gives no end to one without. The response is Leased.
+// ExtendLease moves the end of a lease. It never shortens a lease, and does not limit a lease that has no end. The response is Leased.
 type ExtendLease struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
@@ -3681,7 +3680,7 @@ type ExtendLease struct {
 	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	// The lease lasts for at least this long from now on. 0 stands for the hold with which it was acquired.
 	HoldNs int64 `protobuf:"varint,4,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
-	// If not 0, a repetition with the same nonce does not move the end again.
+	// If not 0, a retry with the same nonce does not move the end again.
 	Nonce         uint64 `protobuf:"fixed64,5,opt,name=nonce,proto3" json:"nonce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3955,9 +3954,9 @@ type KeyChange struct {
 	Action  KeyAction `protobuf:"varint,5,opt,name=action,proto3,enum=lockstep.v1.KeyAction" json:"action,omitempty"`
 	// With PUT: the value, at most 4,096 bytes.
 	Data []byte `protobuf:"bytes,6,opt,name=data,proto3" json:"data,omitempty"`
-	// With PUT and HOLD: the key ends so long from now on, at most 100 years. With 0 it has no end.
+	// With PUT and HOLD: the key's time to live, at most 100 years. With 0 it has no end.
 	HoldNs int64 `protobuf:"varint,7,opt,name=hold_ns,json=holdNs,proto3" json:"hold_ns,omitempty"`
-	// With PUT and DELETE: the caller has not made sure that the present key is its own. The grant then ends as broken.
+	// With PUT and DELETE: the caller has not made sure that the current key is its own. The grant then ends as broken.
 	Forced        bool `protobuf:"varint,8,opt,name=forced,proto3" json:"forced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4128,10 +4127,10 @@ type KeyState struct {
 	Token uint64 `protobuf:"varint,1,opt,name=token,proto3" json:"token,omitempty"`
 	// The log time at which the key ends, or 0.
 	UntilNs int64 `protobuf:"varint,2,opt,name=until_ns,json=untilNs,proto3" json:"until_ns,omitempty"`
-	// The key does not exist, and cannot be made: others hold the lock, wait for it, or have left a lock delay.
+	// The key does not exist, and cannot be created: others hold the lock, wait for it, or have left a lock delay.
 	Blocked bool   `protobuf:"varint,3,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	Data    []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
-	// This request has made the key.
+	// This request created the key.
 	Made          bool `protobuf:"varint,5,opt,name=made,proto3" json:"made,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4202,7 +4201,7 @@ func (x *KeyState) GetMade() bool {
 	return false
 }
 
-// ShareScript lets the Redis ports of all nodes know a principal's scripts. The leader keeps them in memory, and may forget them
+// ShareScript shares a principal's scripts with the Redis ports of all nodes. The leader keeps them in memory, and may forget them
 // at any time. The response is Script.
 type ShareScript struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4316,7 +4315,7 @@ func (x *Script) GetText() []byte {
 // Leased is the state of a lease.
 type Leased struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of the lease. Listings and events have it in the place of a session's.
+	// The number of the lease. Listings and events have it instead of a session's.
 	Session uint64 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	// The grant of AcquireLease.path, and the others by path. Unset while the lease waits.
 	Grant *Grant   `protobuf:"bytes,2,opt,name=grant,proto3" json:"grant,omitempty"`
@@ -4572,7 +4571,7 @@ type Revoke struct {
 	// End the grant immediately. Its holder may still consider it valid, so only fencing protects the
 	// resource.
 	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
-	// Why the operator does this, for people: the holder is told, and the audit log keeps it. At most
+	// Why the operator does this, for humans: the holder is told, and the audit log keeps it. At most
 	// 256 bytes.
 	Reason        string `protobuf:"bytes,85,opt,name=reason,proto3" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6220,7 +6219,7 @@ func (x *ReadInfo) GetClocks() []*ClockMark {
 	return nil
 }
 
-// ClockMark is a moment from which on log time and the leader's clock have advanced together.
+// ClockMark maps a log time to the leader's wall clock. Both have advanced at the same rate since then.
 type ClockMark struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	LogTimeNs uint64                 `protobuf:"varint,1,opt,name=log_time_ns,json=logTimeNs,proto3" json:"log_time_ns,omitempty"`
@@ -7133,7 +7132,7 @@ type ExplainedWaiter struct {
 	InTheWay []*InTheWay            `protobuf:"bytes,2,rep,name=in_the_way,json=inTheWay,proto3" json:"in_the_way,omitempty"`
 	// More holders, delays or waiters block the request than are listed.
 	More bool `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
-	// More blocks the request, which the client's principal may not read.
+	// There are further blockers that the client's principal may not read.
 	Hidden        bool `protobuf:"varint,70,opt,name=hidden,proto3" json:"hidden,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -7297,7 +7296,7 @@ func (x *InTheWay) GetAhead() *Waiter {
 	return nil
 }
 
-// GetACL asks for the access control list. The response is ACL. A principal that is no operator gets
+// GetACL asks for the access control list. The response is ACL. A principal that is not an operator gets
 // the rules and quotas that apply to itself.
 type GetACL struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -7357,7 +7356,7 @@ type ACL struct {
 	// The principal is an operator, and the list is complete.
 	Operator bool      `protobuf:"varint,6,opt,name=operator,proto3" json:"operator,omitempty"`
 	Info     *ReadInfo `protobuf:"bytes,7,opt,name=info,proto3" json:"info,omitempty"`
-	// What principals use, those who use most first. A principal that is no operator gets its own usage.
+	// Usage by principal, highest first. A principal that is not an operator gets its own usage.
 	Usage []*Usage `protobuf:"bytes,110,rep,name=usage,proto3" json:"usage,omitempty"`
 	// Only operators get them. SetACL ignores them.
 	Passwords     []*Password `protobuf:"bytes,111,rep,name=passwords,proto3" json:"passwords,omitempty"`
@@ -7473,7 +7472,7 @@ type Usage struct {
 	Rules      uint32 `protobuf:"varint,8,opt,name=rules,proto3" json:"rules,omitempty"`
 	// The bytes that its locks, waiting requests and unacknowledged answers take.
 	Memory uint64 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`
-	// How many requests the leader received from it in a second lately, directly or through other nodes.
+	// Its recent requests per second at the leader, directly or through other nodes.
 	RequestsPerSecond float64 `protobuf:"fixed64,10,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	// The address of the machine from which most of them came, or empty if there is no such machine.
 	Busiest string `protobuf:"bytes,11,opt,name=busiest,proto3" json:"busiest,omitempty"`
@@ -7879,7 +7878,7 @@ type Quota struct {
 	Waiters   uint32                 `protobuf:"varint,4,opt,name=waiters,proto3" json:"waiters,omitempty"`
 	// At each node.
 	Watches uint32 `protobuf:"varint,5,opt,name=watches,proto3" json:"watches,omitempty"`
-	// In a second, at each node.
+	// Per second, at each node.
 	Requests uint32 `protobuf:"varint,6,opt,name=requests,proto3" json:"requests,omitempty"`
 	// Instead of principal. Only locks may be set then.
 	Namespace string `protobuf:"bytes,7,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -8050,7 +8049,7 @@ type Password struct {
 	Issued int64 `protobuf:"varint,4,opt,name=issued,proto3" json:"issued,omitempty"`
 	// Seconds since 1970, or 0 for never.
 	Expires int64 `protobuf:"varint,5,opt,name=expires,proto3" json:"expires,omitempty"`
-	// From where the password may be used, such as "10.0.0.0/8". Without any, from everywhere.
+	// The networks from which the password may be used, such as "10.0.0.0/8". Empty means any network.
 	Networks []string `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
 	// Only in SetACL: the SHA-256 of the text of a new password.
 	Hash []byte `protobuf:"bytes,7,opt,name=hash,proto3" json:"hash,omitempty"`
@@ -8274,8 +8273,7 @@ type ChangeMember struct {
 	// The address at which the other nodes reach the node.
 	Address string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	// With CHANGE_REPLACE: the member whose place the node takes, or empty if the node itself returns
-	// with a new disk. With CHANGE_TRANSFER: the leader that is to hand over. Another one has nothing
-	// to do then.
+	// with a new disk. With CHANGE_TRANSFER: the leader that is to hand over. Any other leader ignores the request.
 	Old string `protobuf:"bytes,90,opt,name=old,proto3" json:"old,omitempty"`
 	// With CHANGE_SET_ADDRESS: make the change even if too few other voters answer at their addresses.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
@@ -8410,8 +8408,8 @@ type MemberInfo struct {
 	Connected bool `protobuf:"varint,3,opt,name=connected,proto3" json:"connected,omitempty"`
 	// The member gets a vote as soon as its disk is known and has caught up.
 	Joining bool `protobuf:"varint,4,opt,name=joining,proto3" json:"joining,omitempty"`
-	// The ID of the member's disk, or empty if no node has seen the disk yet. Clients that are no operators get a
-	// word instead of the ID.
+	// The ID of the member's disk, or empty if no node has seen the disk yet. Clients that are not operators get a placeholder
+	// instead of the ID.
 	Disk string `protobuf:"bytes,5,opt,name=disk,proto3" json:"disk,omitempty"`
 	// The member whose place this one takes, or empty.
 	Replaces      string `protobuf:"bytes,90,opt,name=replaces,proto3" json:"replaces,omitempty"`
@@ -8982,7 +8980,7 @@ type Status struct {
 	Certificates *Certificates `protobuf:"bytes,100,opt,name=certificates,proto3" json:"certificates,omitempty"`
 	// The bytes that can still be written to the disk of the node's data. 0: unknown.
 	DiskFree uint64 `protobuf:"varint,107,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
-	// The number of records that the node's audit log lacks, if it has lost any lately.
+	// The number of records that the node's audit log lacks, if it has lost any recently.
 	AuditLost uint64 `protobuf:"varint,108,opt,name=audit_lost,json=auditLost,proto3" json:"audit_lost,omitempty"`
 	// How long the other voters take to answer this node, as far as it knows.
 	Distances []*Distance `protobuf:"bytes,109,rep,name=distances,proto3" json:"distances,omitempty"`
@@ -9278,11 +9276,11 @@ func (x *Status) GetLeases() uint64 {
 	return 0
 }
 
-// Distance is how far another node is away.
+// Distance is the latency to another node.
 type Distance struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	// How long a message and its answer take.
+	// The round-trip time.
 	RoundTripNs   int64 `protobuf:"varint,2,opt,name=round_trip_ns,json=roundTripNs,proto3" json:"round_trip_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9332,7 +9330,7 @@ func (x *Distance) GetRoundTripNs() int64 {
 	return 0
 }
 
-// Certificates are those that a node uses for new connections.
+// Certificates describes the certificates that a node uses for new connections.
 type Certificates struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When the node's own certificate expires, in seconds of Unix time.

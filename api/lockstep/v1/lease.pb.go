@@ -33,8 +33,8 @@ type LeaseServiceAcquireRequest struct {
 	UntilReleased bool `protobuf:"varint,3,opt,name=until_released,json=untilReleased,proto3" json:"until_released,omitempty"`
 	// How long to wait for the lock, in milliseconds. 0: do not wait. -1: wait as long as the caller stays.
 	WaitMs int32 `protobuf:"varint,4,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	// 16 to 256 random bytes of text, new for each attempt. If it is empty, the node derives it from the header Idempotency-Key, or
-	// draws it.
+	// 16 to 256 random bytes of text, new for each attempt. If it is empty, the node derives it from the header
+	// Idempotency-Key, or generates one.
 	Secret string `protobuf:"bytes,5,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The default is MODE_EXCLUSIVE, or MODE_PERMIT if `of` is set.
 	Mode Mode `protobuf:"varint,6,opt,name=mode,proto3,enum=lockstep.v1.Mode" json:"mode,omitempty"`
@@ -193,7 +193,7 @@ type LeaseServiceAcquireResponse struct {
 	// The fencing token of the lock at `path`, and the highest token that it excludes.
 	Token uint64  `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
 	Floor *uint64 `protobuf:"varint,4,opt,name=floor,proto3,oneof" json:"floor,omitempty"`
-	// The caller may act until so many milliseconds after it SENT this request, by its own clock. That includes waited_ms.
+	// The caller may act until this many milliseconds after it SENT this request, by its own clock. That includes waited_ms.
 	// Unset if the lease has no TTL.
 	ValidForMs *uint32 `protobuf:"varint,5,opt,name=valid_for_ms,json=validForMs,proto3,oneof" json:"valid_for_ms,omitempty"`
 	// How long this request has waited, in milliseconds of log time.
@@ -355,7 +355,7 @@ func (x *LeasedLock) GetFloor() uint64 {
 type LeaseServiceExtendRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Secret string                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The lease lasts for at least so many milliseconds from now on. The default is the TTL with which it was acquired.
+	// The lease lasts for at least this many milliseconds from now. The default is the TTL with which it was acquired.
 	TtlMs *uint32 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3,oneof" json:"ttl_ms,omitempty"`
 	// Conditions: extend only if the lease holds this lock, and only if it has this token.
 	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`

@@ -324,7 +324,7 @@ const (
 	// Path, Session, Owner, Mode, Waiter, Sequence, Reason.
 	EventKind_EVENT_KIND_WAIT_ENDED EventKind = 15 // A wait that ends in a grant has no such event. A conversion also has Token.
 	// Path, Mode, Token, Until.
-	EventKind_EVENT_KIND_CLOSED EventKind = 16 // A lock delay has begun. Token is that of the ended grant.
+	EventKind_EVENT_KIND_CLOSED EventKind = 16 // A lock delay has begun. Token identifies the ended grant.
 	// Path, Mode, Token.
 	EventKind_EVENT_KIND_REOPENED EventKind = 17 // A lock delay has ended.
 	// Path, Session, Owner, Mode (the new one), Token, Previous (the
@@ -625,7 +625,7 @@ const (
 	Reason_REASON_LOCKOUT Reason = 31
 	// The session's principal has reached its quota. limit says which.
 	Reason_REASON_QUOTA Reason = 32
-	// No lease has the secret, and none had it lately.
+	// No lease has the secret, and none had it recently.
 	Reason_REASON_LEASE_UNKNOWN Reason = 33
 	// The lease has ended, or has lost one of its locks. limit says how.
 	Reason_REASON_LEASE_ENDED Reason = 34
@@ -747,9 +747,9 @@ type KeyAction int32
 
 const (
 	KeyAction_KEY_ACTION_UNSPECIFIED KeyAction = 0
-	// A key with a new token begins, in the place of the present one.
+	// A key with a new token begins, instead of the current one.
 	KeyAction_KEY_ACTION_PUT KeyAction = 1
-	// The key gets another end, which may be earlier.
+	// The key gets a new deadline, which may be earlier.
 	KeyAction_KEY_ACTION_HOLD KeyAction = 2
 	// The key ends.
 	KeyAction_KEY_ACTION_DELETE KeyAction = 3
@@ -1625,10 +1625,10 @@ type SessionInfo struct {
 	Left bool `protobuf:"varint,15,opt,name=left,proto3" json:"left,omitempty"`
 	// Only the leader knows the following fields. How long ago it received the last heartbeat, or 0 if it does not know.
 	HeardNs int64 `protobuf:"varint,16,opt,name=heard_ns,json=heardNs,proto3" json:"heard_ns,omitempty"`
-	// How many requests for the session arrived in a second lately, and the address from which they come.
+	// The session's recent requests per second, and the address from which they come.
 	RequestsPerSecond float64 `protobuf:"fixed64,17,opt,name=requests_per_second,json=requestsPerSecond,proto3" json:"requests_per_second,omitempty"`
 	Address           string  `protobuf:"bytes,18,opt,name=address,proto3" json:"address,omitempty"`
-	// This is no session, but a lease. ttl_ns is the hold with which it was acquired, or 0 if it lasts until it is released.
+	// This is a lease and not a session. ttl_ns is the hold with which it was acquired, or 0 if it lasts until it is released.
 	Lease bool `protobuf:"varint,19,opt,name=lease,proto3" json:"lease,omitempty"`
 	// The time until a lease ends, unless it is extended. 0 if it has no end or waits.
 	RemainingNs   int64 `protobuf:"varint,20,opt,name=remaining_ns,json=remainingNs,proto3" json:"remaining_ns,omitempty"`

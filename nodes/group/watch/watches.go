@@ -57,7 +57,7 @@ func (p *pump) start(request *lockstepv1.StartWatch) {
 // begin starts a watch that has been counted. It returns false if the watch has ended at once.
 func (p *pump) begin(request *lockstepv1.StartWatch) bool {
 	w := &watch{id: request.GetWatch(), prefix: request.GetPrefix(), exact: request.GetExact()}
-	var listing *engine.Sight
+	var listing *engine.FilteredView
 	var err error
 	switch {
 	case request.GetWithListing():
@@ -132,7 +132,7 @@ func (p *pump) mayList() bool {
 
 // snapshot returns a view of the current state and makes w begin right after it. It returns errNoData if there is
 // no state.
-func (p *pump) snapshot(w *watch) (view *engine.Sight, err error) {
+func (p *pump) snapshot(w *watch) (view *engine.FilteredView, err error) {
 	if !p.deps.Recovered() {
 		return nil, errNoData
 	}
@@ -150,7 +150,7 @@ func (p *pump) snapshot(w *watch) (view *engine.Sight, err error) {
 
 // list sends the locks that w covers. It writes each frame immediately, because the listing may be
 // too large to hold in memory.
-func (p *pump) list(w *watch, view *engine.Sight) error {
+func (p *pump) list(w *watch, view *engine.FilteredView) error {
 	list, size := p.newList(w), 0
 	send := func(more bool) error {
 		list.More = more

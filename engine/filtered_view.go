@@ -7,41 +7,41 @@ import (
 	"lockstep/engine/rights"
 )
 
-// Sight is a View as one principal may see it. What the principal may not read does not exist in it.
-// Nodes answer clients from a Sight only, so that no answer can forget a check.
-type Sight struct {
+// FilteredView is a View as one principal may see it. What the principal may not read does not exist in it.
+// Nodes answer clients from a FilteredView only, so that no answer can forget a check.
+type FilteredView struct {
 	view      *View
 	principal string
 	of        *rights.Of
 }
 
 // For returns the view as a principal may see it.
-func (v *View) For(principal string) *Sight {
-	return &Sight{view: v, principal: principal, of: v.RightsOf(principal)}
+func (v *View) For(principal string) *FilteredView {
+	return &FilteredView{view: v, principal: principal, of: v.RightsOf(principal)}
 }
 
 // Principal returns the principal whose view it is.
-func (s *Sight) Principal() string { return s.principal }
+func (s *FilteredView) Principal() string { return s.principal }
 
-// Whole reports whether the principal may read everything.
-func (s *Sight) Whole() bool { return s.of.May(rights.Read, everything) }
+// ReadsAll reports whether the principal may read everything.
+func (s *FilteredView) ReadsAll() bool { return s.of.May(rights.Read, everything) }
 
 // Reads reports whether the principal may read the lock at a path.
-func (s *Sight) Reads(path string) bool { return s.of.May(rights.Read, path) }
+func (s *FilteredView) Reads(path string) bool { return s.of.May(rights.Read, path) }
 
-// Meets reports whether the principal may read any path at or below a prefix.
-func (s *Sight) Meets(prefix string) bool { return len(s.of.Readable(prefix)) > 0 }
+// ReadsAnyBelow reports whether the principal may read any path at or below a prefix.
+func (s *FilteredView) ReadsAnyBelow(prefix string) bool { return len(s.of.Readable(prefix)) > 0 }
 
 // Index returns the index of the last entry, and Time the log time.
-func (s *Sight) Index() uint64 { return s.view.Index() }
+func (s *FilteredView) Index() uint64 { return s.view.Index() }
 
 // Time returns the log time.
-func (s *Sight) Time() LogTime { return s.view.Time() }
+func (s *FilteredView) Time() LogTime { return s.view.Time() }
 
 // below yields the readable locks at and below prefix in the order of View.Locks. Its cost does not
 // depend on the other locks.
-func (s *Sight) below(prefix, from string) iter.Seq2[string, *lock] {
-	if s.Whole() {
+func (s *FilteredView) below(prefix, from string) iter.Seq2[string, *lock] {
+	if s.ReadsAll() {
 		return s.view.below(prefix, from)
 	}
 	return func(yield func(string, *lock) bool) {
@@ -59,17 +59,17 @@ func (s *Sight) below(prefix, from string) iter.Seq2[string, *lock] {
 }
 
 // Locks is like View.Locks.
-func (s *Sight) Locks(prefix, after string) iter.Seq[LockInfo] {
+func (s *FilteredView) Locks(prefix, after string) iter.Seq[LockInfo] {
 	return locksOf(s.below(prefix, after), after)
 }
 
 // Parts is like View.Parts.
-func (s *Sight) Parts(prefix, after string, most int) iter.Seq[LockInfo] {
-	return partsOf(s.below(prefix, after), after, most)
+func (s *FilteredView) Parts(prefix, after string, limit int) iter.Seq[LockInfo] {
+	return partsOf(s.below(prefix, after), after, limit)
 }
 
 // Lock is like View.Lock.
-func (s *Sight) Lock(path string) (LockInfo, bool) {
+func (s *FilteredView) Lock(path string) (LockInfo, bool) {
 	if !s.Reads(path) {
 		return LockInfo{}, false
 	}
@@ -78,8 +78,8 @@ func (s *Sight) Lock(path string) (LockInfo, bool) {
 
 // Waiters is like View.Waiters. Locks of a request that the principal may not read are left out, so the request
 // is listed under the first one that it may read.
-func (s *Sight) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
-	if s.Whole() {
+func (s *FilteredView) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq[Waiter] {
+	if s.ReadsAll() {
 		return s.view.Waiters(prefix, afterPath, afterWaiter)
 	}
 	return func(yield func(Waiter) bool) {
@@ -92,19 +92,23 @@ func (s *Sight) Waiters(prefix, afterPath string, afterWaiter WaiterID) iter.Seq
 }
 
 // first returns the first lock of a request that the principal may read. It may read at least one.
-func (s *Sight) first(w *waiter) string {
+func (s *FilteredView) first(w *waiter) string {
 	return w.requested[slices.IndexFunc(w.requested, func(r LockRequest) bool { return s.Reads(r.Path) })].Path
 }
 
 // waiter leaves out the locks of a request that the principal may not read. It may read at least one.
-func (s *Sight) waiter(w Waiter) Waiter {
-	if s.Whole() {
+func (s *FilteredView) waiter(w Waiter) Waiter {
+	if s.ReadsAll() {
 		return w
 	}
 	w.And = slices.DeleteFunc(slices.Clone(w.And), func(r LockRequest) bool { return !s.Reads(r.Path) })
 	if !s.Reads(w.Path) {
 		first := w.And[0]
-		w.Path, w.Mode, w.Permits, w.Of, w.And = first.Path, first.Mode, first.Permits, first.Of, w.And[1:]
+		w.Path = first.Path
+		w.Mode = first.Mode
+		w.Permits = first.Permits
+		w.Of = first.Of
+		w.And = w.And[1:]
 	}
 	if len(w.And) == 0 {
 		w.And = nil
@@ -117,8 +121,8 @@ type usage struct{ grants, waiters uint32 }
 
 // Sessions is like View.Sessions. A principal sees its own sessions, and those that hold or wait for
 // a lock that it may read. Of the latter, it does not see what they do elsewhere.
-func (s *Sight) Sessions(after SessionID) iter.Seq[SessionInfo] {
-	if s.Whole() {
+func (s *FilteredView) Sessions(after SessionID) iter.Seq[SessionInfo] {
+	if s.ReadsAll() {
 		return s.view.Sessions(after)
 	}
 	return func(yield func(SessionInfo) bool) {
@@ -135,7 +139,7 @@ func (s *Sight) Sessions(after SessionID) iter.Seq[SessionInfo] {
 }
 
 // SessionsAt returns those of the given sessions that the principal may see.
-func (s *Sight) SessionsAt(ids []SessionID) (all []SessionInfo) {
+func (s *FilteredView) SessionsAt(ids []SessionID) (all []SessionInfo) {
 	var seen map[SessionID]usage
 	for _, id := range ids {
 		if record, found := s.view.sessions.Get(id); found {
@@ -147,8 +151,8 @@ func (s *Sight) SessionsAt(ids []SessionID) (all []SessionInfo) {
 	return all
 }
 
-// IsLease reports whether a number that the principal has seen is that of a lease.
-func (s *Sight) IsLease(id SessionID) bool {
+// IsLease reports whether a session ID that the principal has seen belongs to a lease.
+func (s *FilteredView) IsLease(id SessionID) bool {
 	if s.view.leases == 0 {
 		return false
 	}
@@ -156,8 +160,8 @@ func (s *Sight) IsLease(id SessionID) bool {
 	return found && record.lease != nil
 }
 
-// LeaseEnd returns when a lease ends that the principal has seen, or 0 if it has no end or waits.
-func (s *Sight) LeaseEnd(id SessionID) LogTime {
+// LeaseEnd returns the end of a lease that the principal has seen, or 0 if it has no end or waits.
+func (s *FilteredView) LeaseEnd(id SessionID) LogTime {
 	record, found := s.view.sessions.Get(id)
 	if !found || record.grants == 0 {
 		return 0
@@ -173,7 +177,7 @@ const fewLocks = 4
 
 // usageOf counts what a session holds and waits for at readable paths. A session may have very many hidden locks, so usageOf then
 // looks at all readable ones, once for all calls with the same seen. That would be too slow for each page of 100,000 leases.
-func (s *Sight) usageOf(record *session, seen *map[SessionID]usage) (u usage) {
+func (s *FilteredView) usageOf(record *session, seen *map[SessionID]usage) (u usage) {
 	if *seen == nil && record.grants+record.wanted > fewLocks {
 		*seen = s.usages()
 	}
@@ -194,7 +198,7 @@ func (s *Sight) usageOf(record *session, seen *map[SessionID]usage) (u usage) {
 }
 
 // usages counts what each session holds and waits for at readable paths.
-func (s *Sight) usages() map[SessionID]usage {
+func (s *FilteredView) usages() map[SessionID]usage {
 	seen := map[SessionID]usage{}
 	for path, l := range s.below(everything, "") {
 		for g := range l.holders.all() {
@@ -216,24 +220,27 @@ func (s *Sight) usages() map[SessionID]usage {
 	return seen
 }
 
-func (s *Sight) session(record *session, seen *map[SessionID]usage) (SessionInfo, bool) {
+func (s *FilteredView) session(record *session, seen *map[SessionID]usage) (SessionInfo, bool) {
 	info := record.info()
-	if s.Whole() || info.Principal == s.principal {
+	if s.ReadsAll() || info.Principal == s.principal {
 		return info, true
 	}
 	u := s.usageOf(record, seen)
-	info.Grants, info.Waiters, info.GrantsChanged, info.LastSequence = u.grants, u.waiters, Position{}, 0
+	info.Grants = u.grants
+	info.Waiters = u.waiters
+	info.GrantsChanged = Position{}
+	info.LastSequence = 0
 	visible := u != usage{}
 	return info, visible
 }
 
-// Explain is like View.Explain. It says of hidden obstacles only that there are some.
-func (s *Sight) Explain(path string, most int) []Explained {
+// Explain is like View.Explain. For hidden blockers, it reports only that they exist.
+func (s *FilteredView) Explain(path string, limit int) []Explained {
 	if !s.Reads(path) {
 		return nil
 	}
-	all := s.view.Explain(path, most)
-	if s.Whole() {
+	all := s.view.Explain(path, limit)
+	if s.ReadsAll() {
 		return all
 	}
 	for i := range all {
@@ -260,20 +267,20 @@ func (s *Sight) Explain(path string, most int) []Explained {
 }
 
 // Deadlocks returns the deadlocks of which the principal may read every lock.
-func (s *Sight) Deadlocks() []Deadlock {
+func (s *FilteredView) Deadlocks() []Deadlock {
 	return slices.DeleteFunc(slices.Clone(s.view.Deadlocks()), func(d Deadlock) bool { return !s.Links(d.Links) })
 }
 
 // Links reports whether the principal may read every lock of a deadlock.
-func (s *Sight) Links(links []Link) bool {
+func (s *FilteredView) Links(links []Link) bool {
 	return !slices.ContainsFunc(links, func(l Link) bool { return !s.Reads(l.Path) })
 }
 
 // RulesOf is like View.RulesOf. The rules for all namespaces can be seen by everybody.
-func (s *Sight) RulesOf(path string) (r Rules, at string) { return s.view.RulesOf(path) }
+func (s *FilteredView) RulesOf(path string) (r Rules, at string) { return s.view.RulesOf(path) }
 
 // AllRules is like View.AllRules.
-func (s *Sight) AllRules() iter.Seq2[string, Rules] {
+func (s *FilteredView) AllRules() iter.Seq2[string, Rules] {
 	return func(yield func(string, Rules) bool) {
 		for path, r := range s.view.AllRules() {
 			if (path == everything || s.Reads(path)) && !yield(path, r) {
@@ -283,9 +290,9 @@ func (s *Sight) AllRules() iter.Seq2[string, Rules] {
 	}
 }
 
-// ACL returns the access control list and its version. A principal that is no operator sees the rules
+// ACL returns the access control list and its version. A principal that is not an operator sees the rules
 // and quotas that apply to itself.
-func (s *Sight) ACL() (list rights.List, version uint64) {
+func (s *FilteredView) ACL() (list rights.List, version uint64) {
 	list, version = s.view.ACL()
 	if !s.of.Operator() {
 		list = list.Own(s.principal)

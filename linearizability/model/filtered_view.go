@@ -6,35 +6,39 @@ import (
 	"lockstep/linearizability/history"
 )
 
-// Sight is the state as one principal may see it. What the principal may not read does not exist in it.
-type Sight struct {
+// FilteredView is the state as one principal may see it. What the principal may not read does not exist in it.
+type FilteredView struct {
 	service   *Service
 	principal string
 }
 
 // For returns the state as a principal may see it.
-func (s *Service) For(principal string) Sight { return Sight{s, principal} }
+func (s *Service) For(principal string) FilteredView { return FilteredView{s, principal} }
 
 // Reads reports whether the principal may read the lock at a path.
-func (v Sight) Reads(path string) bool { return v.service.acl.May(v.principal, history.Read, path) }
+func (v FilteredView) Reads(path string) bool {
+	return v.service.acl.May(v.principal, history.Read, path)
+}
 
-// Meets reports whether the principal may read any path at or below a prefix.
-func (v Sight) Meets(prefix string) bool { return v.service.acl.Meets(v.principal, prefix) }
+// ReadsAnyBelow reports whether the principal may read any path at or below a prefix.
+func (v FilteredView) ReadsAnyBelow(prefix string) bool {
+	return v.service.acl.ReadsAnyBelow(v.principal, prefix)
+}
 
 // Locks is like Service.Locks.
-func (v Sight) Locks(prefix, after string, limit uint32) (locks []history.Lock, more bool) {
+func (v FilteredView) Locks(prefix, after string, limit uint32) (locks []history.Lock, more bool) {
 	all, _ := v.service.Locks(prefix, after, 0)
 	return page(slices.DeleteFunc(all, func(l history.Lock) bool { return !v.Reads(l.Path) }), limit)
 }
 
 // Waiters is like Service.Waiters. It shows requests as if they did not ask for anything at hidden paths.
-func (v Sight) Waiters(prefix, afterPath string, afterWaiter uint64, limit uint32) (waiters []history.Waiter, more bool) {
+func (v FilteredView) Waiters(prefix, afterPath string, afterWaiter uint64, limit uint32) (waiters []history.Waiter, more bool) {
 	return v.service.waiters(prefix, afterPath, afterWaiter, limit, v.Reads)
 }
 
 // Sessions is like Service.Sessions. A principal sees its own sessions, and those that hold or wait for
 // a lock that it may read. Of the latter, it does not see what they do elsewhere.
-func (v Sight) Sessions(after uint64, limit uint32) (sessions []history.SessionInfo, more bool) {
+func (v FilteredView) Sessions(after uint64, limit uint32) (sessions []history.SessionInfo, more bool) {
 	all, _ := v.service.Sessions(after, 0)
 	for _, info := range all {
 		if info.Principal != v.principal && !v.Reads(everything) {
@@ -43,7 +47,9 @@ func (v Sight) Sessions(after uint64, limit uint32) (sessions []history.SessionI
 			waits := those(x.waits, func(w *waiter) bool {
 				return slices.ContainsFunc(w.requested, func(r history.LockRequest) bool { return v.Reads(r.Path) })
 			})
-			info.Grants, info.Waiters, info.GrantsChanged = uint32(len(grants)), uint32(len(waits)), history.Position{}
+			info.Grants = uint32(len(grants))
+			info.Waiters = uint32(len(waits))
+			info.GrantsChanged = history.Position{}
 			if info.Grants+info.Waiters == 0 {
 				continue
 			}

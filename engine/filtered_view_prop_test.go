@@ -20,7 +20,7 @@ func reads(l rights.List, principal, path string) bool {
 }
 
 // A principal sees exactly what the rules let it read, whole or page by page.
-func TestProp_SightIsTheFilteredView(t *testing.T) {
+func TestProp_FilteredViewHidesWhatIsUnreadable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := smallLimits()
 		limits.Locks, limits.RequestsPerLock, limits.HoldingsPerSession = 8, 9, 9
@@ -38,13 +38,13 @@ func TestProp_SightIsTheFilteredView(t *testing.T) {
 		w.known.acl = &acl{List: list, version: 99}
 		view := w.known.View()
 		for _, principal := range []string{"p", "q", "r"} {
-			compareSight(t, view, list, principal)
+			compareFilteredView(t, view, list, principal)
 		}
 	})
 }
 
-func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
-	sight := view.For(principal)
+func compareFilteredView(t *rapid.T, view *View, list rights.List, principal string) {
+	filtered := view.For(principal)
 	may := func(path string) bool { return reads(list, principal, path) }
 	var locks []LockInfo
 	visible := map[SessionID]bool{}
@@ -56,11 +56,11 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 			}
 		}
 	}
-	require.Equal(t, locks, slices.Collect(sight.Locks("/", "")))
+	require.Equal(t, locks, slices.Collect(filtered.Locks("/", "")))
 	for i, l := range locks {
-		rest := slices.Collect(sight.Locks("/", l.Path))
+		rest := slices.Collect(filtered.Locks("/", l.Path))
 		require.Len(t, rest, len(locks)-i-1, "the page after %s", l.Path)
-		one, found := sight.Lock(l.Path)
+		one, found := filtered.Lock(l.Path)
 		require.True(t, found)
 		require.Equal(t, l, one)
 	}
@@ -73,14 +73,14 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 		}
 	}
 	var seen []WaiterID
-	all := slices.Collect(sight.Waiters("/", "", 0))
+	all := slices.Collect(filtered.Waiters("/", "", 0))
 	for i, w := range all {
 		seen = append(seen, w.ID)
 		require.True(t, may(w.Path))
 		for _, want := range w.And {
 			require.True(t, may(want.Path))
 		}
-		require.Equal(t, all[i+1:], slices.AppendSeq([]Waiter{}, sight.Waiters("/", w.Path, w.ID)),
+		require.Equal(t, all[i+1:], slices.AppendSeq([]Waiter{}, filtered.Waiters("/", w.Path, w.ID)),
 			"the page after waiter %d of %s", w.ID, w.Path)
 	}
 	require.ElementsMatch(t, waiters, seen)
@@ -93,26 +93,26 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 			sessions = append(sessions, s.ID)
 		}
 	}
-	for s := range sight.Sessions(0) {
+	for s := range filtered.Sessions(0) {
 		shown = append(shown, s.ID)
 		if s.Principal != principal && !may("/") {
 			require.Zero(t, s.LastSequence, "it counts requests for other locks")
 		}
 	}
 	require.Equal(t, sessions, shown)
-	counted := sight.usages()
+	counted := filtered.usages()
 	for id, record := range view.sessions.All() {
-		require.Equal(t, counted[id], sight.usageOf(record, new(map[SessionID]usage)), "session %d", id)
+		require.Equal(t, counted[id], filtered.usageOf(record, new(map[SessionID]usage)), "session %d", id)
 	}
-	for path := range sight.AllRules() {
+	for path := range filtered.AllRules() {
 		require.True(t, path == "/" || may(path))
 	}
 	for _, path := range propPaths {
 		if !may(path) {
-			_, found := sight.Lock(path)
+			_, found := filtered.Lock(path)
 			require.False(t, found)
 		}
-		for _, x := range sight.Explain(path, MaxObstacles) {
+		for _, x := range filtered.Explain(path, MaxObstacles) {
 			require.True(t, may(path) && may(x.Waiter.Path))
 			for _, by := range x.By {
 				require.True(t, may(by.Path))
@@ -121,7 +121,7 @@ func compareSight(t *rapid.T, view *View, list rights.List, principal string) {
 			}
 		}
 	}
-	for _, d := range sight.Deadlocks() {
+	for _, d := range filtered.Deadlocks() {
 		for _, l := range d.Links {
 			require.True(t, may(l.Path))
 		}

@@ -42,7 +42,7 @@ func (d teams) step(t *testing.T) {
 	require.Equal(t, twin.e.Digest(), d.e.Digest())
 }
 
-// busy gives a new principal n waits inside of an owner, each of which takes most of a portion to examine, and has them
+// busy gives a new principal n waits inside an owner, each of which takes most of a budget to examine, and has them
 // examined again. It returns the session of the outer owner.
 func (d teams) busy(principal string, n int) (outer int) {
 	namespace := "/" + principal
@@ -64,12 +64,12 @@ func (d teams) circle(principal string, length int) *Acquire {
 	return &Acquire{Request: d.header(s), Owner: OwnerID(length), Path: namespace + "/00000", Mode: Exclusive, Wait: WaitForever}
 }
 
-// A command takes a glance. Later entries find a large deadlock, and refuse a request whose graph exceeds a portion.
+// A command searches only briefly. Later entries find a large deadlock, and refuse a request whose graph exceeds a budget.
 func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
 	searchesLong(t)
 	d := newTeams(t)
 	require.IsType(t, &Queued{}, d.do(d.circle("a", chained)))
-	assert.LessOrEqual(t, d.e.looked["a"], LooksPerEntry/glances)
+	assert.LessOrEqual(t, d.e.stepsUsed["a"], SearchStepsPerEntry/inlineSearches)
 	d.do(&Tick{Term: 1})
 	assert.Empty(t, d.e.deadlocks, "no log time has passed")
 	d.step(t)
@@ -80,7 +80,7 @@ func TestLongSearchesAreLeftToLaterEntries(t *testing.T) {
 	d.acquire(s, 1, "/first", NoWait)
 	d.acquire(s, 2, "/first", WaitForever)
 	large := d.acquire(s, 1, "/b/00000", WaitForever).(*Queued)
-	for d.e.doubts.Len() > 0 {
+	for d.e.pendingChecks.Len() > 0 {
 		d.step(t)
 	}
 	_, waits := d.e.waiting.Get(large.Waiter)
@@ -100,8 +100,8 @@ func TestLongSearchesOfOnePrincipalDelayNoOther(t *testing.T) {
 	}
 }
 
-// Neither the searches that are left, nor the commands of another principal in the same entry, spend a command's looks.
-func TestNobodySpendsTheLooksOfOthers(t *testing.T) {
+// Neither the searches that are left, nor the commands of another principal in the same entry, spend a command's search steps.
+func TestNobodySpendsTheSearchBudgetOfOthers(t *testing.T) {
 	d := newTeams(t)
 	d.busy("eve", 100)
 	inner, victim := len(d.sequence)-1, d.open("victim", 1)
@@ -109,19 +109,19 @@ func TestNobodySpendsTheLooksOfOthers(t *testing.T) {
 	d.acquire(victim, 1, "/die/a", NoWait)
 	closes := d.circle("other", 2)
 	var commands []Command
-	for i := range 2 * glances {
+	for i := range 2 * inlineSearches {
 		commands = append(commands,
 			&Acquire{Request: d.header(inner), Owner: OwnerID(1000 + i), Path: "/eve/00000", Mode: Exclusive, Wait: WaitForever})
 	}
 	commands = append(commands, &Acquire{Request: d.header(victim), Owner: 2, Path: "/die/a", Mode: Exclusive, Wait: WaitForever}, closes)
-	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchStep, Commands: commands}}).Results
+	results := d.e.Apply(Entry{Index: d.e.Index() + 1, Term: 1, Batch: Batch{Time: searchInterval, Commands: commands}}).Results
 	for i, want := range []Reason{ReasonDied, ReasonDeadlock} {
-		require.IsType(t, &Refused{}, results[2*glances+i])
-		assert.Equal(t, want, results[2*glances+i].(*Refused).Reason)
+		require.IsType(t, &Refused{}, results[2*inlineSearches+i])
+		assert.Equal(t, want, results[2*inlineSearches+i].(*Refused).Reason)
 	}
 }
 
-// The graph of a request can outgrow a portion while it waits. Nothing that another principal does refuses it for that.
+// The graph of a request can outgrow a budget while it waits. Nothing that another principal does refuses it for that.
 func TestNobodyHasTheWaitsOfOthersRefused(t *testing.T) {
 	searchesLong(t)
 	d := newTeams(t)

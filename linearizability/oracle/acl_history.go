@@ -8,9 +8,9 @@ import (
 	"lockstep/linearizability/model"
 )
 
-// sights knows the access control lists of a run, and the principals of its clients. Without any list,
+// aclHistory knows the access control lists of a run, and the principals of its clients. Without any list,
 // everybody may do everything.
-type sights struct {
+type aclHistory struct {
 	principals map[string]string
 	lists      []listSet
 }
@@ -21,8 +21,8 @@ type listSet struct {
 	rights     model.ACL
 }
 
-func newSights(log *history.Log) *sights {
-	s := &sights{principals: map[string]string{}}
+func newACLHistory(log *history.Log) *aclHistory {
+	s := &aclHistory{principals: map[string]string{}}
 	governed := false
 	for _, l := range log.Lines {
 		switch e := l.Event.(type) {
@@ -41,7 +41,7 @@ func newSights(log *history.Log) *sights {
 }
 
 // replay finds the lists that were accepted. Only the state decides that.
-func (s *sights) replay(log *history.Log) {
+func (s *aclHistory) replay(log *history.Log) {
 	service, last := model.New(log.Header().Limits), uint64(0)
 	for _, l := range log.Lines {
 		if e, is := l.Event.(history.Epoch); is {
@@ -60,7 +60,7 @@ func (s *sights) replay(log *history.Log) {
 
 // during returns the lists that a node could follow when it told a client, at the event until, of the
 // state at an index or of something that happened there. A node knows no later list than the log.
-func (s *sights) during(index, until uint64) []model.ACL {
+func (s *aclHistory) during(index, until uint64) []model.ACL {
 	var all []model.ACL
 	for _, l := range slices.Backward(s.lists) {
 		if l.seq > until {
@@ -75,14 +75,14 @@ func (s *sights) during(index, until uint64) []model.ACL {
 }
 
 // always reports whether a client could read a path all the time from an index on, up to an event.
-func (s *sights) always(client, path string, index, until uint64) bool {
+func (s *aclHistory) always(client, path string, index, until uint64) bool {
 	return len(s.lists) == 0 || !slices.ContainsFunc(s.during(index, until), func(a model.ACL) bool {
 		return !a.May(s.principals[client], history.Read, pathOr(path))
 	})
 }
 
 // ever reports whether a client could read a path at some moment from an index on, up to an event.
-func (s *sights) ever(client, path string, index, until uint64) bool {
+func (s *aclHistory) ever(client, path string, index, until uint64) bool {
 	return len(s.lists) == 0 || slices.ContainsFunc(s.during(index, until), func(a model.ACL) bool {
 		return a.May(s.principals[client], history.Read, pathOr(path))
 	})
@@ -90,15 +90,14 @@ func (s *sights) ever(client, path string, index, until uint64) bool {
 
 // meets reports whether a client could read something at or below a prefix all the time from an index
 // on, up to an event.
-func (s *sights) meets(client, prefix string, index, until uint64) bool {
+func (s *aclHistory) meets(client, prefix string, index, until uint64) bool {
 	return len(s.lists) == 0 || !slices.ContainsFunc(s.during(index, until), func(a model.ACL) bool {
-		return !a.Meets(s.principals[client], pathOr(prefix))
+		return !a.ReadsAnyBelow(s.principals[client], pathOr(prefix))
 	})
 }
 
-// known returns an index from which on the lists apply that a linearizable answer may follow, if it was
-// asked for at an event.
-func (s *sights) known(asked uint64) (index uint64) {
+// known returns the lowest index whose access control list may apply to a linearizable read that was requested at an event.
+func (s *aclHistory) known(asked uint64) (index uint64) {
 	for _, l := range s.lists {
 		if l.seq < asked {
 			index = l.index

@@ -8,29 +8,29 @@ import (
 	"lockstep/engine/rights"
 )
 
-// Foresee returns the answer to a valid command that would change no key now, or says that the command needs the log.
-// Foresee leaves the state as it is, but uses the engine's caches: nobody else may use the engine meanwhile.
-func (e *Engine) Foresee(c *ChangeKeys) (answer Result, needsLog bool) {
+// DryRun returns the answer to a valid command that would change no key now, or says that the command needs the log.
+// DryRun leaves the state as it is, but uses the engine's caches: nobody else may use the engine meanwhile.
+func (e *Engine) DryRun(c *ChangeKeys) (answer Result, needsLog bool) {
 	if c.Again && c.Changes() {
 		return nil, true
 	}
 	u := e.userOf(c.Principal)
 	defer e.forgetUser(u)
-	answer = e.judgeKeys(u, c)
+	answer = e.validateKeys(u, c)
 	return answer, answer == nil
 }
 
-// Admits reports whether a valid command only takes one free key, and its principal has the right and the room for that key.
-// Like Foresee, it uses the engine's caches.
+// Admits reports whether a valid command only takes one free key, and its principal has the right and the quota for that key.
+// Like DryRun, it uses the engine's caches.
 func (e *Engine) Admits(c *ChangeKeys) bool {
 	u, k := e.userOf(c.Principal), &c.Keys[0]
 	defer e.forgetUser(u)
 	return len(c.Keys) == 1 && k.Action == KeyPut && k.Token == 0 &&
-		e.hidesKeys(u, c) == nil && e.barsKey(u, nil, k) == nil && e.roomForKeys(u, c) == nil
+		e.hidesKeys(u, c) == nil && e.checkKeyAction(u, nil, k) == nil && e.checkKeyCapacity(u, c) == nil
 }
 
-// judgeKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
-func (e *Engine) judgeKeys(u *user, c *ChangeKeys) Result {
+// validateKeys returns the answer to a command that changes nothing. If it returns nil, all changes are possible together.
+func (e *Engine) validateKeys(u *user, c *ChangeKeys) Result {
 	if refusal := e.hidesKeys(u, c); refusal != nil {
 		return refusal
 	}
@@ -42,7 +42,7 @@ func (e *Engine) judgeKeys(u *user, c *ChangeKeys) Result {
 			return e.keys(c, false /* changed */)
 		}
 		if refusal == nil && k.Action != 0 {
-			refusal = e.barsKey(u, s, k)
+			refusal = e.checkKeyAction(u, s, k)
 		}
 	}
 	switch {
@@ -51,14 +51,14 @@ func (e *Engine) judgeKeys(u *user, c *ChangeKeys) Result {
 	case !c.Changes():
 		return e.keys(c, false /* changed */)
 	case c.Puts():
-		return e.roomForKeys(u, c)
+		return e.checkKeyCapacity(u, c)
 	}
 	return nil
 }
 
 // hidesKeys refuses a principal that may not read all keys of a command, and otherwise returns nil.
 func (e *Engine) hidesKeys(u *user, c *ChangeKeys) Result {
-	e.heed(u)
+	e.refreshRights(u)
 	for i := range c.Keys {
 		if k := &c.Keys[i]; !u.rights.May(rights.Read, k.Path) {
 			if k.Action == KeyPut {
@@ -74,8 +74,8 @@ func (e *Engine) lacksAt(verb rights.Verbs, path string) Result {
 	return e.lacks(fmt.Sprintf("%v at %s", verb, path))
 }
 
-// barsKey refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
-func (e *Engine) barsKey(u *user, s *session, k *KeyChange) Result {
+// checkKeyAction refuses the action for a key that is as expected, or returns nil. s is nil if the key does not exist.
+func (e *Engine) checkKeyAction(u *user, s *session, k *KeyChange) Result {
 	switch {
 	case k.Action != KeyDelete && !u.rights.May(rights.Acquire, k.Path):
 		return e.lacksAt(rights.Acquire, k.Path)
@@ -91,8 +91,8 @@ func (e *Engine) barsKey(u *user, s *session, k *KeyChange) Result {
 	return e.unreliable(s)
 }
 
-// roomForKeys refuses new keys that would exceed a limit or a quota, like one request for all of them.
-func (e *Engine) roomForKeys(u *user, c *ChangeKeys) Result {
+// checkKeyCapacity refuses new keys that would exceed a limit or a quota, like one request for all of them.
+func (e *Engine) checkKeyCapacity(u *user, c *ChangeKeys) Result {
 	w, memory := &e.newcomer, memoryOfReceipt
 	*w = waiter{requested: w.requested[:0], places: w.places}
 	for i := range c.Keys {
@@ -110,10 +110,10 @@ func (e *Engine) roomForKeys(u *user, c *ChangeKeys) Result {
 		return nil
 	}
 	w.places = e.places(w.places[:0], w.requested)
-	return e.roomFor(&session{user: u}, w, false /* waits */)
+	return e.checkCapacity(&session{user: u}, w, false /* waits */)
 }
 
-// keys returns the present states of a command's keys.
+// keys returns the current states of a command's keys.
 func (e *Engine) keys(c *ChangeKeys, changed bool) Result {
 	answer := &Keys{Changed: changed, Keys: make([]KeyState, len(c.Keys)), Time: e.time, Position: e.position()}
 	for i := range c.Keys {

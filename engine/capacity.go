@@ -2,9 +2,9 @@ package engine
 
 import "strings"
 
-// roomFor refuses a request that would exceed a limit. Waiting requests count as if they were
+// checkCapacity refuses a request that would exceed a limit. Waiting requests count as if they were
 // granted, so a grant never hits a limit.
-func (e *Engine) roomFor(s *session, w *waiter, waits bool) Result {
+func (e *Engine) checkCapacity(s *session, w *waiter, waits bool) Result {
 	missing := 0
 	for i := range w.places {
 		if _, found := e.findLock(w.places[i].path); !found {
