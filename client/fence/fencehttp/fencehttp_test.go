@@ -37,7 +37,7 @@ func TestHandler(t *testing.T) {
 		"nobody":              {method: "POST", status: 428, says: "no Fence header"},
 		"a token alone":       {method: "DELETE", header: []string{"34"}, status: 400, says: "such as 34 33"},
 		"two of them":         {method: "PUT", header: []string{"34 33", "36 35"}, status: 400, says: "not one token"},
-		"no number":           {method: "PUT", header: []string{"34 -1"}, status: 400, says: `"-1" is no number`},
+		"no number":           {method: "PUT", header: []string{"34 -1"}, status: 400, says: `"-1" is not a valid token`},
 		"a floor of its own":  {method: "PUT", header: []string{"34 34"}, status: 400, says: "not below"},
 		"no resource":         {method: "PUT", path: "/", header: []string{"34 33"}, status: 400, says: "no name"},
 		"a store that fails":  {method: "PUT", header: []string{"34 33"}, store: broken{}, status: 503, says: "the disk is gone"},
