@@ -120,4 +120,4 @@ authorities:
 warnings:
   - the certificate of node n2 expires in 12 days, on 2027-01-03
   - the certificate authority "dev authority" (0a1b2c3d) expires in 20 days, on 2027-01-11,
-    and all certificates that it issued with it
+    along with all certificates that it issued

@@ -63,5 +63,6 @@ nodes:
       digest: ""
       digest_index: 0
       uptime_ns: 5580000000000
-    problem: "n3 is no member of the cluster any more, but still runs: stop it"
+    problem: "n3 is no longer a member of the cluster, but is still running: stop
+      it"
     lag: 8
