@@ -60,7 +60,7 @@ func printsShellCode(cmd *cobra.Command, args []string) bool {
 }
 
 // interruptible returns a context that ends at the first SIGINT, SIGQUIT, SIGTERM or SIGHUP, with a
-// signalError as its cause. A second signal has its default effect. A signal that the caller ignores
+// cli.SignalError as its cause. A second signal has its default effect. A signal that the caller ignores
 // stays ignored.
 func interruptible(parent context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)

@@ -196,7 +196,7 @@ func TestEmptyListsOfAnExplanationAreNotNull(t *testing.T) {
 	assert.NotContains(t, b.String(), "null")
 }
 
-// A person asks at night whether a lock may be freed. The lock is that of the person, or one above or below it.
+// An operator asks whether a lock may be freed. The holder has that lock, or one above or below it.
 func TestExplainSaysWhetherALockMayBeFreed(t *testing.T) {
 	for name, c := range map[string]struct {
 		session client.SessionInfo

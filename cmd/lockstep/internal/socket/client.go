@@ -131,8 +131,8 @@ func (e *remoteError) Unwrap() []error { return e.is }
 func Call(ctx context.Context, q Request) (Response, error) {
 	socket, set := os.LookupEnv(Variable)
 	if !set { // env -i and sudo clear it
-		if parent := guard.Scratch(); parent != "" {
-			socket = filepath.Join(parent, name)
+		if dir := guard.Scratch(); dir != "" {
+			socket = filepath.Join(dir, name)
 		}
 	}
 	if socket == "" {

@@ -270,7 +270,7 @@ func runLocked(
 }
 
 // holdMinimum keeps the locks for the rest of --min-hold after the command has ended. It returns early if a lock is
-// lost or revoked, or if this process is told to stop. After Ctrl-C it returns a signalError, so that a loop in
+// lost or revoked, or if this process is told to stop. After Ctrl-C it returns a cli.SignalError, so that a loop in
 // the caller ends, too.
 func holdMinimum(ctx context.Context, out cli.Output, all *client.Grants, left time.Duration, revoked <-chan struct{}) error {
 	if ctx.Err() != nil {

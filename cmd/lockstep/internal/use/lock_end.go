@@ -70,11 +70,11 @@ func freePersistent(ctx context.Context, out cli.Output, c *client.Client, all *
 
 // withdraw ends a session that holds nothing, because its request for locks has failed with refusal.
 func withdraw(out cli.Output, session *client.Session, refusal error) {
-	patience := cli.EndTimeout
+	timeout := cli.EndTimeout
 	if errors.Is(refusal, cli.ErrNoResponse) {
-		patience = outageEndTimeout
+		timeout = outageEndTimeout
 	}
-	if cli.EndSessionWithin(session, patience) != nil {
+	if cli.EndSessionWithin(session, timeout) != nil {
 		out.Notef("the service did not confirm that the request is withdrawn: "+
 			"it may still be granted, and then the lock is free again after at most %v", session.TTL())
 	}

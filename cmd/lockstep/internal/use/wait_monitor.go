@@ -92,8 +92,8 @@ func (w *waitMonitor) start(ctx context.Context, limit time.Duration) (context.C
 	return ctx, stop
 }
 
-// limit is how long the service may be silent.
-func (w *waitMonitor) limit() time.Duration {
+// maxSilence is how long the service may be silent.
+func (w *waitMonitor) maxSilence() time.Duration {
 	if w.timeout == cli.DefaultTimeout {
 		return outageTimeout
 	}
@@ -102,7 +102,7 @@ func (w *waitMonitor) limit() time.Duration {
 
 // watchSession cancels the wait when the service has not answered for too long.
 func (w *waitMonitor) watchSession(ctx context.Context) {
-	if w.validity() > w.limit() {
+	if w.validity() > w.maxSilence() {
 		w.pollService(ctx)
 		return
 	}
@@ -115,7 +115,7 @@ func (w *waitMonitor) watchSession(ctx context.Context) {
 			case !open:
 				return // the request has ended with the session
 			case e.State == client.StateJeopardy:
-				silence = time.After(w.limit() - w.validity())
+				silence = time.After(w.maxSilence() - w.validity())
 			case e.State == client.StateAlive:
 				silence = nil
 			}
@@ -144,14 +144,14 @@ func (w *waitMonitor) pollService(ctx context.Context) {
 	heard := time.Now()
 	for {
 		asked := time.Now()
-		asking, cancel := context.WithDeadline(ctx, heard.Add(w.limit()))
+		asking, cancel := context.WithDeadline(ctx, heard.Add(w.maxSilence()))
 		_, err := w.client.Explain(asking, w.paths[0], 1)
 		cancel()
 		pause := 50 * time.Millisecond
 		if !errors.Is(err, client.ErrUnavailable) && !errors.Is(err, context.DeadlineExceeded) {
-			heard, pause = asked, max(w.limit()/2, time.Second)
+			heard, pause = asked, max(w.maxSilence()/2, time.Second)
 		}
-		if time.Since(heard) >= w.limit() {
+		if time.Since(heard) >= w.maxSilence() {
 			w.cancel(w.silenceError())
 			return
 		}
